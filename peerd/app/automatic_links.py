@@ -57,7 +57,7 @@ class AutomaticLinks:
             clock=clock,
             own=identity.own,
             issuer=identity.issuer,
-            report=lambda found: problems.replace("linking", found),
+            report=lambda diagnostics: problems.replace("linking", diagnostics),
         )
         federation.members_changed = self._linking.wake
         self.follow, self.restore = self._store.follow, self._store.restore

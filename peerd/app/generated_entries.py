@@ -48,7 +48,7 @@ class GeneratedEntries(Allocator):
         self._writer = writer
         self._emit = emit
         self._objects = GeneratedObjects(writer)
-        self._told = False  # the log says why there are no ServiceImports
+        self._logged_no_imports = False  # the log says why there are no ServiceImports
         # A service can have several entries, for a moment also while one moves. Each records its takeover.
         self._takeovers: dict[str, dict[str, Takeover]] = {}
         """The recorded takeovers by service and entry."""
@@ -133,8 +133,8 @@ class GeneratedEntries(Allocator):
     def allow_imports(self, allowed: bool) -> None:  # noqa: FBT001 (it has one meaning)
         """Note whether the API server has the kind ServiceImport. Call it again and again."""
         self._objects.allow_imports(allowed)
-        if not self._told and self._objects.lacks_imports:
-            self._told = True
+        if not self._logged_no_imports and self._objects.lacks_imports:
+            self._logged_no_imports = True
             log.info("service_imports_not_written", reason="the API server does not have that kind")
 
     @property

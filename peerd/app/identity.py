@@ -79,7 +79,7 @@ class Identity:
         )
         self._history = TrustHistory()
         self._seen: tuple[object, ...] = ()
-        self._told: Trust | None = None
+        self._last_trust: Trust | None = None
         self.certificates = CertificateService(
             self.bundle, self.authenticate, self.pods, config.ztunnels, parts.clock
         )
@@ -113,9 +113,9 @@ class Identity:
         lifetime = self.certificates.holders.lifetime(now)
         chain, own = self.proof.chain(), self.proof.roots()
         seen = chain, own, domain, others, behind, lifetime
-        if self._told is None or seen != self._seen:
+        if self._last_trust is None or seen != self._seen:
             self._seen = seen
-            self._told = self._history.look(
+            self._last_trust = self._history.look(
                 chain,
                 trusted_roots(domain, own, others),
                 changed=0.0 if self.ca is None else self.ca.bundle.changed,
@@ -123,16 +123,16 @@ class Identity:
                 lifetime=lifetime,
                 behind=behind,
             )
-        return self._told
+        return self._last_trust
 
     def outdated(self) -> tuple[Outdated, ...]:
         """Return which programs have certificates from before the last change of roots or issuer."""
-        if self._told is None:
+        if self._last_trust is None:
             return ()
-        since = (each.since for each in self._told.roots if each.trust_domain == self._trust_domain())
-        last = max(self._told.issuer_since, *since, 0.0)
-        found = self.certificates.holders.older(last, self._clock.time())
-        return tuple(each for each in found if not each.pod or self.pods.pod(*each.holder.split("/")))
+        since = (each.since for each in self._last_trust.roots if each.trust_domain == self._trust_domain())
+        last = max(self._last_trust.issuer_since, *since, 0.0)
+        holders = self.certificates.holders.older(last, self._clock.time())
+        return tuple(each for each in holders if not each.pod or self.pods.pod(*each.holder.split("/")))
 
     async def follow_ca(self) -> None:
         """Follow a rotation of the CA, and remember long certificates, until cancelled."""

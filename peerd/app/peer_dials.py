@@ -110,15 +110,15 @@ class PeerDials:
                 return str(error)
             return ""
 
-        found = await self._dial(
+        dials = await self._dial(
             ((address, remote.port, self._resolve, check) for address in remote.addresses), tls
         )
-        if all(each["failed"] for each in found):  # try the addresses that the peer announces
+        if all(each["failed"] for each in dials):  # try the addresses that the peer announces
             announced = await self._dial(
                 ((*place, self._resolve_announced, check) for place in remote.announced), tls
             )
-            found += [each for each in announced if not each["failed"]]
-        return found
+            dials += [each for each in announced if not each["failed"]]
+        return dials
 
     async def _data(self, row: PeerSnapshot, tls: TlsSource) -> list[dict[str, str]] | None:
         """Return None if endpoints of the peer are reached without a gateway."""
@@ -146,12 +146,12 @@ class PeerDials:
         dials = []
         for host, port, resolve, check in places:
             try:
-                found = await resolve(host)
+                ips = await resolve(host)
             except OSError as error:
                 reason = f"cannot be resolved: {error.strerror or error}"
                 results.append(_result(host, port, host, DialError(Step.NAME, reason)))
             else:
-                dials += [_dial_once(host, port, ip, check, tls) for ip in found]
+                dials += [_dial_once(host, port, ip, check, tls) for ip in ips]
         if len(dials) > PEER_ADDRESSES.value:
             hit(PEER_ADDRESSES)
             for unused in dials[PEER_ADDRESSES.value :]:

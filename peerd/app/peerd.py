@@ -162,7 +162,7 @@ class Peerd:
         revocations = Revocations(
             self._config.system_namespace,
             self._table(state / "revocations") if active else None,
-            lambda found: self.problems.replace("revocations", found),
+            lambda problems: self.problems.replace("revocations", problems),
         )
         return Gateways(lambda: self.trust_domain, revocations, active=active)
 

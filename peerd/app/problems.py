@@ -55,7 +55,7 @@ class Problems:
     def present(self) -> tuple[Diagnostic, ...]:
         """Return all diagnostics, sorted and without duplicates."""
         if self._sorted is None:
-            self._sorted = tuple(sorted({found for some in self._present.values() for found in some}))
+            self._sorted = tuple(sorted({problem for some in self._present.values() for problem in some}))
         return self._sorted
 
 

@@ -266,8 +266,8 @@ class Publishing:
             if self._settled and self.lease.remaining() > 0:
                 wait = _WEBHOOK_SECONDS
                 with suppress(ApiError, ApiUnreachableError):  # missing rights are reported elsewhere
-                    found = await find_problem(self.objects, self._config.system_namespace)
-                    self.diagnostics = () if found is None else (found,)
+                    problem = await find_problem(self.objects, self._config.system_namespace)
+                    self.diagnostics = () if problem is None else (problem,)
             await asyncio.sleep(wait)
 
     def _record_problems(self) -> None:
@@ -277,13 +277,13 @@ class Publishing:
         problems, self._new_problems = self._new_problems, {}
         for _place, diagnostic in problems:
             kind, _, name = diagnostic.object.partition("/")
-            found = KINDS_BY_NAME.get(kind)
-            if found is None or self._statuses.shows(diagnostic):
+            kind_info = KINDS_BY_NAME.get(kind)
+            if kind_info is None or self._statuses.shows(diagnostic):
                 continue
             namespace, _, rest = name.rpartition("/")
             reason = "NotServed" if diagnostic.severity is Severity.ERROR else "NotAsMeant"
             text = f"{diagnostic.field}: {diagnostic.message}; {diagnostic.fix}"
-            self.events.record(InvolvedObject(resource_of(found), namespace, rest), WARNING, reason, text)
+            self.events.record(InvolvedObject(resource_of(kind_info), namespace, rest), WARNING, reason, text)
 
     # -- callbacks ---------------------------------------------------------------------------------------
 

@@ -49,12 +49,12 @@ class OwnView:
 
 def view_of(rows: Iterable[PeerSnapshot], names: int, problems: int) -> SharedView:
     """Return what to show. Links that do not work come first."""
-    found = sorted(
+    peers = sorted(
         (row for row in rows if row.status.state is not PeerState.SELF),
         key=lambda row: (row.status.state is PeerState.LIVE, row.cluster, row.key),
     )
-    shown = found[: VIEW_NEIGHBOURS.value]
-    return SharedView(names, problems, tuple(map(_neighbour, shown)), len(found) - len(shown))
+    shown = peers[: VIEW_NEIGHBOURS.value]
+    return SharedView(names, problems, tuple(map(_neighbour, shown)), len(peers) - len(shown))
 
 
 def _neighbour(row: PeerSnapshot) -> Neighbour:

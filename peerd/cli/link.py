@@ -86,8 +86,8 @@ def link(
         attempt = partial(reported, codes)
         links = await plan_links(clusters, Wanted(tuple(pairs), _read_cards(peers), namespace, pin), attempt)
         if output:
-            for made in files(links, values=output == "values"):
-                show_file(made, directory)
+            for file in files(links, values=output == "values"):
+                show_file(file, directory)
             return
         written = []
         for planned in links:

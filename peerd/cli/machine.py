@@ -123,15 +123,15 @@ def add(
     if ":" in address:
         fail(f"--address {address}: is an IPv6 address; machines need an IPv4 address")
     namespace, _, name = machine.partition("/")
-    made = Machine(namespace, name, address, account or name, network, tuple(Port(*each) for each in ports))
+    wanted = Machine(namespace, name, address, account or name, network, tuple(Port(*each) for each in ports))
 
     async def one(cluster: "Cluster") -> None:
         if generate:
-            _, objects = await work.plan(cluster, made)
+            _, objects = await work.plan(cluster, wanted)
             trees = [{"apiVersion": kind.api_version, "kind": kind.kind, **tree} for kind, tree in objects]
             click.echo(yaml_text(trees), nl=False)
         else:
-            await work.add(cluster, made, folder or Path(name), say, control_plane=control_plane)
+            await work.add(cluster, wanted, folder or Path(name), say, control_plane=control_plane)
 
     _run(kubeconfig, contexts, one)
 

@@ -33,13 +33,13 @@ def yaml_text(trees: Iterable[Mapping[str, Any]]) -> str:
     return write_yaml(trees)
 
 
-def show_file(made: "File", directory: Path | None = None) -> None:
+def show_file(file: "File", directory: Path | None = None) -> None:
     """Print a file after the command that uses it, or write it into *directory* and print the command."""
     if directory is None:
-        say(f"# Cluster {made.cluster}: {made.command} FILE")
-        click.echo(yaml_text(made.content), nl=False)
+        say(f"# Cluster {file.cluster}: {file.command} FILE")
+        click.echo(yaml_text(file.content), nl=False)
         return
     directory.mkdir(parents=True, exist_ok=True)
-    path = directory / made.name
-    path.write_text(yaml_text(made.content))
-    say(f"{made.command} {path}")
+    path = directory / file.name
+    path.write_text(yaml_text(file.content))
+    say(f"{file.command} {path}")

@@ -214,5 +214,5 @@ def _typos(kind: str, obj: KubeObject | None) -> tuple[Diagnostic, ...] | None:
     return None if obj is None else find_typos(name_of(kind, obj), obj) or None
 
 
-def _addresses(found: Allocation | None) -> tuple[bytes, ...]:
-    return () if found is None else tuple(filter(None, (found.ipv4, found.ipv6)))
+def _addresses(allocation: Allocation | None) -> tuple[bytes, ...]:
+    return () if allocation is None else tuple(filter(None, (allocation.ipv4, allocation.ipv6)))

@@ -297,7 +297,7 @@ class World:
             workloads.diagnostics,
             own.diagnostics,
             info.diagnostics,
-            engine.derive_many("early diagnostics", inputs.problems, lambda _c, _k, found: keyed(found)),
+            engine.derive_many("early diagnostics", inputs.problems, lambda _c, _k, each: keyed(each)),
         ]
 
         generated: list[Collection[str, Generated]] = []
@@ -390,7 +390,7 @@ class World:
             if output.changes:
                 taken.setdefault(field, []).extend(output.take())
         info = dict(self._info.take()).get(ONLY)
-        changes: dict[str, Any] = {field: tuple(found) for field, found in taken.items()}
+        changes: dict[str, Any] = {field: tuple(changed) for field, changed in taken.items()}
         return Commit(revision=revision, info=info, network=facts.network, **changes)
 
     def _faults(self) -> Iterator[tuple[str, Diagnostic | None]]:

@@ -191,12 +191,12 @@ class GatewayController:
 
     def _want(self, key: ObjectKey, gateway: Gateway, parameters: dict[str, Any], left: int) -> None:
         """Write the objects of a Gateway. After a ParameterError the existing objects stay."""
-        made = workloads(gateway, parameters, self._installation, self._other_roots(), left=left)
-        for ref, manifest in made.items():
+        manifests = workloads(gateway, parameters, self._installation, self._other_roots(), left=left)
+        for ref, manifest in manifests.items():
             self._writer.ensure(ref, manifest, order=RESOURCES.index(ref.resource), exact=False)
-        for ref in self._wanted.get(key, frozenset()) - made.keys():
+        for ref in self._wanted.get(key, frozenset()) - manifests.keys():
             self._writer.ensure(ref, None, order=RESOURCES.index(ref.resource))
-        self._wanted[key] = frozenset(made)
+        self._wanted[key] = frozenset(manifests)
 
     async def _parameters(self, gateway: Gateway) -> dict[str, Any]:
         """Return the parameters in the Gateway's ConfigMap; empty if it names none.

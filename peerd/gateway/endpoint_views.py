@@ -90,16 +90,16 @@ class _View:
     def __init__(self, here: GatewayLocation, endpoints: dict[str, GatewayEndpoints]) -> None:
         self._here = here
         self._endpoints = endpoints
-        self._made: dict[str, tuple[GatewayEndpoints, Resource]] = {}
+        self._cache: dict[str, tuple[GatewayEndpoints, Resource]] = {}
 
     def __call__(self, resource: Resource) -> Resource:
         endpoints = self._endpoints.get(resource.name)
         if endpoints is None:
-            self._made.pop(resource.name, None)
+            self._cache.pop(resource.name, None)
             return resource
-        made = self._made.get(resource.name)
-        if made is None or made[0] is not endpoints:
+        cached = self._cache.get(resource.name)
+        if cached is None or cached[0] is not endpoints:
             from peerd.gateway.envoy_clusters import encode_endpoints  # only where there are gateways
 
-            made = self._made[resource.name] = (endpoints, encode_endpoints(ranked(endpoints, self._here)))
-        return made[1]
+            cached = self._cache[resource.name] = (endpoints, encode_endpoints(ranked(endpoints, self._here)))
+        return cached[1]

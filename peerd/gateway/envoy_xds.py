@@ -116,8 +116,8 @@ class Gateways:
                 ENDPOINT, name, None if members is None else envoy_clusters.encode_endpoints(members)
             )
         for name, listener in commit.gateway_listeners:
-            made = None if listener is None else envoy_listeners.encode_listener(listener)
-            yield ResourceChange(LISTENER, name, made)
+            resource = None if listener is None else envoy_listeners.encode_listener(listener)
+            yield ResourceChange(LISTENER, name, resource)
 
     def committed(self, commit: Commit) -> None:
         """Update the list of our gateways."""

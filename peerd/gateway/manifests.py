@@ -108,7 +108,7 @@ def workloads(
         if not isinstance(value, Mapping):
             raise ParameterError(f"{key}: is {value!r}; write the object's fields, as YAML")
     scaled = "horizontalPodAutoscaler" in parameters
-    made = {
+    bodies = {
         resources.SERVICE_ACCOUNT: {},
         resources.SERVICE: _service(gateway),
         resources.DEPLOYMENT: _deployment(
@@ -120,20 +120,20 @@ def workloads(
     }
     if scaled:
         target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": gateway.metadata.name}
-        made[resources.AUTOSCALER] = {"spec": {"scaleTargetRef": target, "minReplicas": 2}}
+        bodies[resources.AUTOSCALER] = {"spec": {"scaleTargetRef": target, "minReplicas": 2}}
     for key, resource in PARAMETERS.items():
-        if resource in made:
-            made[resource] = merge(_furnished(gateway, made[resource]), parameters.get(key, {}))
+        if resource in bodies:
+            bodies[resource] = merge(_furnished(gateway, bodies[resource]), parameters.get(key, {}))
     stated = (parameters.get("deployment", {}).get("spec") or {}).get("replicas")
     if left > _REPLICAS and not scaled and stated is None:
         kept = {"metadata": {"annotations": {REPLICAS_LEFT: str(left)}}, "spec": {"replicas": left}}
-        made[resources.DEPLOYMENT] = merge(made[resources.DEPLOYMENT], kept)
-    budget = made[resources.DISRUPTION_BUDGET].get("spec")
+        bodies[resources.DEPLOYMENT] = merge(bodies[resources.DEPLOYMENT], kept)
+    budget = bodies[resources.DISRUPTION_BUDGET].get("spec")
     if isinstance(budget, dict) and budget.get("minAvailable") is not None:
         budget.pop("maxUnavailable", None)  # only one of the two is allowed
     objects = {}
     names = {resources.SERVICE_ACCOUNT: gateway_service_account(gateway)}
-    for resource, tree in made.items():
+    for resource, tree in bodies.items():
         name = names.get(resource, gateway.metadata.name)
         ref = Ref(resource, gateway.metadata.namespace, name)
         # Last, so that no parameter can remove the labels that mark the object as ours.

@@ -196,18 +196,18 @@ def ensure_self_signed(directory: Path, organization: str, now: float) -> Path:
 
 def _make(directory: Path, organization: str, now: float) -> None:
     directory.parent.mkdir(parents=True, exist_ok=True)
-    made = Path(tempfile.mkdtemp(prefix=f".{directory.name}.", dir=directory.parent))  # 0700
+    temporary = Path(tempfile.mkdtemp(prefix=f".{directory.name}.", dir=directory.parent))  # 0700
     try:
         root = make_root(organization, now)
-        write_new(made, cacerts_files(root.certificate, root.key, (), (root.certificate,)))
-        _rename(made, directory)
+        write_new(temporary, cacerts_files(root.certificate, root.key, (), (root.certificate,)))
+        _rename(temporary, directory)
     finally:
-        shutil.rmtree(made, ignore_errors=True)
+        shutil.rmtree(temporary, ignore_errors=True)
 
 
-def _rename(made: Path, directory: Path) -> None:
+def _rename(temporary: Path, directory: Path) -> None:
     try:
-        made.rename(directory)  # atomic; it fails if the directory exists and is not empty
+        temporary.rename(directory)  # atomic; it fails if the directory exists and is not empty
     except OSError as error:
         if present_files(directory):
             return  # the other creator was first

@@ -42,13 +42,13 @@ def readable_revocation_lists(text: bytes) -> tuple[tuple[x509.CertificateRevoca
         lists = _read_all(text, b"X509 CRL", "revocation list", x509.load_der_x509_crl)
         return lists, "" if lists else f"no block BEGIN X509 CRL{_instead(text)}"
     except PemError as error:
-        found = []
+        readable = []
         for block in text.split(b"-----BEGIN X509 CRL-----")[1:]:
             body, end, _ = block.partition(b"-----END X509 CRL-----")
             with contextlib.suppress(ValueError, x509.InvalidVersion):
                 if end:
-                    found.append(x509.load_der_x509_crl(_der(body)))
-        return tuple(found), str(error)
+                    readable.append(x509.load_der_x509_crl(_der(body)))
+        return tuple(readable), str(error)
 
 
 def _read_all(text: bytes, label: bytes, name: str, load: Callable[[bytes], _Loaded]) -> tuple[_Loaded, ...]:

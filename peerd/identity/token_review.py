@@ -164,10 +164,10 @@ def read_status(status: _Status, audiences: Sequence[str]) -> VerifiedToken:
             f" expected {' or '.join(sorted(audiences))}"
         )
     user = status.user
-    found = account_of(user.username)
-    if found is None or _GROUP not in user.groups:
+    account = account_of(user.username)
+    if account is None or _GROUP not in user.groups:
         raise TokenRefusedError(f"the token's user {user.username!r} is not a service account")
-    return VerifiedToken(*found, _extra(user, "pod-name"), _extra(user, "pod-uid"))
+    return VerifiedToken(*account, _extra(user, "pod-name"), _extra(user, "pod-uid"))
 
 
 def _extra(user: _User, name: str) -> str:

@@ -170,16 +170,16 @@ def read_claims(
 
 
 def _account(claims: _Claims) -> VerifiedToken:
-    found = account_of(claims.sub)
-    if found is None:
+    account = account_of(claims.sub)
+    if account is None:
         raise TokenRefusedError(f"the token's subject {claims.sub!r} is not a service account")
     bound = claims.bound
     if bound is None or bound == _Bound():
-        return VerifiedToken(*found)
-    if (bound.namespace, bound.serviceaccount.name) != found:
+        return VerifiedToken(*account)
+    if (bound.namespace, bound.serviceaccount.name) != account:
         raise TokenRefusedError(
             f"the token's subject {claims.sub!r} contradicts its bound account"
             f" {bound.namespace}/{bound.serviceaccount.name}"
         )
     pod = bound.pod or _Named()
-    return VerifiedToken(*found, pod.name, pod.uid)
+    return VerifiedToken(*account, pod.name, pod.uid)

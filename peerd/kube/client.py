@@ -189,5 +189,5 @@ async def request_token(
         "metadata": {"namespace": namespace, "name": account},
         "spec": {"audiences": list(audiences), "expirationSeconds": seconds},
     }
-    made = await client.create(SERVICE_ACCOUNT, wanted, subresource="token")
-    return str(made["status"]["token"])
+    response = await client.create(SERVICE_ACCOUNT, wanted, subresource="token")
+    return str(response["status"]["token"])

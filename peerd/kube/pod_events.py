@@ -48,12 +48,12 @@ def read_pod_event(message: bytes) -> Event:
 
 
 def _event(type_: str, pod: pb.Pod) -> Event:
-    found = _pod(pod)
-    meta = found.metadata
+    converted = _pod(pod)
+    meta = converted.metadata
     if type_ not in {"ADDED", "MODIFIED", "DELETED"} or not meta.name:
         raise MalformedResponseError(f"an event {type_!r} of a Pod {meta.name!r}")
     head = ObjectVersion(ObjectKey(meta.namespace, meta.name), meta.uid, pod.metadata.resourceVersion)
-    return Event(type_, head, object=found)
+    return Event(type_, head, object=converted)
 
 
 def read_status(raw: bytes) -> bytes:

@@ -217,11 +217,11 @@ def syncz(snapshot: Snapshot) -> list[dict[str, Any]]:
 
 def _older_fields(types: Iterable[TypeView]) -> dict[str, str]:
     """Return what istiod also says of Envoys, and Kiali reads: `cluster_sent`, `cluster_acked` and so on."""
-    found: dict[str, str] = {}
+    nonces: dict[str, str] = {}
     for view in types:
         if name := _ENVOY_TYPES.get(view.type_url):
-            found |= {f"{name}_sent": view.sent, f"{name}_acked": view.acked}
-    return {field: nonce for field, nonce in found.items() if nonce}
+            nonces |= {f"{name}_sent": view.sent, f"{name}_acked": view.acked}
+    return {field: nonce for field, nonce in nonces.items() if nonce}
 
 
 def connections(snapshot: Snapshot) -> dict[str, Any]:

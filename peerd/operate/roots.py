@@ -65,15 +65,15 @@ def members(pages: Iterable[Sequence[Tree]]) -> tuple[Member, ...]:
     for page in pages:
         for position, row in enumerate(page):
             rank = 2 if position == 0 else int(bool(row["heard"]))
-            best, said = ranked.get(row["cluster"], (-1, []))
+            best, reports = ranked.get(row["cluster"], (-1, []))
             if rank > best:
-                said = []
+                reports = []
             if rank >= best:
-                ranked[row["cluster"]] = rank, [*said, _member(row)]
+                ranked[row["cluster"]] = rank, [*reports, _member(row)]
     chosen: list[Member] = []
-    for rank, said in ranked.values():
-        latest = [max(said, key=lambda each: each.unknown_since or 0.0)]
-        chosen += dict.fromkeys(said) if rank else latest
+    for rank, reports in ranked.values():
+        latest = [max(reports, key=lambda each: each.unknown_since or 0.0)]
+        chosen += dict.fromkeys(reports) if rank else latest
     return tuple(chosen)
 
 

@@ -126,7 +126,7 @@ class PeerLocations:
             self._known[gateway] = location
             self._gateways[location[0]].add(gateway)
         if location != before:
-            for cluster in dict.fromkeys(found[0] for found in (before, location) if found is not None):
+            for cluster in dict.fromkeys(each[0] for each in (before, location) if each is not None):
                 self._changed(cluster)
 
     def in_segment(self, cluster: str, segment: str) -> bool:

@@ -56,11 +56,11 @@ class Targets:
                 targets.setdefault((address, port), Target(address, port, announced))
         if not targets:
             raise OSError("; ".join(failures) or "the Gateway has no address; add one to spec.addresses")
-        found = sorted(targets.values(), key=lambda target: str(target) == self.refused)
-        if len(found) > PEER_ADDRESSES.value:
+        ordered = sorted(targets.values(), key=lambda target: str(target) == self.refused)
+        if len(ordered) > PEER_ADDRESSES.value:
             hit(PEER_ADDRESSES)
-            del found[PEER_ADDRESSES.value :]
-        return found
+            del ordered[PEER_ADDRESSES.value :]
+        return ordered
 
 
 def resolver_of_announced(resolve: Resolve, owner: Callable[[bytes], str]) -> Resolve:

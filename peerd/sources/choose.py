@@ -71,13 +71,13 @@ def _check_url(text: str) -> str:
 
 
 def _load(name: str) -> Callable[[str], AsyncIterator[Sequence[Any]]]:
-    found = {each.name: each for each in entry_points(group=PLUGINS)}
+    plugins = {each.name: each for each in entry_points(group=PLUGINS)}
     shown = f"plugin:{name}"
-    if name not in found:
-        known = f"use one of {', '.join(sorted(found))}" if found else "install it next to peerd"
+    if name not in plugins:
+        known = f"use one of {', '.join(sorted(plugins))}" if plugins else "install it next to peerd"
         raise ConfigError("--source", shown, "there is no such plug-in", known)
     try:
-        feed: Callable[[str], AsyncIterator[Sequence[Any]]] = found[name].load()
+        feed: Callable[[str], AsyncIterator[Sequence[Any]]] = plugins[name].load()
     except Exception as error:
         raise ConfigError("--source", shown, f"cannot be loaded: {error}", "correct the plug-in") from error
     return feed

@@ -56,13 +56,13 @@ class FeedSource:
 
     async def _take(self, documents: Sequence[Any], sink: Sink) -> None:
         """Send what differs from the last answer."""
-        found, after, changes = await asyncio.to_thread(self._compare, documents)
-        unknown = (each.diagnostic(self._name) for each in found.unknown)
-        problems = (*found.diagnostics, *unknown)
+        collected, after, changes = await asyncio.to_thread(self._compare, documents)
+        unknown = (each.diagnostic(self._name) for each in collected.unknown)
+        problems = (*collected.diagnostics, *unknown)
         if self._manifest.objects and not after.objects:
             self._report(sink, "has no objects any more; if that is right, restart peerd", *problems)
             return
-        if found.diagnostics and not after.objects:  # an error message: clients must keep what they have
+        if collected.diagnostics and not after.objects:  # an error message: clients must keep what they have
             self._report(sink, "has no objects that peerd reads", *problems)
             return
         if changes:
@@ -76,14 +76,14 @@ class FeedSource:
     def _compare(self, documents: Sequence[Any]) -> tuple[Manifest, Manifest, list[ObjectChange]]:
         """Return what is in *documents*, the same with last good objects, and what changes."""
         before = self._manifest
-        found = collect(self._name, documents, self._clock.time(), before.created)
-        after = with_last_good_objects(found, before)
+        collected = collect(self._name, documents, self._clock.time(), before.created)
+        after = with_last_good_objects(collected, before)
         changes = [
             ObjectChange(*key, after.objects.get(key))
             for key in sorted(before.objects.keys() | after.objects.keys())
             if before.objects.get(key) != after.objects.get(key)
         ]
-        return found, after, changes
+        return collected, after, changes
 
     def _report(self, sink: Sink, problem: str, *others: Diagnostic) -> None:
         if self._manifest.objects:

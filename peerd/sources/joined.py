@@ -71,9 +71,9 @@ class _Part:
         self._number = number
 
     def apply(self, changes: Sequence[ObjectChange]) -> None:
-        found = [made for each in changes if (made := self._joined.put(self._number, each)) is not None]
-        if found:
-            self._joined.sink.apply(found)
+        joined = [change for each in changes if (change := self._joined.put(self._number, each)) is not None]
+        if joined:
+            self._joined.sink.apply(joined)
 
     def apply_generated(self, changes: Sequence[GeneratedChange]) -> None:
         self._joined.sink.apply_generated(changes)

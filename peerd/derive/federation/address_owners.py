@@ -59,9 +59,9 @@ class AddressOwners:
         self._workloads = engine.index(
             "local workloads by address",
             workloads,
-            lambda _uid, found: () if ENTRY in found.uid else found.addresses,
+            lambda _uid, workload: () if ENTRY in workload.uid else workload.addresses,
         )
-        self._nodes = engine.index("nodes by address", node_ips, lambda _name, found: found)
+        self._nodes = engine.index("nodes by address", node_ips, lambda _name, ips: ips)
         self._allocated = allocated
         self._gateways = engine.index("configured gateways by address", gateways.table, _configured)
         # Sums, because thousands of endpoints may have one address: each change then costs the same.
@@ -69,10 +69,10 @@ class AddressOwners:
         claims = engine.index(
             "claims by address",
             engine.derive("claimed addresses", sums, _claimant),
-            lambda key, _found: (key[0],),
+            lambda key, _claim: (key[0],),
         )
         self._claimants = engine.derive(
-            "claimants of addresses", claims, lambda _c, _k, found: tuple(nsmallest(2, found))
+            "claimants of addresses", claims, lambda _c, _k, claimants: tuple(nsmallest(2, claimants))
         )
 
     def is_ours(self, ctx: Context, address: NetworkAddress, claimant: Claimant) -> bool:
@@ -85,7 +85,7 @@ class AddressOwners:
         entries = (ctx.get(first, address) for first in self._entries)
         return bool(
             any(entry is not None and entry[0] < claimant.created for entry in entries)
-            or any(found.network == address.network for found in ctx.find(self._workloads, ip))
+            or any(workload.network == address.network for workload in ctx.find(self._workloads, ip))
             or (is_on_our_network and ctx.find(self._nodes, ip))
             or ctx.find(self._services, address)
             or (is_on_our_network and ctx.get(self._allocated, ip) is not None)
@@ -97,22 +97,22 @@ class AddressOwners:
         return ctx.get(self._claimants, address) or ()
 
 
-def _configured(_key: tuple[str, str, int], found: NetworkGateway) -> tuple[NetworkAddress, ...]:
+def _configured(_key: tuple[str, str, int], gateway: NetworkGateway) -> tuple[NetworkAddress, ...]:
     """Return the address of a gateway, if our own object has it."""
-    destination = found.address.destination
-    return (destination,) if isinstance(destination, NetworkAddress) and not found.address_from_peer else ()
+    destination = gateway.address.destination
+    return (destination,) if isinstance(destination, NetworkAddress) and not gateway.address_from_peer else ()
 
 
-def _claims(_key: object, found: Candidate | NetworkGateway) -> Iterable[tuple[_Claim, int]]:
-    if isinstance(found, Candidate):
-        for address in dict.fromkeys(found.workload.addresses):
-            yield (NetworkAddress(found.workload.network, address), found.claimant), 1
-    elif found.address_from_peer and isinstance(found.address.destination, NetworkAddress):
-        yield (found.address.destination, claimant_of(found)), 1
+def _claims(_key: object, source: Candidate | NetworkGateway) -> Iterable[tuple[_Claim, int]]:
+    if isinstance(source, Candidate):
+        for address in dict.fromkeys(source.workload.addresses):
+            yield (NetworkAddress(source.workload.network, address), source.claimant), 1
+    elif source.address_from_peer and isinstance(source.address.destination, NetworkAddress):
+        yield (source.address.destination, claimant_of(source)), 1
 
 
-def claimant_of(found: NetworkGateway) -> Claimant:
-    return Claimant(found.created or "~", str(found.gateway), found.cluster)
+def claimant_of(gateway: NetworkGateway) -> Claimant:
+    return Claimant(gateway.created or "~", str(gateway.gateway), gateway.cluster)
 
 
 def _claimant(_ctx: Context, key: _Claim, total: Total) -> Claimant | None:

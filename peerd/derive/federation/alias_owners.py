@@ -58,7 +58,7 @@ class AliasOwners:
             ),
             lambda _key, claim: (claim.definition.host,),
         )
-        self._owners = engine.derive("owners of aliases", claims, lambda _c, _k, found: _owner(found))
+        self._owners = engine.derive("owners of aliases", claims, lambda _c, _k, rivals: _owner(rivals))
         self.definitions = engine.derive_many("definitions of aliases", claims, _owner_definitions)
         self.diagnostics = engine.derive_many("conflicts of aliases", claims, _conflicts)
 
@@ -71,21 +71,21 @@ class AliasOwners:
         namespace = service.partition("/")[0]
         return tuple(f"{namespace}/{alias}" for alias in aliases if ctx.get(self._owners, alias) == service)
 
-    def _peer_claims(self, ctx: Context, key: tuple[str, str], found: Import) -> dict[_ClaimKey, Claim]:
-        if not found.aliases:
+    def _peer_claims(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[_ClaimKey, Claim]:
+        if not imported.aliases:
             return {}
         gateway = ctx.get(self._gateways.remote, key[0])
         linked = "" if gateway is None else gateway.metadata.creation_timestamp
-        return _claims(linked or "~", definition_of(found), found.aliases)
+        return _claims(linked or "~", definition_of(imported), imported.aliases)
 
 
-def age_rank(found: Definition | FederatedService) -> tuple[str, str]:
+def age_rank(service: Definition | FederatedService) -> tuple[str, str]:
     """Return the rank of a service within its cluster: the oldest first, then by namespace and name."""
-    return found.created or "~", f"{found.namespace}/{found.name}"
+    return service.created or "~", f"{service.namespace}/{service.name}"
 
 
-def _own_claims(_ctx: Context, _key: str, found: ScopedService) -> dict[_ClaimKey, Claim]:
-    return {} if found.definition is None else _claims("", found.definition, found.aliases)
+def _own_claims(_ctx: Context, _key: str, scoped: ScopedService) -> dict[_ClaimKey, Claim]:
+    return {} if scoped.definition is None else _claims("", scoped.definition, scoped.aliases)
 
 
 def _claims(linked: str, service: Definition, aliases: tuple[str, ...]) -> dict[_ClaimKey, Claim]:

@@ -19,12 +19,12 @@ def clusterset_host(name: str, namespace: str) -> str:
     return f"{name}.{namespace}.{DOMAIN}"
 
 
-def all_ports(found: Iterable[tuple[FederatedPort, ...]]) -> tuple[FederatedPort, ...]:
+def all_ports(port_lists: Iterable[tuple[FederatedPort, ...]]) -> tuple[FederatedPort, ...]:
     """Return the ports of all clusters, the oldest first. Neither a name nor a number occurs twice."""
     ports: list[FederatedPort] = []
     names: set[str] = set()
     numbers: set[int] = set()
-    for port in (port for each in found for port in each):
+    for port in (port for each in port_lists for port in each):
         if port.name not in names and port.number not in numbers:
             ports.append(port)
             names.add(port.name)

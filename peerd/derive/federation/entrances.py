@@ -26,7 +26,7 @@ _Address = TypeVar("_Address")
 
 def hbone_port(gateway: Gateway) -> int:
     """Return the port of the first HBONE listener, or 0."""
-    return next((found.port for found in gateway.spec.listeners if found.protocol == "HBONE"), 0)
+    return next((listener.port for listener in gateway.spec.listeners if listener.protocol == "HBONE"), 0)
 
 
 def sidecar_port(gateway: Gateway) -> int:
@@ -34,9 +34,9 @@ def sidecar_port(gateway: Gateway) -> int:
     port = gateway.metadata.labels.get(labels.GATEWAY_PORT, SIDECAR_PORT)
     return next(
         (
-            found.port
-            for found in gateway.spec.listeners
-            if (found.protocol, str(found.port)) == ("TLS", port)
+            listener.port
+            for listener in gateway.spec.listeners
+            if (listener.protocol, str(listener.port)) == ("TLS", port)
         ),
         0,
     )
@@ -68,7 +68,7 @@ def select_addresses(addresses: Sequence[_Address], limit: int, home: str = "") 
 
 def xds_port(gateway: Gateway) -> int:
     """Return the port of the listener `xds-tls`, or 15012."""
-    return next((found.port for found in gateway.spec.listeners if found.name == XDS_LISTENER), XDS_PORT)
+    return next((each.port for each in gateway.spec.listeners if each.name == XDS_LISTENER), XDS_PORT)
 
 
 class Entrances(Record, frozen=True):

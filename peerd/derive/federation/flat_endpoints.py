@@ -72,13 +72,13 @@ class FlatEndpoints:
         peer = key[0]
         gateway = ctx.get(self._gateways.remote, peer)
         imports = [
-            (found, entry)
+            (imported, entry)
             for entry in workload.services
-            if (found := self._import(ctx, peer, entry)) is not None and _is_allowed(workload, found)
+            if (imported := self._import(ctx, peer, entry)) is not None and _is_allowed(workload, imported)
         ]
         if gateway is None or not imports:
             return None
-        services = [joined for found, entry in imports for joined in self._services(ctx, found, entry)]
+        services = [joined for imported, entry in imports for joined in self._services(ctx, imported, entry)]
         if not services:
             return None
         first = imports[0][0]
@@ -109,18 +109,23 @@ class FlatEndpoints:
         A service behind a waypoint is left out: calls must go through the peer's gateway to the waypoint.
         """
         namespace, _, host = entry.service.partition("/")
-        found = ctx.get(self._global_services.imports, (peer, f"{namespace}/{host.partition('.')[0]}"))
-        if found is None or found.key != entry.service or not found.origin.flat or found.service.waypoint:
+        imported = ctx.get(self._global_services.imports, (peer, f"{namespace}/{host.partition('.')[0]}"))
+        if (
+            imported is None
+            or imported.key != entry.service
+            or not imported.origin.flat
+            or imported.service.waypoint
+        ):
             return None
-        return found
+        return imported
 
-    def _services(self, ctx: Context, found: Import, entry: ServicePorts) -> list[ServicePorts]:
+    def _services(self, ctx: Context, imported: Import, entry: ServicePorts) -> list[ServicePorts]:
         """Return the Services here that lead to the endpoint, with the endpoint's own targets (§3.3)."""
         targets = {port.service_port: port.target_port or port.service_port for port in entry.ports}
-        services = self._global_services.served_names(ctx, found)
-        key = (found.origin.peer, found.service.resource_name)
+        services = self._global_services.served_names(ctx, imported)
+        key = (imported.origin.peer, imported.service.resource_name)
         if ctx.get(self._global_services.taken_over, key) is not None:
-            services += self._global_services.served_local_name(ctx, found)
+            services += self._global_services.served_local_name(ctx, imported)
         return [
             ServicePorts(
                 served.service,
@@ -180,7 +185,7 @@ class FlatEndpoints:
                 text = f"{conflict} this cluster also has; only ours are used"
                 problems.update(keyed((warning(where, field, text, fix),), "flat"))
             claimants = self._owners.claimants(ctx, address)
-            other = next((found for found in claimants if found.gateway != own.claimant.gateway), None)
+            other = next((each for each in claimants if each.gateway != own.claimant.gateway), None)
             if other is not None:
                 text = (
                     f"{conflict} {other.cluster} also has; only those of {claimants[0].cluster} are used,"
@@ -190,12 +195,12 @@ class FlatEndpoints:
         return problems
 
 
-def _is_allowed(workload: Workload, found: Import) -> bool:
+def _is_allowed(workload: Workload, imported: Import) -> bool:
     """Return whether a peer may send this endpoint for its service (decision D23)."""
     return (
-        workload.cluster_id == found.origin.cluster
-        and (workload.trust_domain or "cluster.local") == found.origin.trust_domain
-        and workload.namespace == found.service.namespace
+        workload.cluster_id == imported.origin.cluster
+        and (workload.trust_domain or "cluster.local") == imported.origin.trust_domain
+        and workload.namespace == imported.service.namespace
     )
 
 

@@ -84,12 +84,12 @@ def _is_candidate(workload: Workload, local: str) -> bool:
 
 def _own_ports(workload: Workload, entry: ServicePorts, name: ExportedName) -> tuple[Port, ...]:
     """Return the ports of our own Service. Those of the global name may come from peers, so we send none."""
-    local = (found.ports for found in workload.services if found.service == name.local)
+    local = (entry.ports for entry in workload.services if entry.service == name.local)
     return next(local, entry.ports)
 
 
-def _exported_name(_ctx: Context, _key: str, found: ScopedService) -> dict[str, ExportedName]:
-    service, definition = found.info.service, found.definition
+def _exported_name(_ctx: Context, _key: str, scoped: ScopedService) -> dict[str, ExportedName]:
+    service, definition = scoped.info.service, scoped.definition
     if definition is None or service.waypoint is not None or service.weighted_waypoints:
         return {}
     return {definition.key: ExportedName(definition.scope, f"{service.namespace}/{service.hostname}")}

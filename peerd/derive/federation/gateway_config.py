@@ -77,13 +77,13 @@ def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
         ListenerKind.PEERS: exposed_port(gateway),
         ListenerKind.SIDECARS: sidecar_port(gateway),
     }
-    found = (
+    configured = (
         GatewayListener(str(gateway.key), kind, address, port)
         for kind, port in ports.items()
         if port
         for address in dict.fromkeys(addresses)
     )
-    return {listener.name: listener for listener in found}
+    return {listener.name: listener for listener in configured}
 
 
 class PortEndpoints(Record, frozen=True):
@@ -137,15 +137,15 @@ class GatewayConfig:
         self._mesh = mesh
         self._global_services = global_services
         own = engine.derive("configured gateways", gateways, self._own_gateway)
-        self.gateways = engine.derive("own gateways", own, lambda _ctx, _key, found: _account(found))
+        self.gateways = engine.derive("own gateways", own, lambda _ctx, _key, gateway: _account(gateway))
         self.listeners = engine.derive_many(
-            "gateway listeners", own, lambda _ctx, _key, found: listeners(found)
+            "gateway listeners", own, lambda _ctx, _key, gateway: listeners(gateway)
         )
-        by_alias = engine.index("exports by alias", exports, lambda _key, found: found.aliases)
+        by_alias = engine.index("exports by alias", exports, lambda _key, export: export.aliases)
         self._alias_owners = engine.derive(
             "exports that own an alias",
             by_alias,
-            lambda _ctx, _alias, found: min(found, key=age_rank).resource_name,
+            lambda _ctx, _alias, services: min(services, key=age_rank).resource_name,
         )
         # Only endpoints of global names, and waypoints: a gateway costs other Pods nothing.
         local = f".svc.{settings.domain}"
@@ -164,11 +164,11 @@ class GatewayConfig:
         self.endpoints = engine.derive_many(
             "gateway endpoints",
             ports,
-            lambda _ctx, _key, found: {entry.name: entry for entry in found.endpoints},
+            lambda _ctx, _key, exported: {entry.name: entry for entry in exported.endpoints},
         )
         # Names change less often than endpoints, and a service may have thousands.
         self._endpoint_names = engine.derive(
-            "names of gateway endpoints", ports, lambda _ctx, _key, found: found.names
+            "names of gateway endpoints", ports, lambda _ctx, _key, exported: exported.names
         )
         self.clusters = engine.derive_many(
             "gateway clusters", exports, self._clusters, joined=(self._endpoint_names,)
@@ -259,7 +259,7 @@ class GatewayConfig:
         if isinstance(destination, NamespacedHostname):
             services = [f"{destination.namespace}/{destination.hostname}"]
         else:
-            services = [found.key for found in ctx.find(self._global_services.by_address, destination)]
+            services = [service.key for service in ctx.find(self._global_services.by_address, destination)]
             if not services:
                 # The address is the waypoint itself: a Pod, or outside the cluster.
                 return [Member(destination.address, waypoint.hbone_mtls_port)]

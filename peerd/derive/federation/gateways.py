@@ -216,16 +216,16 @@ class NetworkGateways:
         self, ctx: Context, _key: str, gateway: Gateway
     ) -> dict[tuple[str, str, int], NetworkGateway]:
         meta = gateway.metadata
-        found = self._find_gateways(ctx, gateway, spare=False)
+        gateways = self._find_gateways(ctx, gateway, spare=False)
         # The position keeps the order of the addresses: the first one is used (golden README, quirks).
-        return {(meta.namespace, meta.name, position): entry for position, entry in enumerate(found)}
+        return {(meta.namespace, meta.name, position): entry for position, entry in enumerate(gateways)}
 
     def _probed(
         self, ctx: Context, _key: str, gateway: Gateway
     ) -> dict[tuple[str, str, str], NetworkGateway]:
         meta = gateway.metadata
-        found = self._find_gateways(ctx, gateway, spare=True)
-        return {(meta.namespace, meta.name, address_text(entry)): entry for entry in reversed(found)}
+        gateways = self._find_gateways(ctx, gateway, spare=True)
+        return {(meta.namespace, meta.name, address_text(entry)): entry for entry in reversed(gateways)}
 
     def _find(self, ctx: Context, network: str) -> GatewayAddress | None:
         """Prefer a Gateway with a label for the network; else the oldest one whose peer names it.

@@ -116,14 +116,12 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
     oldest = _oldest(definitions)
     # Mostly sorted already: to sort 2,000 of a set takes ten times as long.
     identities = tuple(sorted(dict.fromkeys(chain.from_iterable(map(_IDENTITIES, definitions)))))
-    own = next((found for found in definitions if not found.peer), None)
+    own = next((each for each in definitions if not each.peer), None)
     port_lists = _without_repeats(definitions, _PORTS)
     numbers = (frozenset(port.number for port in ports) for ports in port_lists)
     ports = oldest.ports
     if len(port_lists) > 1 and oldest.host.endswith(_CLUSTERSET):
-        ports = all_ports(
-            map(_PORTS, sorted(definitions, key=lambda found: (not found.created, *_AGE(found))))
-        )
+        ports = all_ports(map(_PORTS, sorted(definitions, key=lambda each: (not each.created, *_AGE(each)))))
     return GlobalName(
         host=oldest.host,
         name=oldest.name,
@@ -133,7 +131,7 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
         identities=oldest.identities if identities == oldest.identities else identities,  # one copy
         common_ports=shared(frozenset.intersection(*numbers)),
         own=own is not None,
-        peers=any(found.peer for found in definitions),
+        peers=any(definition.peer for definition in definitions),
         is_alias=oldest.is_alias,
         headless=oldest.headless,
         affinity_seconds=oldest.affinity_seconds,
@@ -150,7 +148,7 @@ def conflicts_of(definitions: tuple[Definition, ...]) -> tuple[Diagnostic, ...]:
 
 
 def _oldest(definitions: tuple[Definition, ...]) -> Definition:
-    return min([found for found in definitions if found.created] or definitions, key=_AGE)
+    return min([each for each in definitions if each.created] or definitions, key=_AGE)
 
 
 def _without_repeats(definitions: Iterable[Definition], value: Callable[[Definition], object]) -> list[Any]:
@@ -172,7 +170,7 @@ def _conflicts(
             key=lambda other: (other[0].created or "~", other[0].cluster, other[0].peer),
         )
         if others:
-            differing = ", ".join(f"{text} in cluster {found.cluster}" for found, text in others)
+            differing = ", ".join(f"{text} in cluster {definition.cluster}" for definition, text in others)
             yield warning(
                 f"{own.source}/{own.namespace}/{own.name}",
                 field,
@@ -191,16 +189,16 @@ def _differing(
     """Yield the definitions that differ from *expected*, with their text. Equal neighbours share one text."""
     last: object = None
     text = expected
-    for found in definitions:
-        current = value(found)
+    for definition in definitions:
+        current = value(definition)
         if current != last:
-            last, text = current, describe(found)
+            last, text = current, describe(definition)
         if text != expected:
-            yield found, text
+            yield definition, text
 
 
-def _describe_ports(found: Definition) -> str:
-    ports = sorted(found.ports, key=lambda port: port.number)
+def _describe_ports(definition: Definition) -> str:
+    ports = sorted(definition.ports, key=lambda port: port.number)
     return ", ".join(f"{port.number}/{port.protocol}" for port in ports) or "no port"
 
 
@@ -209,12 +207,12 @@ _MUST_AGREE: tuple[tuple[str, Callable[[Definition], object], Callable[[Definiti
     (
         "spec.trafficDistribution",
         attrgetter("distribution"),
-        lambda found: found.distribution or "no distribution",
+        lambda definition: definition.distribution or "no distribution",
     ),
     (
         "metadata.labels[solo.io/service-scope]",
         attrgetter("scope"),
-        lambda found: f"scope {found.scope.value}",
+        lambda definition: f"scope {definition.scope.value}",
     ),
 )
 
@@ -222,12 +220,12 @@ _EXPORTS_MUST_AGREE: tuple[tuple[str, Callable[[Definition], object], Callable[[
     (
         "spec.clusterIP",
         attrgetter("headless"),
-        lambda found: "no cluster IP" if found.headless else "a cluster IP",
+        lambda definition: "no cluster IP" if definition.headless else "a cluster IP",
     ),
     (
         "spec.sessionAffinity",
         attrgetter("affinity_seconds"),
-        lambda found: f"a session affinity of {found.affinity_seconds} s",
+        lambda definition: f"a session affinity of {definition.affinity_seconds} s",
     ),
 )
 """The same for names that ServiceExports made."""
@@ -251,7 +249,7 @@ def target_port(port: FederatedPort, own: ServiceInfo | None) -> int:
     """Return the target of a port: that of our own Service, else the exporter's, else the port itself."""
     ports = () if own is None else own.service.ports
     default = port.target or port.number
-    return next((found.target_port for found in ports if found.service_port == port.number), default)
+    return next((each.target_port for each in ports if each.service_port == port.number), default)
 
 
 def global_service(

@@ -128,14 +128,14 @@ class GlobalServices:
             "definitions by name",
             (
                 engine.derive_many("our definitions", self.scoped, _own_definition),
-                engine.derive("peers' definitions", described, lambda _c, _k, found: definition_of(found)),
+                engine.derive("peers' definitions", described, lambda _c, _k, each: definition_of(each)),
                 self.taken_over,
                 self._aliases.definitions,
             ),
-            lambda _key, found: (found.key,),
+            lambda _key, definition: (definition.key,),
         )
         # These include local names that are taken over.
-        self.names = engine.derive("global names", self.definitions, lambda _ctx, _key, found: merge(found))
+        self.names = engine.derive("global names", self.definitions, lambda _ctx, _key, group: merge(group))
         self.wire = engine.derive("global services", self.names, self._service, joined=(hostnames.table,))
         self.local_wire = engine.derive("local services", hostnames.table, self._local)
         # Thousands of remote endpoints look at ports, which stay when identities change.
@@ -161,7 +161,7 @@ class GlobalServices:
             engine.derive_many(
                 "namespace scope diagnostics",
                 namespaces,
-                lambda _ctx, name, found: keyed(check_labels(f"Namespace/{name}", found.labels), "scope"),
+                lambda _ctx, name, facts: keyed(check_labels(f"Namespace/{name}", facts.labels), "scope"),
             ),
             engine.derive_many("conflict diagnostics", self.names, _conflicts),
             self._aliases.diagnostics,
@@ -189,17 +189,17 @@ class GlobalServices:
             default = "PreferNetwork" if policy.requested else "Any"
         return name.distribution if is_distribution(name.distribution) else default
 
-    def served_names(self, ctx: Context, found: Import) -> list[ServicePorts]:
+    def served_names(self, ctx: Context, imported: Import) -> list[ServicePorts]:
         """Return the Services of an import's global name and aliases, with all ports that they have.
 
         A name that a user's ServiceEntry has is not among them.
         """
-        keys = (found.key, *self.owned_aliases(ctx, found.service.resource_name, found.aliases))
+        keys = (imported.key, *self.owned_aliases(ctx, imported.service.resource_name, imported.aliases))
         return [ports for key in keys if (ports := ctx.get(self.ports, key)) is not None]
 
-    def served_local_name(self, ctx: Context, found: Import) -> list[ServicePorts]:
+    def served_local_name(self, ctx: Context, imported: Import) -> list[ServicePorts]:
         """Return the Service of the local name of an import that is taken over, with all its ports."""
-        key = f"{found.service.namespace}/{found.service.local_host}"
+        key = f"{imported.service.namespace}/{imported.service.local_host}"
         ports = ctx.get(self.local_ports, key) or ctx.get(self.ports, key)
         return [] if ports is None else [ports]
 
@@ -303,32 +303,34 @@ class GlobalServices:
         problem = warning(f"{info.source}/{info.object}", f"spec.hosts[{host}]", text, fix)
         return keyed((problem,), "shared")
 
-    def _membership(self, ctx: Context, _key: str, found: ScopedService) -> dict[str, tuple[Membership, ...]]:
-        definition = found.definition
+    def _membership(
+        self, ctx: Context, _key: str, scoped: ScopedService
+    ) -> dict[str, tuple[Membership, ...]]:
+        definition = scoped.definition
         if definition is None:
             return {}
-        aliases = self.owned_aliases(ctx, f"{definition.namespace}/{definition.name}", found.aliases)
+        aliases = self.owned_aliases(ctx, f"{definition.namespace}/{definition.name}", scoped.aliases)
         keys = (definition.key, *aliases)
         services = [service for key in keys if (service := ctx.get(self.wire, key)) is not None]
         if not services:
             return {}
         return {
-            found.info.key: tuple(
+            scoped.info.key: tuple(
                 Membership(service.resource_name, frozenset(port.service_port for port in service.ports))
                 for service in services
             )
         }
 
 
-def _own_definition(_ctx: Context, key: str, found: ScopedService) -> dict[tuple[str, str], Definition]:
-    return {} if found.definition is None else {("", key): found.definition}
+def _own_definition(_ctx: Context, key: str, scoped: ScopedService) -> dict[tuple[str, str], Definition]:
+    return {} if scoped.definition is None else {("", key): scoped.definition}
 
 
-def _conflicts(_ctx: Context, _key: str, found: GlobalName) -> dict[str, Diagnostic]:
+def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
     """Report the conflicts of a name. Those of its aliases would be the same."""
-    if found.is_alias:
+    if name.is_alias:
         return {}
-    return keyed(found.diagnostics, f"conflict {found.host}")
+    return keyed(name.diagnostics, f"conflict {name.host}")
 
 
 def _ports(_ctx: Context, key: str, service: WireService) -> ServicePorts:

@@ -157,27 +157,27 @@ class Imports:
     def _import(self, ctx: Context, key: tuple[str, str], service: FederatedService) -> Import | None:
         """Return what is imported, unless the same service comes through a preferred link."""
         source = ctx.get(self._sources, key[0])
-        found = self._accept(ctx, source, service)
-        if source is None or found is None:
+        imported = self._accept(ctx, source, service)
+        if source is None or imported is None:
             return None
         for gateway in source.preferred:
             other = ctx.get(self._received, (gateway, key[1]))
             if other is not None and self._accept(ctx, ctx.get(self._sources, gateway), other) is not None:
                 return None
-        return found
+        return imported
 
     def _accept(self, ctx: Context, source: Source | None, service: FederatedService) -> Import | None:
-        found = None if source is None else accept(source, service, self._settings.system_namespace)
+        imported = None if source is None else accept(source, service, self._settings.system_namespace)
         # Only clusters of one segment share aliases.
-        if source is None or found is None or not service.aliases or not source.same_segment:
-            return found
+        if source is None or imported is None or not service.aliases or not source.same_segment:
+            return imported
         aliases = accept_aliases(
             (*self._own_templates, *self._segments.templates(ctx)),
             TemplateValues(service.name, service.namespace),
             service.aliases,
             reserved=(self._settings.domain, self._segments.of(ctx).domain),
         )
-        return msgspec.structs.replace(found, aliases=aliases)
+        return msgspec.structs.replace(imported, aliases=aliases)
 
 
 def source_of(
@@ -249,16 +249,16 @@ def same_description(old: Import, new: Import) -> bool:
     return new == msgspec.structs.replace(old, origin=origin, service=service)
 
 
-def definition_of(found: Import) -> Definition:
+def definition_of(imported: Import) -> Definition:
     """Return how a peer defines its global name."""
-    service = found.service
+    service = imported.service
     return Definition(
-        key=found.key,
+        key=imported.key,
         host=service.global_host,
         name=service.name,
         namespace=service.namespace,
-        cluster=found.origin.cluster,
-        peer=found.origin.peer,
+        cluster=imported.origin.cluster,
+        peer=imported.origin.peer,
         ports=shared(service.ports),  # thousands of clusters have the same: comparing them is free then
         distribution=service.distribution,
         scope=service.scope,

@@ -41,15 +41,15 @@ class NameStatus:
         self._sidecar_port = sidecar_port
         sums = engine.aggregate("sums of unreachable endpoints", (without_ztunnel,), _unreachable_owners)
         owners = engine.derive("owners of unreachable endpoints", sums, _owner)
-        self._unreachable = engine.index("unreachable owners", owners, lambda key, _found: (key[0],))
+        self._unreachable = engine.index("unreachable owners", owners, lambda key, _name: (key[0],))
         self.table = engine.derive("status of names", global_services.definitions, self._status)
 
     def _status(self, ctx: Context, _key: str, definitions: tuple[Definition, ...]) -> FederatedName:
         first = definitions[0]
         service = f"{first.namespace}/{first.name}"
         # Only a Service has such a status, not a ServiceEntry.
-        own = any(not found.peer and found.source == SERVICE for found in definitions)
-        clusters = sorted({found.cluster for found in definitions if found.peer})
+        own = any(not each.peer and each.source == SERVICE for each in definitions)
+        clusters = sorted({each.cluster for each in definitions if each.peer})
         scoped = ctx.get(self._global_services.scoped, service) if own else None
         unreachable: tuple[tuple[str, bool], ...] = ()
         if scoped is not None and scoped.info.service.waypoint is None:

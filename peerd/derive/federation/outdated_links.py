@@ -100,9 +100,9 @@ def _names(old: Sequence[HostPort], new: Sequence[DataPlaneAddress], *, control:
 
 
 def _text(names: Iterable[str]) -> str:
-    found = list(dict.fromkeys(names))
-    more = [f"{len(found) - _NAMED} more"] if len(found) > _NAMED else []
-    return ", ".join((*found[:_NAMED], *more))
+    unique = list(dict.fromkeys(names))
+    more = [f"{len(unique) - _NAMED} more"] if len(unique) > _NAMED else []
+    return ", ".join((*unique[:_NAMED], *more))
 
 
 def _fix(link: Link, old: str, new: str, first: DataPlaneAddress) -> str:

@@ -45,14 +45,14 @@ class Outside:
         self._mesh = mesh
         self._namespaces = namespaces
         machines = engine.derive("machines in other networks", entries, self._network)
-        all_machines = engine.index("all machines in other networks", machines, lambda _key, _found: (ONLY,))
+        all_machines = engine.index("all machines in other networks", machines, lambda _key, _name: (ONLY,))
         self._networks = engine.derive(
-            "networks of machines", all_machines, lambda _ctx, _key, found: _networks(found)
+            "networks of machines", all_machines, lambda _ctx, _key, names: _networks(names)
         )
         self._networks.common = True  # every global service looks at it
         self._entrances = engine.derive("own entrance for machines", info, self._own_entrance)
         self.gateways = engine.derive_many(
-            "own gateways for machines", self._entrances, lambda _ctx, _key, found: found.workloads
+            "own gateways for machines", self._entrances, lambda _ctx, _key, entrance: entrance.workloads
         )
 
     def gateway(self, ctx: Context, network: str) -> GatewayAddress | None:
@@ -84,9 +84,9 @@ class Outside:
                 addresses=(
                     *service.addresses,
                     *(
-                        NetworkAddress(network, found.address)
+                        NetworkAddress(network, own.address)
                         for network in networks.names
-                        for found in service.addresses
+                        for own in service.addresses
                     ),
                 ),
                 subject_alt_names=tuple(sorted({*service.subject_alt_names, *identities})),
@@ -107,29 +107,29 @@ class Outside:
         if ctx.get(self._networks, ONLY) is None:
             return None
         gateways = []
-        for found in info.addresses:
-            ip = parse_address(found.value)
+        for address in info.addresses:
+            ip = parse_address(address.value)
             gateways.append(
                 NetworkGateway(
                     network=info.network,
                     address=GatewayAddress(
-                        NamespacedHostname(info.gateway_namespace, found.value)
+                        NamespacedHostname(info.gateway_namespace, address.value)
                         if ip is None
                         else NetworkAddress(info.network, ip),
-                        found.port,
+                        address.port,
                     ),
                     namespace=info.gateway_namespace,
                     service_account=info.gateway_service_account,
                     trust_domain="" if info.trust_domain == "cluster.local" else info.trust_domain,
                     gateway=ObjectKey(info.gateway_namespace, ""),
-                    value=found.value,
+                    value=address.value,
                     cluster=info.cluster,
                 )
             )
         if not gateways:
             return None
-        made = (gateway_workload(gateway) for gateway in gateways)
-        return _Entrance(gateways[0].address, {workload.uid: workload for workload in made})
+        workloads = (gateway_workload(gateway) for gateway in gateways)
+        return _Entrance(gateways[0].address, {workload.uid: workload for workload in workloads})
 
 
 class _Entrance(Record, frozen=True):
@@ -139,8 +139,8 @@ class _Entrance(Record, frozen=True):
     workloads: dict[str, Workload]
 
 
-def _networks(found: tuple[str, ...]) -> Networks:
-    names = sorted(set(found))
+def _networks(networks: tuple[str, ...]) -> Networks:
+    names = sorted(set(networks))
     if len(names) > MACHINE_NETWORKS.value:
         hit(MACHINE_NETWORKS)
     return Networks(tuple(names[: MACHINE_NETWORKS.value]))

@@ -53,7 +53,7 @@ class OwnPeerInfo:
         self.diagnostics = engine.derive_many(
             "own gateway diagnostics",
             own,
-            lambda ctx, key, found: self._check_network(ctx, key, found) | self._check_port(ctx, key, found),
+            lambda ctx, key, each: self._check_network(ctx, key, each) | self._check_port(ctx, key, each),
         )
 
     def _own_gateway(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
@@ -79,7 +79,7 @@ class OwnPeerInfo:
 
     def _node_ports(self, ctx: Context, gateway: Gateway) -> dict[int, int]:
         services = ctx.find(self._services, str(gateway.key))
-        return {found.port: found.node_port for service in services for found in service.spec.ports}
+        return {port.port: port.node_port for service in services for port in service.spec.ports}
 
     def _check_network(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
         """Report a gateway with another network than the system namespace: the most common mistake."""
@@ -117,7 +117,7 @@ class OwnPeerInfo:
                 for address in status_addresses(gateway, port)
             )
         for service in ctx.find(self._services, str(gateway.key)):
-            node_ports = {found.port: found.node_port for found in service.spec.ports}
+            node_ports = {each.port: each.node_port for each in service.spec.ports}
             if node_port := node_ports.get(port, 0):
                 nodes = select_addresses(sorted(set(ctx.find(self._nodes, ONLY))), TOLD_NODES.value)
                 control_node_port = node_ports.get(control_port, 0)

@@ -48,15 +48,15 @@ def merge_places(capacities: tuple[Capacity, ...], limit: int) -> tuple[Capacity
         if len(capacities) <= limit:
             break
         sums: Counter[tuple[str, Locality]] = Counter()
-        for found in capacities:
-            place = (found.locality.region, found.locality.zone)[:parts]
-            sums[found.network, Locality(*place)] += found.healthy
+        for capacity in capacities:
+            place = (capacity.locality.region, capacity.locality.zone)[:parts]
+            sums[capacity.network, Locality(*place)] += capacity.healthy
         capacities = tuple(Capacity(network, place, healthy) for (network, place), healthy in sums.items())
     return capacities[:limit]
 
 
 def remote_workloads(
-    found: Import,
+    imported: Import,
     gateways: Iterable[NetworkGateway],
     services: tuple[ServicePorts, ...],
     *,
@@ -71,26 +71,26 @@ def remote_workloads(
     """
     by_address = {gateway.address: gateway for gateway in gateways}
     workloads: dict[str, Workload] = {}
-    for capacity in merge_places(found.service.capacity, PLACES.value):
+    for capacity in merge_places(imported.service.capacity, PLACES.value):
         entrances = [gateway for gateway in by_address.values() if gateway.network == capacity.network]
         healthy = weight.of(capacity.healthy)
         if not healthy or not services or not entrances:
             continue
-        locality = shared(fill_locality(capacity.locality, found.origin.locality))
+        locality = shared(fill_locality(capacity.locality, imported.origin.locality))
         is_flat = capacity.network == own_network
-        network = shared(f"{own_network}/{found.origin.cluster}") if is_flat else capacity.network
+        network = shared(f"{own_network}/{imported.origin.cluster}") if is_flat else capacity.network
         for gateway, share in zip(entrances, split(healthy, len(entrances)), strict=True):
-            uid = remote_uid(found, _text(capacity.network, locality, gateway.address))
+            uid = remote_uid(imported, _text(capacity.network, locality, gateway.address))
             workloads[uid] = Workload(
                 uid=uid,
                 name=uid,
-                namespace=found.service.namespace,
+                namespace=imported.service.namespace,
                 network=network,
                 tunnel_protocol=TunnelProtocol.HBONE,
                 trust_domain=""
-                if found.origin.trust_domain == "cluster.local"
-                else found.origin.trust_domain,
-                cluster_id=found.origin.cluster,
+                if imported.origin.trust_domain == "cluster.local"
+                else imported.origin.trust_domain,
+                cluster_id=imported.origin.cluster,
                 network_gateway=gateway.address,
                 services=services,
                 locality=None if locality == Locality() else locality,
@@ -117,10 +117,10 @@ def fill_locality(locality: Locality, gateway: Locality) -> Locality:
     )
 
 
-def remote_uid(found: Import, text: str) -> str:
+def remote_uid(imported: Import, text: str) -> str:
     """Return the uid of one Workload of an import. *text* distinguishes it from others."""
     digest = f"{xxhash.xxh32_intdigest(text.encode()):08x}"
-    return f"autogen.{found.origin.cluster}.{found.service.namespace}.{found.service.name}.{digest}"
+    return f"autogen.{imported.origin.cluster}.{imported.service.namespace}.{imported.service.name}.{digest}"
 
 
 @lru_cache(maxsize=1 << 14)
@@ -172,32 +172,32 @@ class RemoteEndpoints:
             return gateways[:1]  # istiod uses one gateway for a network
         return tuple(gateway for gateway in gateways if str(gateway.gateway) == peer) or gateways
 
-    def _workloads(self, ctx: Context, _key: tuple[str, str], found: Import) -> dict[str, Workload]:
-        services = self._global_services.served_names(ctx, found)
+    def _workloads(self, ctx: Context, _key: tuple[str, str], imported: Import) -> dict[str, Workload]:
+        services = self._global_services.served_names(ctx, imported)
         if ctx.same(self._global_services.taken_over) is not None:
-            services += self._global_services.served_local_name(ctx, found)
+            services += self._global_services.served_local_name(ctx, imported)
         if not services:
             return {}  # no name has its addresses yet
         own = self._mesh.of(ctx).network
-        networks = {capacity.network for capacity in found.service.capacity} - {own}
+        networks = {capacity.network for capacity in imported.service.capacity} - {own}
         gateways = [
             gateway
             for network in sorted(networks)
-            for gateway in self.entrances(ctx, found.origin.peer, network)
+            for gateway in self.entrances(ctx, imported.origin.peer, network)
         ]
         # On our own network, only a service behind a waypoint is reached through the peer's gateway (D31).
         # Istiod cannot do that.
-        if found.origin.flat and found.service.waypoint and not self._beside_istiod:
+        if imported.origin.flat and imported.service.waypoint and not self._beside_istiod:
             on_own = ctx.find(self._gateways.by_network, own)
-            gateways += [gateway for gateway in on_own if str(gateway.gateway) == found.origin.peer]
-        theirs = found.service.ports
+            gateways += [gateway for gateway in on_own if str(gateway.gateway) == imported.origin.peer]
+        theirs = imported.service.ports
         entries = [ServicePorts(to.service, remote_ports(theirs, to.ports)) for to in services]
         return remote_workloads(
-            found,
+            imported,
             gateways,
             shared(tuple(sorted(entries, key=lambda entry: entry.service))),
             own_network=own,
-            weight=self._weights.of(ctx, found),
+            weight=self._weights.of(ctx, imported),
         )
 
     def _check_origin(self, ctx: Context, origin: _Origin, _total: Total) -> dict[str, Diagnostic]:
@@ -239,6 +239,6 @@ class RemoteEndpoints:
         return keyed(problems, "import")
 
 
-def _origin(_key: tuple[str, str], found: Import) -> Iterable[tuple[_Origin, int]]:
-    networks = tuple(sorted({capacity.network for capacity in found.service.capacity}))
-    yield (found.origin.peer, found.origin.cluster, found.origin.trust_domain, networks), 1
+def _origin(_key: tuple[str, str], imported: Import) -> Iterable[tuple[_Origin, int]]:
+    networks = tuple(sorted({capacity.network for capacity in imported.service.capacity}))
+    yield (imported.origin.peer, imported.origin.cluster, imported.origin.trust_domain, networks), 1

@@ -37,7 +37,7 @@ def read_reach(
     `check_labels` reports them.
     """
     takeover = service.get(TAKEOVER, namespace.get(TAKEOVER)) == "true"
-    match next((found[SCOPE] for found in (service, namespace) if found.get(SCOPE) in _SCOPES), None):
+    match next((each[SCOPE] for each in (service, namespace) if each.get(SCOPE) in _SCOPES), None):
         case "cluster":
             return LOCAL_ONLY
         case "global":
@@ -62,10 +62,10 @@ def exported_labels(service: Mapping[str, str]) -> Mapping[str, str]:
     return service if service.get(SCOPE) in _SCOPES else {**service, SCOPE: "global"}
 
 
-def check_labels(where: str, found: Mapping[str, str]) -> tuple[Diagnostic, ...]:
+def check_labels(where: str, labels: Mapping[str, str]) -> tuple[Diagnostic, ...]:
     """Report unknown values among the labels of the object *where*."""
     problems: list[Diagnostic] = []
-    scope, takeover = found.get(SCOPE), found.get(TAKEOVER)
+    scope, takeover = labels.get(SCOPE), labels.get(TAKEOVER)
     if scope is not None and scope not in _SCOPES:
         fix = f"write one of {', '.join(_SCOPES)}"
         problems.append(error(where, f"metadata.labels[{SCOPE}]", f"unknown scope {scope!r}", fix))

@@ -71,8 +71,8 @@ class ScopedServices:
         self._exports = exports
         self._hostnames = hostnames
 
-        def problems(_ctx: Context, _key: str, found: ScopedService) -> dict[str, Diagnostic]:
-            return keyed(found.diagnostics, "scope")
+        def problems(_ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+            return keyed(scoped.diagnostics, "scope")
 
         scoped = engine.derive("scoped services", services.table, self._service, joined=(objects, exports))
         scoped_entries = engine.derive("scoped service entries", entries.admitted, self._entry)
@@ -173,7 +173,7 @@ class ScopedServices:
         if not infos:
             return None
         # All its hosts have the same endpoints.
-        info = min(infos, key=lambda found: found.service.hostname)
+        info = min(infos, key=lambda each: each.service.hostname)
         scope = read_reach(meta.labels, {}).scope
         diagnostics = list(check_labels(where, meta.labels))
         tcp_ports = ((port.number, port.name) for port in entry.spec.ports if port.protocol.upper() != "UDP")
@@ -270,14 +270,14 @@ def _check_workload_entry(_ctx: Context, _key: str, entry: WorkloadEntry) -> dic
 def _federated_ports(info: ServiceInfo, ports: Iterable[tuple[int, str]]) -> tuple[FederatedPort, ...]:
     """Return the served ones of *ports* (number and name), each number once."""
     served = {port.service_port: port for port in info.service.ports}
-    found: dict[int, FederatedPort] = {}
+    by_number: dict[int, FederatedPort] = {}
     for number, name in ports:
         port = served.get(number)
-        if port is not None and number not in found:
-            found[number] = FederatedPort(
+        if port is not None and number not in by_number:
+            by_number[number] = FederatedPort(
                 number, name, app_protocol=port.app_protocol, target=port.target_port
             )
-    return tuple(found.values())
+    return tuple(by_number.values())
 
 
 def _waypoint_name(info: ServiceInfo) -> str:

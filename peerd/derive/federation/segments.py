@@ -36,7 +36,7 @@ class Segments:
         self._in_system_namespace = engine.index(
             "segments of the system namespace",
             segments,
-            lambda _key, found: (ONLY,) if found.metadata.namespace == self._system else (),
+            lambda _key, segment: (ONLY,) if segment.metadata.namespace == self._system else (),
         )
         self._peer_domains = engine.memo("domains that peers may use", self._allowed_domains)
         self.diagnostics = (
@@ -44,7 +44,7 @@ class Segments:
             engine.derive_many(
                 "alias diagnostics",
                 segments,
-                lambda _ctx, _key, found: keyed(_check_segment(found, self._cluster_domain)),
+                lambda _ctx, _key, segment: keyed(_check_segment(segment, self._cluster_domain)),
             ),
         )
 
@@ -66,7 +66,7 @@ class Segments:
         return ctx.ask(self._peer_domains, listed)
 
     def _allowed_domains(self, ctx: Context, listed: str) -> frozenset[str]:
-        segments = {found.spec.domain for found in ctx.find(self._in_system_namespace, ONLY)}
+        segments = {segment.spec.domain for segment in ctx.find(self._in_system_namespace, ONLY)}
         named = {name.strip() for name in listed.split(",")}
         return frozenset(
             domain
@@ -81,23 +81,23 @@ class Segments:
         return name, ctx.get(self._segments, f"{self._system}/{name}") if name else None
 
     def _segment(self, ctx: Context, _key: str, _mesh: MeshFacts) -> Segment:
-        name, found = self._own(ctx)
-        if found is None or check_domain(found.spec.domain, self._cluster_domain):
+        name, segment = self._own(ctx)
+        if segment is None or check_domain(segment.spec.domain, self._cluster_domain):
             return Segment(name, DEFAULT_DOMAIN)
-        return Segment(name, found.spec.domain)
+        return Segment(name, segment.spec.domain)
 
     def _valid_templates(self, ctx: Context, _key: str, _mesh: MeshFacts) -> tuple[AliasTemplate, ...]:
-        _, found = self._own(ctx)
-        return () if found is None else valid_templates(found)
+        _, segment = self._own(ctx)
+        return () if segment is None else valid_templates(segment)
 
     def _check_membership(self, ctx: Context, _key: str, _mesh: MeshFacts) -> dict[str, Diagnostic]:
         """Report on the system namespace that its segment is missing or has no valid domain."""
-        name, found = self._own(ctx)
-        problem = "" if found is None else check_domain(found.spec.domain, self._cluster_domain)
-        if not name or (found is not None and not problem):
+        name, segment = self._own(ctx)
+        problem = "" if segment is None else check_domain(segment.spec.domain, self._cluster_domain)
+        if not name or (segment is not None and not problem):
             return {}
         where, field = f"Namespace/{self._system}", f"metadata.labels[{MEMBERSHIP}]"
-        reason = "does not exist" if found is None else f"has no valid domain: spec.domain {problem}"
+        reason = "does not exist" if segment is None else f"has no valid domain: spec.domain {problem}"
         fix = f"create Segment {self._system}/{name} with a domain; until then, {DEFAULT_DOMAIN} is used"
         return keyed((error(where, field, f"Segment {name} {reason}", fix),))
 

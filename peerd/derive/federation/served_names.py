@@ -48,7 +48,7 @@ class ServedNames:
             namespace=name.namespace,
             host=name.host,
             clusters=(*self._own(key, name), *sorted(map(self._peer, filter(_of_peer, definitions)))),
-            conflict=" | ".join(found.message for found in conflicts_of(definitions)),
+            conflict=" | ".join(conflict.message for conflict in conflicts_of(definitions)),
         )
 
     def _own(self, key: str, name: GlobalName) -> Iterator[ServingCluster]:
@@ -58,19 +58,19 @@ class ServedNames:
             summary = self._exports.get(f"{name.namespace}/{name.name}")
             yield ServingCluster(self._cluster, healthy=_healthy(summary))
 
-    def _peer(self, found: Definition) -> ServingCluster:
-        accepted = self._imports.get((found.peer, f"{found.namespace}/{found.name}"))
+    def _peer(self, definition: Definition) -> ServingCluster:
+        accepted = self._imports.get((definition.peer, f"{definition.namespace}/{definition.name}"))
         return ServingCluster(
-            cluster=found.cluster,
-            gateway=found.peer,
+            cluster=definition.cluster,
+            gateway=definition.peer,
             healthy=None if accepted is None else _healthy(accepted.service),
             stale=accepted is not None and accepted.origin.stale,
         )
 
 
-def _of_peer(found: Definition) -> bool:
-    return bool(found.peer)
+def _of_peer(definition: Definition) -> bool:
+    return bool(definition.peer)
 
 
 def _healthy(summary: FederatedService | None) -> int | None:
-    return None if summary is None else sum(found.healthy for found in summary.capacity)
+    return None if summary is None else sum(capacity.healthy for capacity in summary.capacity)

@@ -89,5 +89,5 @@ def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnost
     if not name.host.endswith(f".{DOMAIN}"):
         return {}
     where = f"ServiceExport/{name.namespace}/{name.name}"
-    found = (msgspec.structs.replace(each, object=where) for each in name.diagnostics)
-    return keyed(found, "conflict")
+    conflicts = (msgspec.structs.replace(each, object=where) for each in name.diagnostics)
+    return keyed(conflicts, "conflict")

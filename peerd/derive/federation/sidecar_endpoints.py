@@ -66,9 +66,9 @@ class SidecarEndpoints:
         hosts = self._hosts(ctx, service)
         return {
             _name(service, port): GatewayEndpoints(
-                _name(service, port), places(found), hosts=hosts, ports=(port,)
+                _name(service, port), places(endpoints), hosts=hosts, ports=(port,)
             )
-            for port, found in members.items()
+            for port, endpoints in members.items()
         }
 
 

@@ -97,19 +97,19 @@ class Summaries:
             "capacity", engine.aggregate("capacity sums", workloads, _capacity_of), _capacity
         )
         # By the resource name of the local Service, and whether the endpoints accept calls from a gateway.
-        self._capacity = engine.index("capacity of services", capacity, lambda key, _found: (key[::3],))
+        self._capacity = engine.index("capacity of services", capacity, lambda key, _capacity: (key[::3],))
         accounts = engine.derive(
             "accounts", engine.aggregate("account sums", workloads, _accounts_of), _account
         )
         # By the resource name of the local Service, and whether the endpoints have only a sidecar.
-        self._accounts = engine.index("accounts of services", accounts, lambda key, _found: (key[::3],))
+        self._accounts = engine.index("accounts of services", accounts, lambda key, _account: (key[::3],))
         with_sidecar = engine.derive(
             "capacity with sidecars",
             engine.aggregate("sidecar sums", (self.without_ztunnel,), _sidecars_of),
             _capacity,
         )
         self._with_sidecar = engine.index(
-            "capacity with sidecars of services", with_sidecar, lambda key, _found: (key[0],)
+            "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
         )
         self._unreachable = engine.index("unreachable endpoints", self.without_ztunnel, _unreachable_for)
         scoped = global_services.scoped
@@ -133,8 +133,8 @@ class Summaries:
             ports=definition.ports,
             identities=self._identities(ctx, scoped, mesh, with_sidecars=bool(sidecars)),
             # Endpoints in other networks are not ours to export.
-            capacity=tuple(found for found in self.capacity(ctx, scoped) if found.network == mesh.network),
-            sidecars=tuple(found for found in sidecars if found.network == mesh.network),
+            capacity=tuple(each for each in self.capacity(ctx, scoped) if each.network == mesh.network),
+            sidecars=tuple(each for each in sidecars if each.network == mesh.network),
             distribution=definition.distribution,
             waypoint=scoped.waypoint,
             created=definition.created,
@@ -153,14 +153,14 @@ class Summaries:
         if not self._has_working_waypoint(ctx, scoped):
             return ()
         sums: Counter[tuple[str, Locality]] = Counter()
-        for found in (*direct, *ctx.find(self._capacity, (scoped.info.key, False))):
-            sums[found.network, found.locality] += found.healthy
+        for capacity in (*direct, *ctx.find(self._capacity, (scoped.info.key, False))):
+            sums[capacity.network, capacity.locality] += capacity.healthy
         return tuple(sorted(Capacity(*place, healthy) for place, healthy in sums.items()))
 
     def count_endpoints(self, ctx: Context, service: str) -> int:
         """Return how many healthy endpoints of any kind a local Service has, given by its resource name."""
         return sum(
-            found.healthy for direct in (True, False) for found in ctx.find(self._capacity, (service, direct))
+            each.healthy for direct in (True, False) for each in ctx.find(self._capacity, (service, direct))
         )
 
     def sidecars(self, ctx: Context, scoped: ScopedService) -> tuple[Capacity, ...]:
@@ -195,10 +195,10 @@ class Summaries:
         for waypoint in _waypoints(scoped):
             services += self._waypoint_services(ctx, waypoint)
         identities = {
-            str(SpiffeId(mesh.identity_domain, found.namespace, found.account))
+            str(SpiffeId(mesh.identity_domain, each.namespace, each.account))
             for service in services
             for sidecar in {False, with_sidecars}
-            for found in ctx.find(self._accounts, (service, sidecar))
+            for each in ctx.find(self._accounts, (service, sidecar))
         }
         return tuple(sorted(identities))
 
@@ -208,7 +208,7 @@ class Summaries:
             case NamespacedHostname(namespace, hostname):
                 return (f"{namespace}/{hostname}",)
             case address:
-                return tuple(found.key for found in ctx.find(self._global_services.by_address, address))
+                return tuple(service.key for service in ctx.find(self._global_services.by_address, address))
 
     def _check_endpoints(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Report endpoints that other clusters cannot reach."""

@@ -120,29 +120,31 @@ class Takeovers:
         recorded = ctx.get(self._recorded, service)
         return {} if recorded is None or not self.policy(ctx, service).requested else {service: recorded}
 
-    def _definition(self, ctx: Context, key: tuple[str, str], found: Import) -> Definition | None:
+    def _definition(self, ctx: Context, key: tuple[str, str], imported: Import) -> Definition | None:
         """Return how a peer defines a local name, if that name is taken over."""
         # In another tenant's segment, the same local name means another service (D25).
-        if not found.origin.same_names or not self._has_our_local_host(found):
+        if not imported.origin.same_names or not self._has_our_local_host(imported):
             return None
         policy = self.policy(ctx, key[1])
-        peer_requests = policy.peers_may_request and found.origin.may_take_over and found.service.takeover
+        peer_requests = (
+            policy.peers_may_request and imported.origin.may_take_over and imported.service.takeover
+        )
         if not policy.requested and not peer_requests:
             return None
-        host, definition = found.service.local_host, definition_of(found)
+        host, definition = imported.service.local_host, definition_of(imported)
         return msgspec.structs.replace(definition, key=f"{definition.namespace}/{host}", host=host)
 
-    def _has_our_local_host(self, found: Import) -> bool:
-        service = found.service
+    def _has_our_local_host(self, imported: Import) -> bool:
+        service = imported.service
         return service.local_host == self.local_host(service.name, service.namespace)
 
-    def _check_domain(self, ctx: Context, key: tuple[str, str], found: Import) -> dict[str, Diagnostic]:
+    def _check_domain(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Diagnostic]:
         """Report a takeover that fails because the peer has another cluster domain."""
-        if not found.origin.same_names or self._has_our_local_host(found):
+        if not imported.origin.same_names or self._has_our_local_host(imported):
             return {}
         if not self.policy(ctx, key[1]).requested:
             return {}
-        service, cluster = found.service, found.origin.cluster
+        service, cluster = imported.service, imported.origin.cluster
         problem = warning(
             f"Service/{service.namespace}/{service.name}",
             f"metadata.labels[{scope.TAKEOVER}]",

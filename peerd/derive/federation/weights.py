@@ -58,20 +58,20 @@ class RemoteCapacity:
         offered: Callable[[FederatedService], Iterable[Capacity]],
         name: str = "capacity",
     ) -> None:
-        def capacity(found: Import) -> int:
-            return sum(each.healthy for each in offered(found.service))
+        def capacity(imported: Import) -> int:
+            return sum(each.healthy for each in offered(imported.service))
 
-        def fresh(_key: tuple[str, str], found: Import) -> Iterable[tuple[str, int]]:
-            if not found.origin.stale and found.origin.share:
-                yield found.key, capacity(found)
+        def fresh(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, int]]:
+            if not imported.origin.stale and imported.origin.share:
+                yield imported.key, capacity(imported)
 
-        def reduced(_key: tuple[str, str], found: Import) -> Iterable[tuple[str, int]]:
-            if 0 < found.origin.share < WHOLE:
-                yield found.key, 0 if found.origin.stale else capacity(found)
+        def reduced(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, int]]:
+            if 0 < imported.origin.share < WHOLE:
+                yield imported.key, 0 if imported.origin.stale else capacity(imported)
 
-        def taken(_key: tuple[str, str], found: Import) -> Iterable[tuple[str, int]]:
-            if found.origin.share < WHOLE and not found.origin.stale:
-                yield found.key, capacity(found) * (WHOLE - found.origin.share)
+        def taken(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, int]]:
+            if imported.origin.share < WHOLE and not imported.origin.stale:
+                yield imported.key, capacity(imported) * (WHOLE - imported.origin.share)
 
         self.fresh = engine.aggregate(f"fresh remote {name}", (imports,), fresh)
         self.reduced = engine.aggregate(f"{name} that is drained in part", (imports,), reduced)
@@ -101,20 +101,20 @@ class Weights:
         self.offers = engine.derive("offers", exports.table, self._offer)
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 
-    def of(self, ctx: Context, found: Import, sidecars: RemoteCapacity | None = None) -> Weight:
+    def of(self, ctx: Context, imported: Import, sidecars: RemoteCapacity | None = None) -> Weight:
         """Return the weight of an import's endpoints; with *sidecars*, of those that have a sidecar."""
         remote = sidecars or self._remote
-        stale, share = found.origin.stale, found.origin.share
-        elsewhere = (stale or not share) and self._is_served_elsewhere(ctx, found, remote)
+        stale, share = imported.origin.stale, imported.origin.share
+        elsewhere = (stale or not share) and self._is_served_elsewhere(ctx, imported, remote)
         share = share if share or elsewhere else WHOLE
-        reduced = ctx.get(remote.reduced, found.key)
+        reduced = ctx.get(remote.reduced, imported.key)
         if reduced is None:
             return Weight(share, stale=stale and elsewhere)
-        local = self._local_capacity(ctx, found)
+        local = self._local_capacity(ctx, imported)
         if 0 < share < WHOLE:
-            fresh = ctx.get(remote.fresh, found.key)
+            fresh = ctx.get(remote.fresh, imported.key)
             untouched = local + (0 if fresh is None else fresh.amount - reduced.amount)
-            taken = ctx.get(remote.taken, found.key)
+            taken = ctx.get(remote.taken, imported.key)
             share = _of_all_requests(share, untouched, 0 if taken is None else taken.amount)
         return Weight(share, 1 if local else FINER, stale=stale and elsewhere)
 
@@ -128,11 +128,11 @@ class Weights:
             share = 0 if self._is_fresh(ctx, f"{service.namespace}/{service.global_host}") else 100
         return service if share == 100 else msgspec.structs.replace(service, offered=share)
 
-    def _is_served_elsewhere(self, ctx: Context, found: Import, remote: RemoteCapacity) -> bool:
+    def _is_served_elsewhere(self, ctx: Context, imported: Import, remote: RemoteCapacity) -> bool:
         """Return whether this cluster, or a peer that is neither stale nor drained, serves the same name."""
-        if self._is_fresh(ctx, found.key, remote):
+        if self._is_fresh(ctx, imported.key, remote):
             return True
-        return self._serves(ctx, found.service.resource_name, found.key, to_all=remote is self._remote)
+        return self._serves(ctx, imported.service.resource_name, imported.key, to_all=remote is self._remote)
 
     def _is_fresh(self, ctx: Context, key: str, remote: RemoteCapacity | None = None) -> bool:
         fresh = ctx.get((remote or self._remote).fresh, key)
@@ -147,9 +147,9 @@ class Weights:
             return self._exports.count_endpoints(ctx, scoped.info.key) > 0
         return bool(self._exports.capacity(ctx, scoped))
 
-    def _local_capacity(self, ctx: Context, found: Import) -> int:
+    def _local_capacity(self, ctx: Context, imported: Import) -> int:
         """Return the number of this cluster's endpoints that callers may choose, each with the weight 1."""
-        service = found.service
+        service = imported.service
         scoped = ctx.get(self._global_services.scoped, service.resource_name)
         host = self._global_services.local_host(service.name, service.namespace)
         key = f"{service.namespace}/{host}" if scoped is None else scoped.info.key
@@ -182,10 +182,10 @@ def _of_all_requests(share: int, untouched: int, taken: int) -> int:
     return max(1, share * untouched * WHOLE // (untouched * WHOLE + taken)) if untouched else share
 
 
-def _capacity(found: Import) -> int:
-    return sum(capacity.healthy for capacity in found.service.capacity)
+def _capacity(imported: Import) -> int:
+    return sum(capacity.healthy for capacity in imported.service.capacity)
 
 
-def _drained(_key: tuple[str, str], found: Import) -> Iterable[tuple[tuple[str, str], int]]:
-    if not found.origin.share:
-        yield (found.service.resource_name, found.key), _capacity(found)
+def _drained(_key: tuple[str, str], imported: Import) -> Iterable[tuple[tuple[str, str], int]]:
+    if not imported.origin.share:
+        yield (imported.service.resource_name, imported.key), _capacity(imported)

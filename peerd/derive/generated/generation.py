@@ -90,7 +90,7 @@ class Generation:
             self.diagnostics += [
                 services.diagnostics,
                 engine.derive_many(
-                    "istiod's flags", flags, lambda _ctx, _key, found: check_flags(found, generate)
+                    "istiod's flags", flags, lambda _ctx, _key, istiod: check_flags(istiod, generate)
                 ),
             ]
         self.takeovers: Collection[str, Takeover] = global_services.takeovers
@@ -100,7 +100,7 @@ class Generation:
             requested = engine.derive(
                 "takeovers requested beside istiod",
                 global_services.scoped,
-                lambda _ctx, _key, found: Takeover(found.reach.by_rule) if found.reach.takeover else None,
+                lambda _ctx, _key, scoped: Takeover(scoped.reach.by_rule) if scoped.reach.takeover else None,
             )
             self.takeovers = engine.union("takeovers beside istiod", global_services.takeovers, requested)
             self.diagnostics.append(

@@ -37,15 +37,15 @@ def istiod_flags(
     During a rollout, old Pods may have other flags. If the new Pods are correct, the result *before* stays
     safe. Without any istiod, the result *before* stays too, because no program reads the entries.
     """
-    found = sorted(
+    istiods = sorted(
         (deployment for deployment in deployments if _is_istiod(deployment, revision)),
         key=lambda deployment: deployment.metadata.name,
     )
-    if not found:
+    if not istiods:
         problem = f"no Deployment with label {APP}={ISTIOD} is in {namespace}, so its flags are unknown"
         return before if before is not None else IstiodFlags(False, problem, f"Namespace/{namespace}")
     rollout: IstiodFlags | None = None
-    for deployment in found:
+    for deployment in istiods:
         where = f"Deployment/{deployment.key}"
         problem, flag = _problem(deployment, multi_network=multi_network)
         if problem:
@@ -75,7 +75,7 @@ def _is_rolled_out(deployment: Deployment) -> bool:
 def _problem(deployment: Deployment, *, multi_network: bool) -> tuple[str, str]:
     """Return what is wrong and the flag that is wrong, or two empty texts."""
     containers = deployment.spec.template.spec.containers
-    container = next((found for found in containers if found.name == _CONTAINER), None)
+    container = next((each for each in containers if each.name == _CONTAINER), None)
     if container is None:
         return f"it has no container {_CONTAINER}, so its flags are unknown", ""
     # Name, required value, istiod's default.

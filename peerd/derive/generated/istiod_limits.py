@@ -30,9 +30,9 @@ def check_flags(flags: IstiodFlags, generate: Generate) -> dict[str, Diagnostic]
     return keyed((warning(where, "spec.template", flags.problem, fix),), "istiod")
 
 
-def check_takeover(_ctx: Context, key: str, found: ScopedService) -> dict[str, Diagnostic]:
+def check_takeover(_ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
     """Report a takeover that istiod cannot serve (`--mode=beside`)."""
-    if not found.reach.takeover:
+    if not scoped.reach.takeover:
         return {}
     text = "beside istiod, the name of a Service is not taken over: istiod gives a Service no identities"
     fix = "call its global name, or delete the Service if all endpoints are in other clusters"
@@ -86,7 +86,7 @@ class SidecarCallers:
         workloads: tuple[Collection[str, Workload], ...],
         imports: Collection[tuple[str, str], Import],
     ) -> None:
-        count = engine.aggregate("number of imports", (imports,), lambda _key, _found: ((ONLY, 1),))
+        count = engine.aggregate("number of imports", (imports,), lambda _key, _imported: ((ONLY, 1),))
         self._has_imports = engine.derive("whether there are imports", count, lambda _c, _k, _total: True)
         offered = engine.aggregate("number of imports with sidecars", (imports,), _with_sidecars)
         self._has_sidecars = engine.derive(
@@ -105,8 +105,8 @@ class SidecarCallers:
         return keyed((warning(f"Namespace/{namespace}", "metadata.labels[istio-injection]", text, fix),))
 
 
-def _with_sidecars(_key: tuple[str, str], found: Import) -> Iterable[tuple[str, int]]:
-    if found.origin.sidecar_port and found.service.sidecars:
+def _with_sidecars(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, int]]:
+    if imported.origin.sidecar_port and imported.service.sidecars:
         yield ONLY, 1
 
 

@@ -79,7 +79,7 @@ class Placement:
             engine,
             "global services by selector",
             (self._selections,),
-            lambda found: (found.namespace, found.selector),
+            lambda selection: (selection.namespace, selection.selector),
         )
         self._place = engine.memo("places of generated objects", self._find)
 
@@ -148,14 +148,14 @@ class Placement:
         if first.selector != own.selector:
             return False
         one, other = (
-            {(found.peer, found.identities) for found in ctx.find(self._global_services.definitions, name)}
+            {(each.peer, each.identities) for each in ctx.find(self._global_services.definitions, name)}
             for name in (first.name, own.name)
         )
         return one == other
 
 
-def _selection(_ctx: Context, key: str, found: ScopedService) -> _Selection | None:
-    info = found.info
-    if found.definition is None or info.source != SERVICE or not info.selector:
+def _selection(_ctx: Context, key: str, scoped: ScopedService) -> _Selection | None:
+    info = scoped.info
+    if scoped.definition is None or info.source != SERVICE or not info.selector:
         return None
-    return _Selection(key, info.service.namespace, info.selector, info.created, found.definition.key)
+    return _Selection(key, info.service.namespace, info.selector, info.created, scoped.definition.key)

@@ -53,37 +53,37 @@ class RemoteSidecars:
         places = [gateway.address.destination for gateway in self._remote.entrances(ctx, peer, network)]
         return list(dict.fromkeys(place.address for place in places if isinstance(place, NetworkAddress)))
 
-    def _workloads(self, ctx: Context, _key: tuple[str, str], found: Import) -> dict[str, Workload]:
-        if not found.service.sidecars or not found.origin.sidecar_port:
+    def _workloads(self, ctx: Context, _key: tuple[str, str], imported: Import) -> dict[str, Workload]:
+        if not imported.service.sidecars or not imported.origin.sidecar_port:
             return {}
         services = tuple(
             ServicePorts(
                 to.service,
                 tuple(
-                    Port(port.service_port, found.origin.sidecar_port)
-                    for port in remote_ports(found.service.ports, to.ports)
+                    Port(port.service_port, imported.origin.sidecar_port)
+                    for port in remote_ports(imported.service.ports, to.ports)
                 ),
             )
-            for to in self._global_services.served_names(ctx, found)
+            for to in self._global_services.served_names(ctx, imported)
             if not self._has_waypoint(ctx, to.service)
         )
         workloads: dict[str, Workload] = {}
-        for capacity in merge_places(found.service.sidecars, PLACES.value):
-            addresses = self._addresses(ctx, found.origin.peer, capacity.network)
-            healthy = self._weights.of(ctx, found, self._capacity).of(capacity.healthy)
+        for capacity in merge_places(imported.service.sidecars, PLACES.value):
+            addresses = self._addresses(ctx, imported.origin.peer, capacity.network)
+            healthy = self._weights.of(ctx, imported, self._capacity).of(capacity.healthy)
             if not healthy or not services or not addresses:
                 continue
-            locality = fill_locality(capacity.locality, found.origin.locality)
+            locality = fill_locality(capacity.locality, imported.origin.locality)
             for address, share in zip(addresses, split(healthy, len(addresses)), strict=True):
                 place = (capacity.network, locality.region, locality.zone, locality.subzone, ip_text(address))
-                uid = remote_uid(found, "\0".join(("sidecars", *place)))
+                uid = remote_uid(imported, "\0".join(("sidecars", *place)))
                 workloads[uid] = Workload(
                     uid=uid,
                     name=uid,
-                    namespace=found.service.namespace,
+                    namespace=imported.service.namespace,
                     addresses=(address,),
                     network=self._mesh.of(ctx).network,
-                    cluster_id=found.origin.cluster,
+                    cluster_id=imported.origin.cluster,
                     services=services,
                     locality=locality,
                     capacity=share,
@@ -105,7 +105,7 @@ class RemoteSidecars:
         return keyed((warning(f"Gateway/{gateway}", "spec.addresses", text, fix),), "sidecars")
 
 
-def _peer_of(_key: tuple[str, str], found: Import) -> Iterable[tuple[tuple[str, str, str], int]]:
-    if found.origin.sidecar_port:
-        for network in sorted({capacity.network for capacity in found.service.sidecars}):
-            yield (found.origin.peer, found.origin.cluster, network), 1
+def _peer_of(_key: tuple[str, str], imported: Import) -> Iterable[tuple[tuple[str, str, str], int]]:
+    if imported.origin.sidecar_port:
+        for network in sorted({capacity.network for capacity in imported.service.sidecars}):
+            yield (imported.origin.peer, imported.origin.cluster, network), 1

@@ -156,7 +156,7 @@ class GeneratedServices:
             entries += _split_if_refused(entry, served)
             if place.has_workload_entries:
                 target = Target(entry.namespace, entry.selector, entry.ports)
-                targets += [(found.name.key, target) for found in served]
+                targets += [(each.name.key, target) for each in served]
         info = None if main is None else self._global_services.own_service(ctx, main.name)
         place = self._placement.of(ctx, service, own=info is not None)
         source = "" if info is None else info.source
@@ -166,7 +166,7 @@ class GeneratedServices:
         """Return whether two hosts have the same clusters, ports and traffic distribution."""
         names = main.name, other.name
         definitions = self._global_services.definitions
-        peers, other_peers = ({found.peer for found in ctx.find(definitions, name.key)} for name in names)
+        peers, other_peers = ({each.peer for each in ctx.find(definitions, name.key)} for name in names)
         distributions = {
             self._distribution(ctx, name, self._global_services.own_service(ctx, name)) for name in names
         }
@@ -190,7 +190,7 @@ class GeneratedServices:
             namespace=place.namespace,
             name=object_name,
             service=host.service,
-            hosts=tuple(found.name.host for found in served),
+            hosts=tuple(each.name.host for each in served),
             ports=entry_ports(name, own),
             selector=place.selector or ((private_label, label_value(object_name)),),
             subject_alt_names=name.identities,
@@ -198,9 +198,7 @@ class GeneratedServices:
             annotations=labels.freeze({**annotations, DISTRIBUTION: self._distribution(ctx, name, own)}),
             # A peer has one global name for a service, so another domain's name in this entry is an alias.
             aliases=tuple(
-                found.name.host
-                for found in served
-                if found.is_alias or found.role not in {"", host.role, LOCAL}
+                each.name.host for each in served if each.is_alias or each.role not in {"", host.role, LOCAL}
             ),
         )
 
@@ -217,13 +215,13 @@ class GeneratedServices:
         if own is None or own.service.waypoint is None:
             return ((labels.USE_WAYPOINT, "none"),), {}
         service = ctx.get(self._objects, str(own.object))
-        found = {} if service is None else service.metadata.labels
+        all_labels = {} if service is None else service.metadata.labels
         weight = "" if service is None else service.metadata.known.waypoint_canary_weight
         is_elsewhere = place.namespace != own.object.namespace
-        if is_elsewhere and labels.USE_WAYPOINT not in found:
+        if is_elsewhere and labels.USE_WAYPOINT not in all_labels:
             facts = ctx.get(self._namespaces, own.object.namespace)
-            found = {**({} if facts is None else facts.labels), **found}
-        bound = {label: found[label] for label in _WAYPOINT_LABELS if label in found}
+            all_labels = {**({} if facts is None else facts.labels), **all_labels}
+        bound = {label: all_labels[label] for label in _WAYPOINT_LABELS if label in all_labels}
         if is_elsewhere:
             bound.setdefault(labels.USE_WAYPOINT_NAMESPACE, own.object.namespace)
         return labels.freeze(bound), {CANARY_WEIGHT: weight} if weight else {}
@@ -253,15 +251,15 @@ class GeneratedServices:
             text = f"{hosts} has no endpoints of this cluster: some clusters that serve it lack that name"
             fix = "use the same aliases in all clusters, or use the global name"
             problems.append(warning(where, "metadata.labels", text, fix))
-        found = ctx.get(self._objects, service)
-        if found is None:
+        original = ctx.get(self._objects, service)
+        if original is None:
             return keyed(problems, "generated")
-        distribution = found.spec.traffic_distribution or found.metadata.known.traffic_distribution
+        distribution = original.spec.traffic_distribution or original.metadata.known.traffic_distribution
         if distribution.lower() in _UNKNOWN_TO_ISTIOD:
             text = f"istiod serves {distribution} as PreferClose"
             fix = "write PreferClose, which has the same effect"
             problems.append(warning(where, "spec.trafficDistribution", text, fix))
-        if found.spec.internal_traffic_policy == "Local":
+        if original.spec.internal_traffic_policy == "Local":
             text = "a ServiceEntry has no such field: the global name only prefers endpoints on the same node"
             fix = "use the local name to stay on the node"
             problems.append(warning(where, "spec.internalTrafficPolicy", text, fix))
@@ -310,7 +308,7 @@ def entry_ports(name: GlobalName, own: ServiceInfo | None) -> tuple[GeneratedPor
     names = {}
     if own is not None:
         names = dict(zip((port.service_port for port in own.service.ports), own.port_names, strict=True))
-    found: list[GeneratedPort] = []
+    generated: list[GeneratedPort] = []
     used: set[str] = set()
     for port in ports:
         port_name, target_name = names.get(port.number, ("", ""))
@@ -323,7 +321,7 @@ def entry_ports(name: GlobalName, own: ServiceInfo | None) -> tuple[GeneratedPor
         if chosen in used:  # a ServiceEntry cannot have two ports of one name
             chosen, target = "", target_port(port, own)
         used.add(chosen)
-        found.append(
+        generated.append(
             GeneratedPort(
                 number=port.number,
                 name=chosen or f"global-service-port-{port.number}",
@@ -331,7 +329,7 @@ def entry_ports(name: GlobalName, own: ServiceInfo | None) -> tuple[GeneratedPor
                 target=0 if target == port.number else target,
             )
         )
-    return tuple(found)
+    return tuple(generated)
 
 
 def _entries(_ctx: Context, _service: str, group: _Group) -> dict[str, GeneratedServiceEntry]:

@@ -44,7 +44,7 @@ class ServiceImports:
         if not addresses and not name.headless:
             return {}  # its address is not recorded yet, or an object of this cluster has the host
         own = self._global_services.own_service(ctx, name)
-        found = GeneratedServiceImport(
+        service_import = GeneratedServiceImport(
             namespace=name.namespace,
             name=name.name,
             addresses=addresses,
@@ -54,10 +54,10 @@ class ServiceImports:
             distribution=name.distribution,
             same_node=own is not None and own.service.load_balancing == LOCAL_NODE,
             clusters=tuple(
-                sorted({found.cluster for found in ctx.find(self._global_services.definitions, key)})
+                sorted({each.cluster for each in ctx.find(self._global_services.definitions, key)})
             ),
         )
-        return {f"ServiceImport/{name.namespace}/{name.name}": found}
+        return {f"ServiceImport/{name.namespace}/{name.name}": service_import}
 
     def _addresses(self, ctx: Context) -> tuple[str, ...]:
         """Return the address of the name that every Pod can call.
@@ -67,4 +67,4 @@ class ServiceImports:
         service, api_server = ctx.same(self._global_services.wire), ctx.get(self._objects, _API_SERVER)
         size = 16 if api_server is not None and ":" in api_server.spec.cluster_ip else 4
         addresses = () if service is None else service.addresses
-        return tuple(ip_text(found.address) for found in addresses if len(found.address) == size)
+        return tuple(ip_text(each.address) for each in addresses if len(each.address) == size)

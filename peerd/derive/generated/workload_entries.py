@@ -99,11 +99,11 @@ class GeneratedWorkloads:
         return next(origins, None)
 
 
-def _origin(_ctx: Context, _key: tuple[str, str], found: Import) -> _Origin:
-    identities = [parse_spiffe_id(identity) for identity in found.service.identities]
-    has_own_account = len(identities) == 1 and identities[0].namespace == found.service.namespace
+def _origin(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Origin:
+    identities = [parse_spiffe_id(identity) for identity in imported.service.identities]
+    has_own_account = len(identities) == 1 and identities[0].namespace == imported.service.namespace
     account = identities[0].service_account if has_own_account else ""
-    return _Origin(found.origin.cluster, found.key, found.origin.peer, account)
+    return _Origin(imported.origin.cluster, imported.key, imported.origin.peer, account)
 
 
 def _address(workload: Workload) -> str:

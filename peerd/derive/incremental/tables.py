@@ -37,17 +37,17 @@ class _Edge:
         self.watchers: dict[Any, Any] = {}
 
     def add(self, key: Any, watcher: Any) -> None:
-        found = self.watchers.setdefault(key, watcher)
-        if type(found) is dict:
-            found[watcher] = None
-        elif found is not watcher and found != watcher:
-            self.watchers[key] = {found: None, watcher: None}
+        watchers = self.watchers.setdefault(key, watcher)
+        if type(watchers) is dict:
+            watchers[watcher] = None
+        elif watchers is not watcher and watchers != watcher:
+            self.watchers[key] = {watchers: None, watcher: None}
 
     def forget(self, key: Any, watcher: Any) -> None:
-        found = self.watchers[key]
-        if type(found) is dict:
-            del found[watcher]
-            if found:
+        watchers = self.watchers[key]
+        if type(watchers) is dict:
+            del watchers[watcher]
+            if watchers:
                 return
         del self.watchers[key]
         self.table.unwatched(key)

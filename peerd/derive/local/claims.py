@@ -81,22 +81,22 @@ class Claims:
                 return "" if owner == namespace or is_there else f"namespace {owner}"
         return ""
 
-    def owner_of_place(self, ctx: Context, namespace: str, created: str, found: NetworkAddress) -> str:
+    def owner_of_place(self, ctx: Context, namespace: str, created: str, place: NetworkAddress) -> str:
         """Return the other owner of an entry's address, or of one in its block; empty if there is none.
 
         Owners are Pods and Nodes, whose addresses Kubernetes gives, gateways of other networks, and
         WorkloadEntries older than *created*.
         """
-        if found.length is None:
-            return self._at(ctx, namespace, created, found.address)
-        free = 8 * len(found.address) - found.length
+        if place.length is None:
+            return self._at(ctx, namespace, created, place.address)
+        free = 8 * len(place.address) - place.length
         if 1 << free <= _FEW:
-            first = int.from_bytes(found.address)
-            addresses = ((first + at).to_bytes(len(found.address)) for at in range(1 << free))
+            first = int.from_bytes(place.address)
+            addresses = ((first + at).to_bytes(len(place.address)) for at in range(1 << free))
             return next(
                 filter(None, (self._at(ctx, namespace, created, address) for address in addresses)), ""
             )
-        for prefix in _covered(found.address, found.length):
+        for prefix in _covered(place.address, place.length):
             if ctx.get(self._used, prefix) is not None:
                 return "Pods or Nodes of this cluster"
             owner = self._far_gateway(ctx, created, prefix) or self._machine(ctx, namespace, created, prefix)
@@ -154,18 +154,18 @@ def _with_prefixes(address: bytes) -> tuple[bytes, ...]:
     return (address, *(address[:length] for length in _PREFIXES[len(address)]))
 
 
-def _first_two(_ctx: Context, _place: bytes, found: tuple[WorkloadEntry, ...]) -> tuple[tuple[str, str], ...]:
+def _first_two(_ctx: Context, _place: bytes, group: tuple[WorkloadEntry, ...]) -> tuple[tuple[str, str], ...]:
     """Return the two oldest namespaces, with their times: at least one is not the namespace that asks."""
     oldest: dict[str, str] = {}
-    for entry in sorted(found, key=lambda entry: (entry.metadata.creation_timestamp, str(entry.key))):
+    for entry in sorted(group, key=lambda entry: (entry.metadata.creation_timestamp, str(entry.key))):
         oldest.setdefault(entry.metadata.namespace, entry.metadata.creation_timestamp)
     return tuple((created, namespace) for namespace, created in list(oldest.items())[:2])
 
 
-def _prefixes(_key: str, found: "PodFacts | tuple[bytes, ...]") -> Iterable[tuple[bytes, int]]:
+def _prefixes(_key: str, owner: "PodFacts | tuple[bytes, ...]") -> Iterable[tuple[bytes, int]]:
     return [
         (address[:length], 1)
-        for address in (found if isinstance(found, tuple) else found.addresses)
+        for address in (owner if isinstance(owner, tuple) else owner.addresses)
         for length in _PREFIXES.get(len(address), ())
     ]
 

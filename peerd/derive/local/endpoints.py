@@ -133,35 +133,35 @@ class Endpoints:
     def _gateway(self, ctx: Context, network: str) -> tuple[GatewayAddress | None]:
         return (self._gateways.into(ctx, network) or self.outside.gateway(ctx, network),)
 
-    def services(self, ctx: Context, namespace: str, found: labels.Labels) -> list[ServiceInfo]:
-        """Return the services of *namespace* that select the labels *found*, in the order of their names."""
-        return sorted(self.hostnames.selecting.find(ctx, namespace, dict(found)), key=lambda info: info.key)
+    def services(self, ctx: Context, namespace: str, frozen: labels.Labels) -> list[ServiceInfo]:
+        """Return the services of *namespace* that select the labels *frozen*, in the order of their names."""
+        return sorted(self.hostnames.selecting.find(ctx, namespace, dict(frozen)), key=lambda info: info.key)
 
-    def routes(self, ctx: Context, namespace: str, found: Mapping[str, str]) -> Routes:
+    def routes(self, ctx: Context, namespace: str, all_labels: Mapping[str, str]) -> Routes:
         """Return how traffic enters a workload. A waypoint's own Pod has no waypoint (§4.5)."""
-        own = self._waypoints.instance(ctx, namespace, found)
+        own = self._waypoints.instance(ctx, namespace, all_labels)
         if own is not None:
             return Routes(tunnel=own.tunnel)
-        binding = self._waypoints.for_workload(ctx, namespace, found)
+        binding = self._waypoints.for_workload(ctx, namespace, all_labels)
         return Routes(None if binding.waypoint is None else binding.waypoint.address, None, binding.problem)
 
     def _pod(self, ctx: Context, shape: PodShape) -> PodContext:
-        namespace, found, ports = shape
+        namespace, frozen, ports = shape
         if not ctx.ask(self.mesh.selected, namespace):
             return PodContext(selected=False)
         mesh = self.mesh.of(ctx)
-        all_labels = dict(found)
+        all_labels = dict(frozen)
         # If two containers have a port of the same name, the first one is used.
         named = dict(reversed(ports))
         routes = self.routes(ctx, namespace, all_labels)
-        services = tuple(pod_ports(info, named) for info in self.services(ctx, namespace, found))
+        services = tuple(pod_ports(info, named) for info in self.services(ctx, namespace, frozen))
         return PodContext(
             selected=True,
             network=mesh.network,
             network_gateway=ctx.ask(self.gateway, mesh.network)[0],
             trust_domain=mesh.trust_domain,
             services=self.global_services.expand(ctx, services),
-            policies=self.policies.listed(ctx, namespace, found),
+            policies=self.policies.listed(ctx, namespace, frozen),
             waypoint=routes.waypoint,
             tunnel=routes.tunnel,
             labelled_name=labels.labelled_name(all_labels),

@@ -28,7 +28,7 @@ class OwnAddresses:
         services: Collection[str, ServiceInfo],
     ) -> None:
         self.pods = engine.index("Pods by address", pods, lambda _uid, pod: pod.addresses)
-        self.nodes = engine.index("Nodes that have an address", node_ips, lambda _name, found: found)
+        self.nodes = engine.index("Nodes that have an address", node_ips, lambda _name, ips: ips)
         self.services = engine.index(
             "Services by address",
             services,
@@ -56,8 +56,8 @@ class OwnAddresses:
     def owner(self, address: bytes) -> str:
         """Return what object here has *address*; empty if another cluster may have it. Not for derivation."""
         address = _unmapped(address)
-        found = (name for name, table in self._tables if address in table.values)
-        return _special(address) or next(found, "")
+        owners = (name for name, table in self._tables if address in table.values)
+        return _special(address) or next(owners, "")
 
 
 def _unmapped(address: bytes) -> bytes:

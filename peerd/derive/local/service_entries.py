@@ -67,8 +67,8 @@ def allocatable(entry: ServiceEntry, host: str) -> bool:
 
 def status_addresses(entry: ServiceEntry, host: str) -> tuple[bytes, ...]:
     """Return the valid addresses that status gives to *host*."""
-    found = (parse_address(address.value) for address in entry.status.addresses if address.host == host)
-    return tuple(address for address in found if address is not None)
+    addresses = (parse_address(address.value) for address in entry.status.addresses if address.host == host)
+    return tuple(address for address in addresses if address is not None)
 
 
 def _usable_host(host: str) -> bool:
@@ -84,57 +84,57 @@ def most_endpoints(entry: ServiceEntry) -> int:
 
 def _check_endpoints(where: str, entry: ServiceEntry) -> list[Diagnostic]:
     spec = entry.spec
-    found: list[Diagnostic] = []
+    problems: list[Diagnostic] = []
     if len(spec.endpoints) > most_endpoints(entry):
         message = (
             f"{len(spec.endpoints)} with {len(spec.hosts)} hosts and {len(spec.ports)} ports are too many"
         )
         fix = f"split the entry by host; only the first {most_endpoints(entry)} endpoints are served"
-        found.append(error(where, "spec.endpoints", message, fix))
+        problems.append(error(where, "spec.endpoints", message, fix))
     seen: set[str] = set()
     for at, endpoint in enumerate(spec.endpoints):
         field = f"spec.endpoints[{at}]"
         if endpoint.address in seen:
             message = f"{endpoint.address!r} is listed twice; the first one is used"
-            found.append(error(where, f"{field}.address", message, "remove one"))
+            problems.append(error(where, f"{field}.address", message, "remove one"))
         seen.add(endpoint.address)
         for name, number in endpoint.ports.items():
             if not valid_port(number):
                 fix = "use ports from 1 to 65535"
-                found.append(error(where, f"{field}.ports[{name}]", f"{number} is not a port", fix))
+                problems.append(error(where, f"{field}.ports[{name}]", f"{number} is not a port", fix))
         if not 0 <= endpoint.weight < 1 << 32:
-            found.append(
+            problems.append(
                 warning(where, f"{field}.weight", f"{endpoint.weight} is not a weight", "use 1 or more")
             )
-    return found
+    return problems
 
 
 def check(entry: ServiceEntry) -> tuple[Diagnostic, ...]:
     """Return the problems of a ServiceEntry itself."""
     where = name_of("ServiceEntry", entry)
     spec = entry.spec
-    found: list[Diagnostic] = []
+    problems: list[Diagnostic] = []
     if not spec.hosts:
-        found.append(error(where, "spec.hosts", "is empty", "name at least one host"))
+        problems.append(error(where, "spec.hosts", "is empty", "name at least one host"))
     for at, host in enumerate(spec.hosts):
         if not _usable_host(host):
-            found.append(
+            problems.append(
                 error(where, f"spec.hosts[{at}]", f"{host!r} is not a host name", "write a DNS name")
             )
     for at, text in enumerate(spec.addresses):
         if parse_block(text, "") is None:
             fix = "write an IP address or CIDR block; no host of it is served"
-            found.append(error(where, f"spec.addresses[{at}]", f"{text!r} is neither", fix))
+            problems.append(error(where, f"spec.addresses[{at}]", f"{text!r} is neither", fix))
     for at, port in enumerate(spec.ports):
         if not _usable_port(port):
             message = f"{port.number} to {port.target_port} is not a pair of ports"
-            found.append(error(where, f"spec.ports[{at}]", message, "use ports from 1 to 65535"))
-    return (*found, *_check_endpoints(where, entry))
+            problems.append(error(where, f"spec.ports[{at}]", message, "use ports from 1 to 65535"))
+    return (*problems, *_check_endpoints(where, entry))
 
 
-def _text(found: NetworkAddress) -> str:
+def _text(place: NetworkAddress) -> str:
     """Return an address or block as users write it."""
-    return ip_text(found.address) + ("" if found.length is None else f"/{found.length}")
+    return ip_text(place.address) + ("" if place.length is None else f"/{place.length}")
 
 
 def _usable_port(port: ServiceEntryPort) -> bool:
@@ -196,12 +196,12 @@ class ServiceEntries:
         """Return the addresses of spec, else of status, else those allocated to the host (decision D28)."""
         if own or not allocatable(entry, host):
             return own
-        found = status_addresses(entry, host)
-        if not found:
+        ips = status_addresses(entry, host)
+        if not ips:
             allocation = ctx.get(self._allocations, host)
             if allocation is not None:
-                found = tuple(address for address in (allocation.ipv4, allocation.ipv6) if address)
-        return tuple(NetworkAddress(network, address) for address in found)
+                ips = tuple(address for address in (allocation.ipv4, allocation.ipv6) if address)
+        return tuple(NetworkAddress(network, address) for address in ips)
 
     def _limited(self, ctx: Context, _key: str, info: ServiceInfo) -> ServiceInfo:
         """Limit *info* to its own namespace, with a warning, if its host or address has another owner.
@@ -352,10 +352,10 @@ class Hostnames:
         return {info.key: info for info in winners(infos).values()}
 
     def _diagnostics(self, ctx: Context, _key: str, info: ServiceInfo) -> dict[str, Diagnostic]:
-        found = list(info.diagnostics)
+        problems = list(info.diagnostics)
         served = ctx.get(self.table, info.key)
         if served is not None and (served.source, served.object) != (info.source, info.object):
-            found.append(
+            problems.append(
                 warning(
                     f"{info.source}/{info.object}",
                     f"spec.hosts[{info.service.hostname}]",
@@ -363,4 +363,4 @@ class Hostnames:
                     "remove one of the two",
                 )
             )
-        return keyed(found)
+        return keyed(problems)

@@ -179,8 +179,8 @@ def _ip_families(families: tuple[str, ...]) -> IPFamilies:
 
 def service_addresses(service: Service) -> tuple[str, ...]:
     """Return the cluster IPs; headless services have none."""
-    found = service.spec.cluster_ips or (service.spec.cluster_ip,)
-    return tuple(text for text in found if text not in {"", "None"})
+    ips = service.spec.cluster_ips or (service.spec.cluster_ip,)
+    return tuple(text for text in ips if text not in {"", "None"})
 
 
 class Services:

@@ -36,7 +36,7 @@ def is_pod(endpoint: Endpoint) -> bool:
     return endpoint.target_ref is not None and endpoint.target_ref.kind == "Pod"
 
 
-def slice_ports(found: EndpointSlice, info: ServiceInfo) -> ServicePorts:
+def slice_ports(slice_: EndpointSlice, info: ServiceInfo) -> ServicePorts:
     """Return the TCP ports of a slice, matched with the Service's ports by name."""
     numbers: dict[str, int] = {}
     for port, (name, _) in zip(info.service.ports, info.port_names, strict=True):
@@ -45,22 +45,22 @@ def slice_ports(found: EndpointSlice, info: ServiceInfo) -> ServicePorts:
         info.key,
         tuple(
             Port(numbers[port.name], port.port)
-            for port in found.ports
+            for port in slice_.ports
             if port.protocol == "TCP" and port.name in numbers and valid_port(port.port)
         ),
     )
 
 
-def check(found: EndpointSlice) -> tuple[Diagnostic, ...]:
+def check(slice_: EndpointSlice) -> tuple[Diagnostic, ...]:
     """Return a problem for each invalid address of an endpoint."""
-    if found.address_type == "FQDN":
+    if slice_.address_type == "FQDN":
         return ()
-    where = name_of("EndpointSlice", found)
+    where = name_of("EndpointSlice", slice_)
     return tuple(
         error(
             where, f"endpoints[{at}].addresses", f"{text!r} is not an IP address", "write one, or remove it"
         )
-        for at, endpoint in enumerate(found.endpoints)
+        for at, endpoint in enumerate(slice_.endpoints)
         if not is_pod(endpoint)
         for text in endpoint.addresses
         if parse_address(text) is None
@@ -93,89 +93,89 @@ class Slices:
         self.wire = engine.derive_many("slice workloads", slices, self._workloads)
         self.diagnostics = engine.derive_many("slice diagnostics", slices, self._diagnostics)
 
-    def _service(self, ctx: Context, found: EndpointSlice) -> ServiceInfo | None:
+    def _service(self, ctx: Context, slice_: EndpointSlice) -> ServiceInfo | None:
         """Return the Service that label `kubernetes.io/service-name` names; None for a slice of type FQDN."""
-        meta = found.metadata
+        meta = slice_.metadata
         name = meta.labels.get(labels.SLICE_SERVICE)
-        if name is None or found.address_type == "FQDN" or not ctx.ask(self._mesh.selected, meta.namespace):
+        if name is None or slice_.address_type == "FQDN" or not ctx.ask(self._mesh.selected, meta.namespace):
             return None
         host = hostname(name, meta.namespace, self._domain)
         info = ctx.get(self._services, f"{meta.namespace}/{host}")
         return info if info is not None and info.source == SERVICE else None
 
     def _references(
-        self, ctx: Context, key: str, found: EndpointSlice
+        self, ctx: Context, key: str, slice_: EndpointSlice
     ) -> dict[tuple[str, int], PodReference]:
-        info = self._service(ctx, found)
+        info = self._service(ctx, slice_)
         if info is None:
             return {}
-        if info.selector and _is_made_by_kubernetes(found):
+        if info.selector and _is_made_by_kubernetes(slice_):
             # Kubernetes made this slice from the Service's selector. Such Pods find their Service themselves.
             return {}
         namespace, service = info.object.namespace, info.object.name
-        ports = slice_ports(found, info) if found.ports else None
+        ports = slice_ports(slice_, info) if slice_.ports else None
         return {
-            (key, at): PodReference(self._pod(found, target), target.uid, namespace, service, ports)
-            for at, endpoint in enumerate(found.endpoints)
+            (key, at): PodReference(self._pod(slice_, target), target.uid, namespace, service, ports)
+            for at, endpoint in enumerate(slice_.endpoints)
             if is_pod(endpoint) and (target := endpoint.target_ref) is not None
         }
 
-    def _pod(self, found: EndpointSlice, target: TargetReference) -> str:
-        return f"{self._cluster}//Pod/{target.namespace or found.metadata.namespace}/{target.name}"
+    def _pod(self, slice_: EndpointSlice, target: TargetReference) -> str:
+        return f"{self._cluster}//Pod/{target.namespace or slice_.metadata.namespace}/{target.name}"
 
-    def _diagnostics(self, ctx: Context, _key: str, found: EndpointSlice) -> dict[str, Diagnostic]:
+    def _diagnostics(self, ctx: Context, _key: str, slice_: EndpointSlice) -> dict[str, Diagnostic]:
         """Return the problems of a slice. One written by hand may name things that do not exist."""
-        problems = list(check(found))
-        by_hand = not _is_made_by_kubernetes(found) and found.address_type != "FQDN"
-        if by_hand and ctx.ask(self._mesh.selected, found.metadata.namespace):
-            where = name_of("EndpointSlice", found)
-            problems += (warning(where, *each) for each in self._strays(ctx, found))
+        problems = list(check(slice_))
+        by_hand = not _is_made_by_kubernetes(slice_) and slice_.address_type != "FQDN"
+        if by_hand and ctx.ask(self._mesh.selected, slice_.metadata.namespace):
+            where = name_of("EndpointSlice", slice_)
+            problems += (warning(where, *each) for each in self._strays(ctx, slice_))
         return keyed(problems)
 
-    def _strays(self, ctx: Context, found: EndpointSlice) -> Iterator[tuple[str, str, str]]:
+    def _strays(self, ctx: Context, slice_: EndpointSlice) -> Iterator[tuple[str, str, str]]:
         """Yield field, message and fix for each name of something that does not exist."""
-        info = self._service(ctx, found)
+        info = self._service(ctx, slice_)
         if info is None:
             field = f"metadata.labels[{labels.SLICE_SERVICE}]"
-            name = found.metadata.labels.get(labels.SLICE_SERVICE)
+            name = slice_.metadata.labels.get(labels.SLICE_SERVICE)
             what = "is missing" if name is None else f"there is no Service {name} with endpoints"
             yield field, f"{what}, so no caller reaches these endpoints", "name a Service of this namespace"
             return
         names = {name for name, _ in info.port_names}
-        for at, port in enumerate(found.ports):
+        for at, port in enumerate(slice_.ports):
             if port.protocol == "TCP" and port.name not in names:
                 text = f"the Service {info.object.name} has no port of the name {port.name!r}; it is left out"
                 yield f"ports[{at}].name", text, f"write one of {', '.join(map(repr, sorted(names)))}"
-        if not found.ports and not all(map(is_pod, found.endpoints)):
+        if not slice_.ports and not all(map(is_pod, slice_.endpoints)):
             yield (
                 "ports",
                 "are missing, so no caller reaches these endpoints",
                 "write the ports they listen on",
             )
-        for at, endpoint in enumerate(found.endpoints):
+        for at, endpoint in enumerate(slice_.endpoints):
             target = endpoint.target_ref
             if target is None or not is_pod(endpoint):
                 continue
-            pod = ctx.get(self._pods, self._pod(found, target))
+            pod = ctx.get(self._pods, self._pod(slice_, target))
             if pod is None or (target.uid and target.uid != pod.uid):
                 text = f"there is no Pod {target.name}{' of this uid' if pod is not None else ''}"
                 fix = "name a Pod, or leave out its uid"
                 yield f"endpoints[{at}].targetRef", f"{text}; it is left out", fix
 
-    def _workloads(self, ctx: Context, _key: str, found: EndpointSlice) -> dict[str, Workload]:
+    def _workloads(self, ctx: Context, _key: str, slice_: EndpointSlice) -> dict[str, Workload]:
         """Return one workload for each endpoint that is not a Pod.
 
         It has no identity, no policies and no locality. It may share its address with others, so it is
         treated as host network. It is healthy if `ready` is true or absent.
         """
-        info = self._service(ctx, found)
+        info = self._service(ctx, slice_)
         if info is None:
             return {}
         mesh = self._mesh.of(ctx)
-        services = self._global_services.expand(ctx, (slice_ports(found, info),))
-        meta = found.metadata
+        services = self._global_services.expand(ctx, (slice_ports(slice_, info),))
+        meta = slice_.metadata
         workloads: dict[str, Workload] = {}
-        for endpoint in found.endpoints:
+        for endpoint in slice_.endpoints:
             addresses = _packed(endpoint.addresses)
             if is_pod(endpoint) or not addresses:
                 continue
@@ -204,8 +204,8 @@ class Slices:
         return workloads
 
 
-def _is_made_by_kubernetes(found: EndpointSlice) -> bool:
-    return found.metadata.labels.get(labels.SLICE_MANAGED_BY, "").startswith("endpointslice")
+def _is_made_by_kubernetes(slice_: EndpointSlice) -> bool:
+    return slice_.metadata.labels.get(labels.SLICE_MANAGED_BY, "").startswith("endpointslice")
 
 
 def _packed(texts: Iterable[str]) -> tuple[bytes, ...]:

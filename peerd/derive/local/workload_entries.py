@@ -37,8 +37,8 @@ def merged_labels(entry: WorkloadEntry) -> dict[str, str]:
 
 def split_locality(text: str) -> Locality | None:
     """Parse `region/zone/subzone`. Missing parts are empty; None if all are."""
-    found = parse_locality(text)
-    return found if found != Locality() else None
+    locality = parse_locality(text)
+    return locality if locality != Locality() else None
 
 
 def usable_ports(spec: WorkloadEntrySpec) -> dict[str, int]:
@@ -55,17 +55,17 @@ def check(entry: WorkloadEntry) -> tuple[Diagnostic, ...]:
     """Return the problems of a WorkloadEntry itself."""
     where = name_of("WorkloadEntry", entry)
     spec = entry.spec
-    found = [
+    problems = [
         error(where, f"spec.ports[{name}]", f"{number} is not a port", "use a port from 1 to 65535")
         for name, number in spec.ports.items()
         if not valid_port(number)
     ]
     if not 0 <= spec.weight < 1 << 32:
-        found.append(warning(where, "spec.weight", f"{spec.weight} is not a weight", "use 1 or more"))
+        problems.append(warning(where, "spec.weight", f"{spec.weight} is not a weight", "use 1 or more"))
     if not spec.address and not spec.network:
         message = "is empty, and without a network no gateway leads to the workload"
-        found.append(warning(where, "spec.address", message, "name an address, or the network"))
-    return tuple(found)
+        problems.append(warning(where, "spec.address", message, "name an address, or the network"))
+    return tuple(problems)
 
 
 class Written(Record, frozen=True):
@@ -121,7 +121,7 @@ class WorkloadEntries:
         inline = engine.derive_many("inline endpoints", self._service_entries, self._inline)
         endpoints_written = engine.derive("written endpoint workloads", inline, self._endpoint)
         by_place = engine.index(
-            "entries by address", (entries_written, endpoints_written), lambda _uid, found: found.places
+            "entries by address", (entries_written, endpoints_written), lambda _uid, written: written.places
         )
         self.first = engine.derive("first entries by address", by_place, _first)
         self.wire = engine.derive("entry workloads", entries_written, self._limited)
@@ -133,32 +133,32 @@ class WorkloadEntries:
         return entry if ours and ctx.ask(self._endpoints.mesh.selected, entry.metadata.namespace) else None
 
     def _diagnostics(self, ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Diagnostic]:
-        found = list(check(entry))
+        problems = list(check(entry))
         routes = self._endpoints.routes(ctx, entry.metadata.namespace, merged_labels(entry))
         if routes.problem:
             field = f"metadata.labels[{labels.USE_WAYPOINT}]"
             fix = "fix the label or the waypoint; traffic bypasses it until then"
-            found.append(warning(name_of("WorkloadEntry", entry), field, routes.problem, fix))
-        return keyed(found)
+            problems.append(warning(name_of("WorkloadEntry", entry), field, routes.problem, fix))
+        return keyed(problems)
 
-    def _limited(self, ctx: Context, _uid: str, found: Written) -> Workload:
+    def _limited(self, ctx: Context, _uid: str, written: Written) -> Workload:
         """Return the workload. It cannot be found by an address that has another owner.
 
         ztunnel never finds host-network workloads by address, only through their services.
         """
-        workload = found.workload
-        for place in found.places:
+        workload = written.workload
+        for place in written.places:
             first = ctx.get(self.first, place)
             taken = first is not None and first[1] != workload.namespace
-            if taken or self._claims.is_infrastructure(ctx, place, found.created):
+            if taken or self._claims.is_infrastructure(ctx, place, written.created):
                 return msgspec.structs.replace(workload, network_mode=NetworkMode.HOST_NETWORK)
         return workload
 
     def _entry(self, ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Written]:
         meta, spec = entry.metadata, entry.spec
-        found = merged_labels(entry)
-        frozen = labels.freeze(found)
-        name = meta.annotations.auto_registration_group or found.get(labels.WORKLOAD_NAME, meta.name)
+        all_labels = merged_labels(entry)
+        frozen = labels.freeze(all_labels)
+        name = meta.annotations.auto_registration_group or all_labels.get(labels.WORKLOAD_NAME, meta.name)
         uid = f"{self._cluster}/networking.istio.io/WorkloadEntry/{meta.namespace}/{meta.name}"
         workload = self._workload(
             ctx,
@@ -166,8 +166,8 @@ class WorkloadEntries:
             name=meta.name,
             meta=meta,
             spec=spec,
-            own_labels=found,
-            waypoint_labels=found,
+            own_labels=all_labels,
+            waypoint_labels=all_labels,
             workload_name=name,
             services=self._services(
                 ctx, self._endpoints.services(ctx, meta.namespace, frozen), usable_ports(spec)
@@ -187,7 +187,7 @@ class WorkloadEntries:
             endpoints = [Inline(key, WorkloadEntrySpec(address=host), host) for host in spec.hosts]
         uid = f"{self._cluster}/networking.istio.io/ServiceEntry/{meta.namespace}/{meta.name}"
         # ztunnel can hold only one endpoint of an address. The last one is used, as in istiod.
-        return {f"{uid}/{found.spec.address}": found for found in endpoints}
+        return {f"{uid}/{inline.spec.address}": inline for inline in endpoints}
 
     def _of_entry(self, ctx: Context, asked: tuple[str, str, tuple[tuple[str, int], ...]]) -> _OfEntry:
         key, host, ports = asked
@@ -205,14 +205,14 @@ class WorkloadEntries:
             self._endpoints.policies.listed(ctx, meta.namespace, labels.freeze(meta.labels)),
         )
 
-    def _endpoint(self, ctx: Context, uid: str, found: Inline) -> Written | None:
+    def _endpoint(self, ctx: Context, uid: str, inline: Inline) -> Written | None:
         """Return the workload of an inline endpoint, or None if no host of its entry is served.
 
         Policies, name and tunnel come from the ServiceEntry's labels, the waypoint from those of the
         endpoint.
         """
-        entry = ctx.get(self._service_entries, found.entry)
-        common = ctx.ask(self._common, (found.entry, found.host, tuple(usable_ports(found.spec).items())))
+        entry = ctx.get(self._service_entries, inline.entry)
+        common = ctx.ask(self._common, (inline.entry, inline.host, tuple(usable_ports(inline.spec).items())))
         if entry is None or not common.services:
             return None
         meta = entry.metadata
@@ -221,9 +221,9 @@ class WorkloadEntries:
             uid=uid,
             name=meta.name,
             meta=meta,
-            spec=found.spec,
+            spec=inline.spec,
             own_labels=meta.labels,
-            waypoint_labels=None if found.host else found.spec.labels,
+            waypoint_labels=None if inline.host else inline.spec.labels,
             workload_name=meta.name,
             services=common.services,
             policies=common.policies,
@@ -284,7 +284,7 @@ class WorkloadEntries:
         )
 
 
-def _first(_ctx: Context, _place: NetworkAddress, found: tuple[Written, ...]) -> tuple[str, str]:
+def _first(_ctx: Context, _place: NetworkAddress, entries: tuple[Written, ...]) -> tuple[str, str]:
     """Return when an address was first named, and by which namespace."""
-    oldest = min(found, key=lambda each: (each.created, each.workload.uid))
+    oldest = min(entries, key=lambda each: (each.created, each.workload.uid))
     return oldest.created, oldest.workload.namespace

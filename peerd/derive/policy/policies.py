@@ -64,7 +64,7 @@ class Policies:
             lambda _key, policy: () if _authenticated(policy) else (policy.metadata.namespace,),
         )
         self._general = engine.derive(
-            "peer authentications of namespaces", general, lambda _ctx, _key, found: decisive(found)
+            "peer authentications of namespaces", general, lambda _ctx, _key, policies: decisive(policies)
         )
         everywhere = engine.index("all peer authentications", self._admitted, lambda _key, _policy: (ONLY,))
         derived = engine.derive("converted peer authentications", self._admitted, self._authentication)

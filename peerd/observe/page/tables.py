@@ -180,13 +180,13 @@ def mesh_table(clusters: Sequence[MeshCluster], now: float) -> Table:
 
 
 def _member(now: float, cluster: MeshCluster) -> Shown:
-    heard = "now" if cluster.unknown_since is None else age(cluster.unknown_since, now)
+    last_seen = "now" if cluster.unknown_since is None else age(cluster.unknown_since, now)
     view = cluster.view
     if view is None:
-        return Shown(cluster.cluster, "", (findings.member(cluster),), (heard, "?", "?", "?"))
+        return Shown(cluster.cluster, "", (findings.member(cluster),), (last_seen, "?", "?", "?"))
     peers = len(view.neighbours) + view.more
     cells = (
-        heard,
+        last_seen,
         f"{peers - len(cluster.trouble):,} of {peers:,}",
         f"{view.names:,}",
         f"{view.problems:,}",

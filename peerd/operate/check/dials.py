@@ -34,7 +34,7 @@ def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
         )
     tried = [each for some in dials for each in some or ()]
     failed = {each["address"]: each for each in tried if each["failed"]}
-    details = tuple(dict.fromkeys(f"{each['address']}: {_said(each)}" for each in tried))
+    details = tuple(dict.fromkeys(f"{each['address']}: {_describe_steps(each)}" for each in tried))
     if not tried:
         return Finding(
             Level.ERROR,
@@ -55,14 +55,14 @@ def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
         f"{link.peer}'s {_NAMES[plane]} does not answer at {', '.join(failed)}",
         link.object,
         _field(first["failed"], plane),
-        reason=f"{first['address']}: {_said(first)}",
+        reason=f"{first['address']}: {_describe_steps(first)}",
         works="" if every else "other addresses or replicas",
         fix=_fix(here, mesh, link, first),
         details=details,
     )
 
 
-def _said(dial: Tree) -> str:
+def _describe_steps(dial: Tree) -> str:
     """Return which steps of a dial succeeded, and which one failed."""
     steps = [step.value for step in Step]
     passed = steps[: steps.index(dial["failed"])] if dial["failed"] else steps
@@ -86,8 +86,8 @@ def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
     why = problems[0] if problems else here.unknown.get("peerd", "peerd could not be reached")
     if "no such page" in why:
         why = "peerd is too old for it; upgrade it"
-    said = f"; its status says {condition['reason']}" if condition else ""
-    return Finding(Level.UNKNOWN, f"{link.peer} was not dialled{said}", link.object, reason=why)
+    status_note = f"; its status says {condition['reason']}" if condition else ""
+    return Finding(Level.UNKNOWN, f"{link.peer} was not dialled{status_note}", link.object, reason=why)
 
 
 def _leads_home(here: ClusterFacts, link: Link) -> bool:

@@ -192,10 +192,10 @@ class _Reader:
         if not isinstance(fields["values"], dict):
             self.problems.append("values: has no releases; write their names below it, indented")
         self.problems += _written_twice("values", fields["values"])
-        made = Description(**fields)
+        wanted = Description(**fields)
         if not self.problems:
-            self.warnings += self._doubts(made, given)
-        return made
+            self.warnings += self._doubts(wanted, given)
+        return wanted
 
     def _fields(self, tree: dict[Any, Any], group: str = "") -> Iterator[tuple[str, Any]]:
         """Yield the name and value of each known field that has one."""
@@ -243,24 +243,24 @@ class _Reader:
                 self.problems.append(f"{field}: is not a list of Secrets; write their names, such as [pull]")
                 return
 
-    def _doubts(self, made: Description, given: dict[str, Any]) -> Iterator[str]:
+    def _doubts(self, wanted: Description, given: dict[str, Any]) -> Iterator[str]:
         """Yield warnings about fields that depend on each other or on peerd."""
-        numbers = tuple(int(each) for each in made.version.partition("-")[0].split("."))
+        numbers = tuple(int(each) for each in wanted.version.partition("-")[0].split("."))
         if numbers[:2] < _OLDEST:
-            self.problems.append(f"version {made.version}: cannot call other clusters; use 1.26 or later")
-        if made.mode == "split" and numbers < _CLEAR_NAMES:
-            yield f"version {made.version}: waypoints can confuse two global names; use 1.29.2 or later"
+            self.problems.append(f"version {wanted.version}: cannot call other clusters; use 1.26 or later")
+        if wanted.mode == "split" and numbers < _CLEAR_NAMES:
+            yield f"version {wanted.version}: waypoints can confuse two global names; use 1.29.2 or later"
         refused = "ztunnels refuse calls from another trust domain"
         if "trustDomain" not in given and self._is_theirs:
-            meaning = f"which meant {made.cluster}; here it means {made.trust_domain}"
+            meaning = f"which meant {wanted.cluster}; here it means {wanted.trust_domain}"
             yield f"trustDomain: is not set, {meaning}, because {refused}"
-        if made.trust_domain == made.cluster:
-            yield f"trustDomain {made.trust_domain}: {refused}; give all clusters the same one"
+        if wanted.trust_domain == wanted.cluster:
+            yield f"trustDomain {wanted.trust_domain}: {refused}; give all clusters the same one"
         if "repository.secrets" in given:
             yield "repository.secrets: has no meaning for peerd; use `helm registry login`"
         if given.get("trafficCaptureMode") == "InitContainer":
             yield "trafficCaptureMode InitContainer: has no meaning for peerd; istio-cni does it"
-        if not made.image:
+        if not wanted.image:
             yield "peerd.image: is not set; name the image that you built, like registry.example.com/peerd"
 
 

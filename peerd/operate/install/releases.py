@@ -55,16 +55,16 @@ def releases(wanted: Description) -> tuple[Release, ...]:
     Raises InvalidDescriptionError if the user's own `values` contradict the description.
     """
     plan = _Plan(wanted)
-    made = [plan.istio_base(), plan.peerd(), plan.istio_cni(), plan.ztunnel(), plan.peering()]
+    planned = [plan.istio_base(), plan.peerd(), plan.istio_cni(), plan.ztunnel(), plan.peering()]
     if wanted.mode != "standalone":
-        made.insert(1, plan.istiod())
-    unknown = sorted(str(name) for name in wanted.values if name not in {each.name for each in made})
+        planned.insert(1, plan.istiod())
+    unknown = sorted(str(name) for name in wanted.values if name not in {each.name for each in planned})
     if unknown:
-        names = ", ".join(each.name for each in made)
+        names = ", ".join(each.name for each in planned)
         plan.problems.append(f"values.{unknown[0]}: is not a release of this mode; they are {names}")
     if plan.problems:
         raise InvalidDescriptionError(*plan.problems)
-    return tuple(made)
+    return tuple(planned)
 
 
 class _Plan:

@@ -454,8 +454,8 @@ class Importer:
 
 
 def _view_in(imports: PeerImports) -> EncodedView | None:
-    found = imports.of_type(VIEW).get(PEER_INFO_NAME)
-    return found.record if found is not None and isinstance(found.record, bytes) else None
+    view = imports.of_type(VIEW).get(PEER_INFO_NAME)
+    return view.record if view is not None and isinstance(view.record, bytes) else None
 
 
 def _size(put: Put) -> int:

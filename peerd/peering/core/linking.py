@@ -70,11 +70,11 @@ class Choice(Record, frozen=True):
 
 def allow_list(entries: Iterable[str], trust_domain: str) -> tuple[Allowed, ...]:
     """Read `CLUSTER[=TRUST-DOMAIN[=ISSUER]]`. Without a trust domain our own, *trust_domain*, is meant."""
-    found = []
+    allowed = []
     for entry in entries:
         cluster, domain, issuer = (*entry.split("="), "", "")[:3]
-        found.append(Allowed(cluster, domain or trust_domain, issuer or _ANY))
-    return tuple(found)
+        allowed.append(Allowed(cluster, domain or trust_domain, issuer or _ANY))
+    return tuple(allowed)
 
 
 def choose_links(
@@ -159,16 +159,16 @@ def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
     A cluster that differs only in its CA, or only in its address, is the same one after a change.
     """
     known = {link.cluster: link.member for link in links if link.member is not None}
-    found: dict[str, str] = {}
+    problems: dict[str, str] = {}
     for member in announced.introduced:
         first = known.setdefault(member.cluster, member)
         if first.issuer != member.issuer and not set(first.addresses) & set(member.addresses):
             places = [each.addresses[0].value for each in (first, member)]
-            found[member.cluster] = (
+            problems[member.cluster] = (
                 f"two clusters have this id, at {places[0]} and at {places[1]}; only the first one is linked."
                 " Cluster ids must be unique"
             )
-    return found
+    return problems
 
 
 def _candidates(

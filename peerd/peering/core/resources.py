@@ -374,7 +374,7 @@ def _encode_capacity(capacity: Capacity, offered: int = 100) -> pb.Capacity:
 def _decode_capacity(
     messages: Iterable[pb.Capacity], field: str, share: Callable[[Any], Any]
 ) -> tuple[Capacity, ...]:
-    found = tuple(
+    capacities = tuple(
         Capacity(
             share(c.network),
             share(Locality(c.locality.region, c.locality.zone, c.locality.subzone)),
@@ -382,9 +382,9 @@ def _decode_capacity(
         )
         for c in messages
     )
-    if len({(c.network, c.locality) for c in found}) != len(found):
+    if len({(c.network, c.locality) for c in capacities}) != len(capacities):
         raise DecodeError(f"{field} names the same network and locality twice")
-    kept: tuple[Capacity, ...] = share(tuple(c for c in found if c.healthy))
+    kept: tuple[Capacity, ...] = share(tuple(c for c in capacities if c.healthy))
     return kept
 
 

@@ -434,8 +434,8 @@ _MARK = pb.LoadBalancing(
 
 def rejects_passthrough(version: str) -> bool:
     """Return whether a ztunnel of Istio *version* rejects mode PASSTHROUGH; assume not if it is unknown."""
-    found = _VERSION.match(version)
-    return found is not None and (int(found[1]), int(found[2])) < _PASSTHROUGH_SINCE
+    match = _VERSION.match(version)
+    return match is not None and (int(match[1]), int(match[2])) < _PASSTHROUGH_SINCE
 
 
 def without_passthrough(message: bytes) -> bytes:

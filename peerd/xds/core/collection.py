@@ -121,11 +121,11 @@ class Collection:
         """Return the sorted names of the resources with the name or alias *key*."""
         if key in self._current:
             return (key,)
-        found = self._verified(self._aliases.get(key), key, aliases=True)
+        names = self._verified(self._aliases.get(key), key, aliases=True)
         address = parse_address_key(key)
         if address is not None:
-            found += self._verified(self._aliases.get(address), key, aliases=True)
-        return tuple(sorted(set(found))) if len(found) > 1 else found
+            names += self._verified(self._aliases.get(address), key, aliases=True)
+        return tuple(sorted(set(names))) if len(names) > 1 else names
 
     def members(self, group: str) -> tuple[str, ...]:
         """Return the sorted names of the resources in *group*."""
@@ -273,10 +273,10 @@ class Collection:
 
         *span* makes its nonce unique on the stream. *view* replaces each resource in it.
         """
-        found = [resource for name in puts if (resource := self._current.get(name)) is not None]
+        resources = [resource for name in puts if (resource := self._current.get(name)) is not None]
         if view is not None:
-            found = [view(resource) for resource in found]
-        frames = _in_order(found, with_aliases) if aliases else _in_order(found)
+            resources = [view(resource) for resource in resources]
+        frames = _in_order(resources, with_aliases) if aliases else _in_order(resources)
         return self._writer.write(f"{span}-{self.revision}", self.revision, frames, removals)
 
     def notice(self, span: str, frames: Iterable[bytes]) -> tuple[Frame, ...]:
@@ -329,12 +329,12 @@ class Collection:
     def _verified(self, names: set[str] | str | None, token: str, *, aliases: bool) -> tuple[str, ...]:
         if not names:
             return ()
-        found = []
+        verified = []
         for name in (names,) if isinstance(names, str) else names:
             resource = self._current.get(name)
             if resource is not None and token in (resource.alias_keys() if aliases else resource.groups):
-                found.append(name)
-        return tuple(sorted(found))
+                verified.append(name)
+        return tuple(sorted(verified))
 
 
 def _in_order(

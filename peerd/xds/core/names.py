@@ -142,11 +142,11 @@ class Names:
         keys, subscription.keys = subscription.keys, {}
         dirty, subscription.dirty = subscription.dirty, set()
         for key in keys:
-            found = source.resolve(key)
-            if key not in found:
+            names = source.resolve(key)
+            if key not in names:
                 # No resource has exactly this name. Send a removal, because the client waits for an answer.
                 removals[key] = None
-            puts.update(dict.fromkeys(found))
+            puts.update(dict.fromkeys(names))
         if not subscription.wildcard:
             self._changed(subscription, puts, removals, sorted(dirty))
             self._with_members(subscription, puts)

@@ -238,11 +238,11 @@ class DeltaServer:
 
         Return whether there is something to send now.
         """
-        found, self._idle_at = False, -1
+        has_news, self._idle_at = False, -1
         for subscription in self._ordered:
             if subscription.look(self.node) and not subscription.wildcard:
                 subscription.dirty |= subscription.subscribed
-                found = True
+                has_news = True
             for name in release(subscription):
                 if not subscription.wildcard:
                     subscription.dirty.add(name)
@@ -250,8 +250,8 @@ class DeltaServer:
                     subscription.puts += (name,)
                 else:
                     subscription.removals += (name,)
-                found = True
-        return found
+                has_news = True
+        return has_news
 
     def close(self) -> None:
         """Stop following names, because the stream has ended."""

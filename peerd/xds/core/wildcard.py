@@ -42,15 +42,15 @@ def keep_back(subscription: Subscription, puts: Iterable[str], removals: Iterabl
 def release(subscription: Subscription) -> tuple[str, ...]:
     """Return names that may be sent now: the rules allow them again, or their definition changed."""
     rule, withheld = subscription.rules.withheld, subscription.withheld
-    found = []
+    released = []
     for name, definition in list(withheld.items()):
         if not rule(subscription.type_url, name):
             del withheld[name]
             if definition is not _REDEFINED or subscription.source.get(name) is None:
-                found.append(name)
+                released.append(name)
         elif definition is not _REDEFINED and _redefined(subscription, name):
-            found.append(name)
-    return tuple(found)
+            released.append(name)
+    return tuple(released)
 
 
 def _redefined(subscription: Subscription, name: str) -> bool:
@@ -96,8 +96,8 @@ def _revived(subscription: Subscription, puts: tuple[str, ...]) -> Generator[Non
     for start in range(0, len(puts), SLICE):
         if start:
             yield
-        found = map(source.get, puts[start : start + SLICE])
-        groups += [resource.resend_group for resource in found if resource and resource.resend_group]
+        resources = map(source.get, puts[start : start + SLICE])
+        groups += [resource.resend_group for resource in resources if resource and resource.resend_group]
     return tuple(dict.fromkeys(member for group in groups for member in source.members(group)))
 
 
