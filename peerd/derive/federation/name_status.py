@@ -41,7 +41,7 @@ class NameStatus:
         self._sidecar_port = sidecar_port
         sums = engine.aggregate("sums of unreachable endpoints", (without_ztunnel,), _unreachable_owners)
         owners = engine.derive("owners of unreachable endpoints", sums, _owner)
-        self._unreachable = engine.index("unreachable owners", owners, lambda key, _name: (key[0],))
+        self._unreachable = engine.index("unreachable owners", owners, lambda key, _each: (key[0],))
         self.table = engine.derive("status of names", global_services.definitions, self._status)
 
     def _status(self, ctx: Context, _key: str, definitions: tuple[Definition, ...]) -> FederatedName:
