@@ -10,14 +10,14 @@ _HELPERS = {"__init__", "__main__", "figures"}
 
 def names() -> dict[str, str]:
     """Every benchmark and the first line of its docstring, without importing any."""
-    found: dict[str, str] = {}
+    summaries: dict[str, str] = {}
     for path in sorted(Path(__file__).parent.glob("*.py")):
         if path.stem in _HELPERS or path.stem.startswith("_"):
             continue
         tree = ast.parse(path.read_text("utf-8"))
         if any(isinstance(node, ast.FunctionDef) and node.name == "main" for node in tree.body):
-            found[path.stem.replace("_", "-")] = (ast.get_docstring(tree) or "").partition("\n")[0]
-    return found
+            summaries[path.stem.replace("_", "-")] = (ast.get_docstring(tree) or "").partition("\n")[0]
+    return summaries
 
 
 def run(arguments: list[str]) -> int:

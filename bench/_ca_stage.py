@@ -58,12 +58,12 @@ class Changing:
 def pod(namespace: str, name: str, account: str, address: str, app: str = "") -> ObjectChange:
     """A ready Pod on node n1."""
     labels = {"app": app} if app else {}
-    made = Pod(
+    obj = Pod(
         metadata=ObjectMeta(name=name, namespace=namespace, uid=f"uid-{name}", labels=labels),
         spec=PodSpec(node_name="n1", service_account_name=account),
         status=PodStatus("Running", address, (PodIP(address),), (Condition("Ready", "True"),)),
     )
-    return ObjectChange("Pod", made.key, made)
+    return ObjectChange("Pod", obj.key, obj)
 
 
 async def serve(directory: Path) -> None:

@@ -105,8 +105,8 @@ class Server:
 
 def put(kind: str, tree: dict[str, Any]) -> ObjectChange:
     """An object as it is watched."""
-    found = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
-    return ObjectChange(kind, found.key, found)
+    obj = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
+    return ObjectChange(kind, obj.key, obj)
 
 
 def objects(command: Command) -> Iterator[tuple[str, dict[str, Any]]]:

@@ -44,8 +44,8 @@ async def session(server: ApiServer) -> AsyncIterator[aiohttp.ClientSession]:
     tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
     tls.load_cert_chain(server.root / "admin.pem", server.root / "admin.key")
     connector = aiohttp.TCPConnector(ssl=tls, limit=_AT_ONCE)
-    async with aiohttp.ClientSession(server.url, connector=connector) as made:
-        yield made
+    async with aiohttp.ClientSession(server.url, connector=connector) as client:
+        yield client
 
 
 async def fill(api: aiohttp.ClientSession, nodes: int, services: int, pods: int) -> None:

@@ -134,27 +134,27 @@ class Peers:
         gc.disable()  # these objects stay, and looking at millions of them would delay the changes
         for number in range(peers):
             authorizer = PeerAuthorizer(lambda: parse_spiffe_id(IDENTITY), f"c{number}")
-            made = PeerService(
+            peer = PeerService(
                 authorizer=authorizer, clock=SystemClock(), epoch=f"e{number}", lineage=f"lineage-{number}"
             )
-            made._exports = SameExports(f"e{number}", f"lineage-{number}")  # noqa: SLF001
+            peer._exports = SameExports(f"e{number}", f"lineage-{number}")  # noqa: SLF001
             own = [f"s{number}-{k}" if distinct else f"s{k}" for k in range(names)]
-            made.commit([(f"bench/{name}", service(number, name, 3)) for name in own])
+            peer.commit([(f"bench/{name}", service(number, name, 3)) for name in own])
             info = PeerInfo(f"c{number}", f"net-{number}", "cluster.local", f"lineage-{number}")
             if os.environ.get("PEERD_LINKING") == "automatic":
                 info = msgspec.structs.replace(
                     info, capabilities=(CAPABILITY, VIEW_CAPABILITY), addresses=member(number).addresses
                 )
                 others = [(number + each) % peers for each in range(1, min(peers, TOLD))]
-                made.commit_members([(f"c{each}", member(each)) for each in others])
-                made.commit_view(
+                peer.commit_members([(f"c{each}", member(each)) for each in others])
+                peer.commit_view(
                     SharedView(names, 0, tuple(Neighbour(f"c{each}", "live") for each in others))
                 )
-            made.commit_info(info)
-            made.sources_synced()
-            server = Http2Server(f"{address(number)}:{PORT}", made.handlers(), tls=tls(root, f"c{number}"))
+            peer.commit_info(info)
+            peer.sources_synced()
+            server = Http2Server(f"{address(number)}:{PORT}", peer.handlers(), tls=tls(root, f"c{number}"))
             await server.start()
-            self.services.append(made)
+            self.services.append(peer)
             self.names.append(own)
             self.held.append(server)
         gc.freeze()

@@ -48,8 +48,8 @@ class Helper:
         line = self._process.stdout.readline()
         if not line:
             raise RuntimeError(f"a helper ended with {self._process.wait()}")
-        found: Command = json.loads(line)
-        return found
+        reply: Command = json.loads(line)
+        return reply
 
     def stop(self) -> None:
         """End the process."""

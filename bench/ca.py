@@ -92,7 +92,7 @@ def _raw(bundle: CaBundle, request: str, now: float) -> bytes:
         encipher_only=False,
         decipher_only=False,
     )
-    made = (
+    certificate = (
         x509.CertificateBuilder()
         .subject_name(x509.Name([]))
         .issuer_name(bundle.certificate.subject)
@@ -115,7 +115,7 @@ def _raw(bundle: CaBundle, request: str, now: float) -> bytes:
         .add_extension(x509.SubjectAlternativeName([x509.UniformResourceIdentifier(WEB)]), critical=True)
         .sign(bundle.key, hashes.SHA256())
     )
-    return made.public_bytes(serialization.Encoding.PEM)
+    return certificate.public_bytes(serialization.Encoding.PEM)
 
 
 # -- pushes during a storm -------------------------------------------------------------------------------

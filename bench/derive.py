@@ -161,8 +161,8 @@ REMOTE_GATEWAY = _json(
 
 def put(kind: Kind, raw: bytes) -> ObjectChange:
     """One object, decoded as the source does it."""
-    found = decode_json(kind, raw)
-    return ObjectChange(kind.name, found.key, found)
+    obj = decode_json(kind, raw)
+    return ObjectChange(kind.name, obj.key, obj)
 
 
 class Stage:
@@ -267,8 +267,8 @@ async def measure(pods: int) -> dict[str, Any]:
     burnt: list[float] = []
     for turn in range(GATEWAY_TURNS):
         # Adding it, and every other time taking it away again: each touches every workload.
-        found = put(GATEWAY, REMOTE_GATEWAY)
-        change = found if turn % 2 == 0 else ObjectChange(GATEWAY.name, found.key, None)
+        link = put(GATEWAY, REMOTE_GATEWAY)
+        change = link if turn % 2 == 0 else ObjectChange(GATEWAY.name, link.key, None)
         waits, cpu = await holds_of(stage.run([change]))
         stage.store.close_window()
         holds.append(max(waits))
@@ -305,8 +305,8 @@ def _in_own_process(pods: int) -> dict[str, Any]:
     done = subprocess.run(
         [sys.executable, "-m", "bench.derive", str(pods)], capture_output=True, check=True, text=True
     )
-    found: dict[str, Any] = json.loads(done.stdout)
-    return found
+    figures: dict[str, Any] = json.loads(done.stdout)
+    return figures
 
 
 def main() -> int:

@@ -177,8 +177,8 @@ class Run:
             self._processes.append(subprocess.Popen([str(peerd), "gateway", *flags], stdout=log, stderr=log))
         self._until_ready()
         figures.figure("ready", time.monotonic() - began, "s")
-        found = self._helper.ask("settled")
-        figures.figure("first-answers", found["bytes"] / 1e6, "MB")
+        reply = self._helper.ask("settled")
+        figures.figure("first-answers", reply["bytes"] / 1e6, "MB")
         child = _child(self._processes[0].pid)
         figures.figure("envoy-rss", _memory(child) / 2**20, "MiB")
         before = _cpu(child)
@@ -190,11 +190,11 @@ class Run:
         seconds: list[float] = []
         sizes: list[int] = []
         for number in range(ADDED):
-            found = self._helper.ask(
+            reply = self._helper.ask(
                 "event", objects=list(exported(f"new-{number:03d}", SERVICES + number, ""))
             )
-            seconds.append(found["seconds"] * 1000)
-            sizes.append(found["bytes"])
+            seconds.append(reply["seconds"] * 1000)
+            sizes.append(reply["bytes"])
         figures.quantile("added-service-bytes", sizes, 1.0, "B", at_most=4096)
         figures.quantile("added-service-ack-p50", seconds, 0.5, "ms")
         figures.quantile("added-service-ack-p99", seconds, 0.99, "ms", within=100.0)
@@ -205,9 +205,9 @@ class Run:
             down ^= {number}
             a, b = divmod(number, 250)
             pod = a_pod(f"service-{number:05d}", 1, f"10.{100 + a}.{b}.2", ready=number not in down)
-            found = self._helper.ask("event", objects=[("Pod", pod)])
-            seconds.append(found["seconds"] * 1000)
-            sizes.append(found["bytes"])
+            reply = self._helper.ask("event", objects=[("Pod", pod)])
+            seconds.append(reply["seconds"] * 1000)
+            sizes.append(reply["bytes"])
         figures.quantile("endpoint-change-bytes", sizes, 1.0, "B", at_most=1024)
         figures.quantile("endpoint-change-ack-p50", seconds, 0.5, "ms")
         figures.quantile("endpoint-change-ack-p99", seconds, 0.99, "ms", within=100.0)

@@ -149,10 +149,10 @@ class Stage:
     async def _allocate(self, commit: Commit) -> Sequence[Change]:
         changes: list[Change] = []
         for host, pool in commit.wanted_hosts:
-            found = None if pool is None else choose_allocation(host, pool, self._taken)
-            if found is not None:
-                self._taken |= {found.ipv4, found.ipv6}
-            changes.append(AllocationChange(host, found))
+            allocation = None if pool is None else choose_allocation(host, pool, self._taken)
+            if allocation is not None:
+                self._taken |= {allocation.ipv4, allocation.ipv6}
+            changes.append(AllocationChange(host, allocation))
         return changes
 
 
@@ -176,14 +176,14 @@ def _changes(case: str) -> Iterator[Change]:
         yield put(GATEWAY, gateway(peer))
         yield PeerChange(key(peer), view(peer))
         for number in range(SERVICES):
-            found = federated(case, peer, number)
-            yield ImportChange(key(peer), found.resource_name, found)
+            service = federated(case, peer, number)
+            yield ImportChange(key(peer), service.resource_name, service)
 
 
-def one_change(stage: Stage, peer: int, found: FederatedService, resources: int) -> float:
+def one_change(stage: Stage, peer: int, service: FederatedService, resources: int) -> float:
     """Milliseconds from a changed import to the encoded resources, which must be so many."""
     before = time.perf_counter()
-    stage.world.apply([ImportChange(key(peer), found.resource_name, found)])
+    stage.world.apply([ImportChange(key(peer), service.resource_name, service)])
     stage.world.work()
     encoded = [encode_address(record) for _, record in stage.world.commit().addresses if record is not None]
     after = time.perf_counter()
@@ -259,23 +259,23 @@ def _in_own_process(case: str) -> dict[str, Any]:
     done = subprocess.run(
         [sys.executable, "-m", "bench.global", case], stdout=subprocess.PIPE, check=True, text=True
     )
-    found: dict[str, Any] = json.loads(done.stdout)
-    return found
+    figures: dict[str, Any] = json.loads(done.stdout)
+    return figures
 
 
 def main() -> int:
     """Measure both cases and print the figures."""
     figures = Figures("global", SEED)
     for case in (DISTINCT, SAME):
-        found = _in_own_process(case)
-        figures.figure(f"{case}_derive_encode_200000", found["seconds"], "s")
-        figures.figure(f"{case}_derive_encode_200000_cpu", found["cpu"], "s")
-        figures.figure(f"{case}_memory_inputs", found["inputs"], "MiB")
-        figures.figure(f"{case}_memory", found["memory"], "MiB")
-        figures.quantile(f"{case}_capacity_change", found["capacity"], 0.5, "ms", within=1.0)
-        figures.quantile(f"{case}_capacity_change_p99", found["capacity"], 0.99, "ms")
-        figures.quantile(f"{case}_identities_change", found["identities"], 0.5, "ms", within=10.0)
-        figures.quantile(f"{case}_identities_change_p99", found["identities"], 0.99, "ms")
+        measured = _in_own_process(case)
+        figures.figure(f"{case}_derive_encode_200000", measured["seconds"], "s")
+        figures.figure(f"{case}_derive_encode_200000_cpu", measured["cpu"], "s")
+        figures.figure(f"{case}_memory_inputs", measured["inputs"], "MiB")
+        figures.figure(f"{case}_memory", measured["memory"], "MiB")
+        figures.quantile(f"{case}_capacity_change", measured["capacity"], 0.5, "ms", within=1.0)
+        figures.quantile(f"{case}_capacity_change_p99", measured["capacity"], 0.99, "ms")
+        figures.quantile(f"{case}_identities_change", measured["identities"], 0.5, "ms", within=10.0)
+        figures.quantile(f"{case}_identities_change_p99", measured["identities"], 0.99, "ms")
     whole = reading(changed=False)
     figures.figure("read_service", whole, "us")
     figures.figure("read_changed_capacity", reading(changed=True) / whole, "of that", at_most=0.7)

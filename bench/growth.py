@@ -79,8 +79,8 @@ def put(kind: str, name: str, namespace: str = "shop", **fields: Any) -> ObjectC
     inner = {"labels", "annotations", "creationTimestamp"}
     metadata = {"name": name, "namespace": namespace} | {k: v for k, v in fields.items() if k in inner}
     tree = {"metadata": metadata} | {k: v for k, v in fields.items() if k not in inner}
-    found = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
-    return ObjectChange(kind, found.key, found)
+    obj = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
+    return ObjectChange(kind, obj.key, obj)
 
 
 def ip(number: int, net: int = 10) -> str:
@@ -396,8 +396,8 @@ def _manifest(change: ObjectChange) -> bytes:
 def _written(value: Any) -> Any:
     """A tree without the fields that nobody wrote."""
     if isinstance(value, dict):
-        found = {key: _written(each) for key, each in value.items()}
-        return {key: each for key, each in found.items() if each not in ("", 0, None, [], {})}
+        fields = {key: _written(each) for key, each in value.items()}
+        return {key: each for key, each in fields.items() if each not in ("", 0, None, [], {})}
     return [_written(each) for each in value] if isinstance(value, list) else value
 
 

@@ -212,7 +212,7 @@ async def changes(
         asked = time.monotonic()
         answered = await cluster.set_ready(api, number, services, ready=ready)
         waiting.append((answered, asyncio.ensure_future(ztunnel.until(uid, asked))))
-    return [(await heard - answered) * 1000 for answered, heard in waiting]
+    return [(await arrival - answered) * 1000 for answered, arrival in waiting]
 
 
 def begun(requests: Sequence[Request]) -> list[Request]:

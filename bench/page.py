@@ -54,8 +54,8 @@ def _changes() -> Iterator[Change]:
         yield PeerChange(world.key(peer), world.view(peer))
     for number in range(NAMES):
         for peer in (number % PEERS, (number * 7 + 1) % PEERS):
-            found = world.federated(world.SAME, peer, number)
-            yield ImportChange(world.key(peer), found.resource_name, found)
+            service = world.federated(world.SAME, peer, number)
+            yield ImportChange(world.key(peer), service.resource_name, service)
 
 
 def _table(clock: SystemClock) -> PeerTable:
@@ -127,8 +127,8 @@ async def _all_names(session: aiohttp.ClientSession, url: str) -> None:
         # Without parsing all of it: that would hold up the server, which is in this process.
         body = await _get(session, f"{url}?{urlencode({'after': after})}")
         seen += body.count(b'"host"')
-        found = re.search(rb'"next": "([^"]*)"', body[:1000])
-        after = found[1].decode() if found else ""
+        match = re.search(rb'"next": "([^"]*)"', body[:1000])
+        after = match[1].decode() if match else ""
         if not after:
             break
     if seen != NAMES:

@@ -79,7 +79,7 @@ class Cluster:
 
 def pod(number: int) -> tuple[str, GeneratedWorkloadEntry]:
     """The entry of one endpoint, and its key."""
-    found = GeneratedWorkloadEntry(
+    entry = GeneratedWorkloadEntry(
         namespace="shop",
         name=f"autogenflat.west.shop.reviews-{number}.{number:012x}",
         cluster="west",
@@ -90,7 +90,7 @@ def pod(number: int) -> tuple[str, GeneratedWorkloadEntry]:
         service_account="reviews",
         locality="west/west-a",
     )
-    return f"WorkloadEntry/shop/{found.name}", found
+    return f"WorkloadEntry/shop/{entry.name}", entry
 
 
 def main() -> int:
@@ -147,10 +147,10 @@ async def one_after_the_other(cluster: Cluster, figures: Figures) -> None:
     waiting = []
 
     async def replace(number: int) -> None:
-        key, found = pod(2 * PODS + number)
+        key, entry = pod(2 * PODS + number)
         old, _ = pod(PODS + number)
         asked = time.monotonic()
-        cluster.want((key, found), (old, None))
+        cluster.want((key, entry), (old, None))
         samples.append((await cluster.until({key}, {old}) - asked) * 1000)
 
     for number in range(RATE * SECONDS):
@@ -164,12 +164,12 @@ async def one_after_the_other(cluster: Cluster, figures: Figures) -> None:
 
 async def fail_and_return(cluster: Cluster, figures: Figures) -> None:
     """One Pod that fails and comes back ten times a second for a minute: its own bound, not the others'."""
-    key, found = pod(3 * PODS)
+    key, entry = pod(3 * PODS)
     writes, began = cluster.writes, time.monotonic()
     for step in range(RATE * SECONDS):
         await asyncio.sleep(max(0.0, began + step / RATE - time.monotonic()))
-        cluster.want((key, None if step % 2 else found))
-    cluster.want((key, found))
+        cluster.want((key, None if step % 2 else entry))
+    cluster.want((key, entry))
     figures.figure("flapping-writes", cluster.writes - writes, "writes/min", at_most=12.0)
     await cluster.until({key})
 

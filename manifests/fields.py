@@ -40,10 +40,10 @@ def collect(document: Callable[[str], Mapping[str, Any]]) -> str:
 
 def _schema_of(kind: Kind, schemas: Mapping[str, Any]) -> Mapping[str, Any]:
     wanted = {"group": kind.group, "kind": kind.name, "version": kind.versions[0]}
-    found: list[Mapping[str, Any]] = [
+    matching: list[Mapping[str, Any]] = [
         schema for schema in schemas.values() if wanted in schema.get("x-kubernetes-group-version-kind", ())
     ]
-    (schema,) = found
+    (schema,) = matching
     return schema
 
 
@@ -71,24 +71,24 @@ class _Types:
             name = reference.rpartition(".")[2]
         kind, shape = schema.get("type"), schema.get("format")
         if schema.get("x-kubernetes-preserve-unknown-fields"):
-            found = "any"
+            text = "any"
         elif schema.get("x-kubernetes-int-or-string") or shape == "int-or-string":
-            found = "integer or string"
+            text = "integer or string"
         elif "enum" in schema and kind == "string":
-            found = "one of " + "|".join(schema["enum"])
+            text = "one of " + "|".join(schema["enum"])
         elif shape == "date-time":
-            found = "time"
+            text = "time"
         elif kind in {"string", "integer", "number", "boolean"}:
-            found = kind
+            text = kind
         elif kind == "array":
-            found = f"list of {self._type(name, schema['items'])}"
+            text = f"list of {self._type(name, schema['items'])}"
         elif schema.get("properties"):
-            found = self.add(name, schema)
+            text = self.add(name, schema)
         elif isinstance(schema.get("additionalProperties"), dict):
-            found = f"map of {self._type(name, schema['additionalProperties'])}"
+            text = f"map of {self._type(name, schema['additionalProperties'])}"
         else:
-            found = "any"  # a quantity, or free JSON
-        return found
+            text = "any"  # a quantity, or free JSON
+        return text
 
 
 def _references(schema: Mapping[str, Any]) -> Iterator[str]:

@@ -31,16 +31,16 @@ _MARKS = ("helm.sh/chart", "app.kubernetes.io/managed-by")
 def rendered() -> dict[str, str]:
     """File name to content."""
     values = {"uninstall": {"hook": False}}
-    found: dict[str, list[dict[str, Any]]] = {}
+    by_file: dict[str, list[dict[str, Any]]] = {}
     for tree in template("peerd", values, namespace="istio-system"):
         if tree["kind"] in _FILES:
             for labels in _labels(tree):
                 for mark in _MARKS:
                     labels.pop(mark, None)
-            found.setdefault(_FILES[tree["kind"]], []).append(tree)
+            by_file.setdefault(_FILES[tree["kind"]], []).append(tree)
     return {
         name: _HEAD + "---\n".join(yaml.safe_dump(tree, sort_keys=False, width=110) for tree in trees)
-        for name, trees in sorted(found.items())
+        for name, trees in sorted(by_file.items())
     }
 
 
