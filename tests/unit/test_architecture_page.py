@@ -15,8 +15,8 @@ STAGES = re.findall(r"^\|.*\| `(\S+)` \| `(\S+)` \|$", PAGE, re.MULTILINE)
 def test_every_function_is_where_the_page_says(file, function):
     body = ast.parse((ROOT / file).read_text("utf-8")).body
     for name in function.split("."):
-        (found,) = [node for node in body if getattr(node, "name", None) == name]
-        body = getattr(found, "body", [])
+        (definition,) = [node for node in body if getattr(node, "name", None) == name]
+        body = getattr(definition, "body", [])
 
 
 def test_every_path_on_the_page_exists():

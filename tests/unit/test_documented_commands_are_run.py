@@ -6,8 +6,8 @@ from tests.support.documented import ROOT, RUN_BY, commands, with_commands
 
 
 def test_each_block_of_commands_belongs_to_a_test_that_reads_it_from_the_page():
-    found = {(page, heading) for page, heading, _ in with_commands()}
-    assert found == set(RUN_BY)
+    sections = {(page, heading) for page, heading, _ in with_commands()}
+    assert sections == set(RUN_BY)
     for (page, _), test in RUN_BY.items():
         text = (ROOT / test).read_text("utf-8")
         assert page.removeprefix("docs/") in text, f"{test} does not read {page}"

@@ -57,8 +57,8 @@ class Cluster:
     async def record(self, hosts="", *, freed="", **takeovers):
         """Take the requests of one commit; *takeovers* are of services in namespace shop."""
         wanted = [(host, "global") for host in hosts] + [(host, None) for host in freed]
-        found = [(f"shop/{name}", takeover) for name, takeover in takeovers.items()]
-        return await self.allocator.record(Commit(1, wanted_hosts=tuple(wanted), takeovers=tuple(found)))
+        keyed = [(f"shop/{name}", takeover) for name, takeover in takeovers.items()]
+        return await self.allocator.record(Commit(1, wanted_hosts=tuple(wanted), takeovers=tuple(keyed)))
 
     def fails(self, *_allocations):
         raise StateError(self.path, "no space left on device", "free some space")
@@ -247,9 +247,9 @@ async def test_a_closed_allocator_tries_nothing_again(cluster):
 
 
 async def test_takeovers_are_on_disk_before_they_are_returned(cluster):
-    found = {"a": Takeover(), "b": Takeover(by_rule=True)}
-    expected = {f"shop/{name}": takeover for name, takeover in found.items()}
-    assert takeovers(await cluster.record(**found)) == expected
+    by_name = {"a": Takeover(), "b": Takeover(by_rule=True)}
+    expected = {f"shop/{name}": takeover for name, takeover in by_name.items()}
+    assert takeovers(await cluster.record(**by_name)) == expected
     cluster.restart()
     assert takeovers(cluster.allocator.restore()) == expected
 

@@ -72,8 +72,8 @@ async def saved(tmp_path):
     """Save west's PeerInfo and one service in the state directory."""
     journal = ImportJournal(tmp_path / "imports")
     info = encode_peer_info(PeerInfo("west", "west-net", "cluster.local", "lineage-of-west"))
-    for type_url, made in ((PEER_INFO, info), (FEDERATED_SERVICE, encode_federated_service(REVIEWS))):
-        (sent,) = parse_delta_response(made.frame).resources
+    for type_url, resource in ((PEER_INFO, info), (FEDERATED_SERVICE, encode_federated_service(REVIEWS))):
+        (sent,) = parse_delta_response(resource.frame).resources
         journal.put(StoredResource(WEST.key, type_url, sent.name, sent.version, sent.payload), replaces=False)
     journal.set_heartbeat(WEST.key, FakeClock().time())
     journal.set_complete(WEST.key, complete=True)

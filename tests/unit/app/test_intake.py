@@ -17,12 +17,12 @@ def namespace(uid, key=SYSTEM):
 def test_changes_reach_all_followers_in_order():
     problems = Problems()
     intake = Intake(problems)
-    heard = []
+    calls = []
     intake.followers += [
-        lambda changes: heard.append(("first", changes)),
-        lambda _changes: heard.append("then"),
+        lambda changes: calls.append(("first", changes)),
+        lambda _changes: calls.append("then"),
     ]
-    intake.generated_followers.append(heard.append)
+    intake.generated_followers.append(calls.append)
     own = GeneratedChange("ServiceEntry", ObjectKey("shop", "autogen"), {})
     intake.apply([namespace("u")])
     intake.apply_generated([own])
@@ -30,7 +30,7 @@ def test_changes_reach_all_followers_in_order():
     intake.synced()
     intake.report("API server", (Diagnostic("a", "b", "c", "d"),))
 
-    assert heard == [("first", [namespace("u")]), "then", [own]]
+    assert calls == [("first", [namespace("u")]), "then", [own]]
     assert intake.complete.is_set()
     assert len(problems.present()) == 1
     intake.report("API server", ())

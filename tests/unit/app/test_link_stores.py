@@ -139,11 +139,11 @@ async def test_links_in_memory_survive_a_restart(tmp_path):
     first = Directory(tmp_path / "links")
     recording = asyncio.ensure_future(first.links.run())
     first.links.put(link(), proven=False)
-    found = first.objects[KEY]
-    assert is_automatic(found)
-    assert found.status.addresses == found.spec.addresses
+    gateway = first.objects[KEY]
+    assert is_automatic(gateway)
+    assert gateway.status.addresses == gateway.spec.addresses
     first.links.put(link(), proven=False)
-    assert first.objects[KEY] is found, "the same again changes nothing"
+    assert first.objects[KEY] is gateway, "the same again changes nothing"
     async with asyncio.timeout(30):
         while first.links._table.dirty or not first.links._recorded:  # noqa: ASYNC110 (it has no event for it)
             await asyncio.sleep(0.01)
@@ -152,7 +152,7 @@ async def test_links_in_memory_survive_a_restart(tmp_path):
 
     second = Directory(tmp_path / "links")
     second.links.restore()
-    assert second.objects == {KEY: found}
+    assert second.objects == {KEY: gateway}
     second.links.delete(KEY)
     assert second.objects == {}
     second.links._table.close()

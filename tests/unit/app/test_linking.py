@@ -25,9 +25,9 @@ OWN = SpiffeId("cluster.local", "istio-system", "peerd")
 
 
 class Cluster:
-    """East, to which others say *heard*; 10.0.0.1 is a Pod of it."""
+    """East, to which others announce *introduced*; 10.0.0.1 is a Pod of it."""
 
-    def __init__(self, *heard, addresses=(ADDRESS,), allow=("*",), links=()):
+    def __init__(self, *introduced, addresses=(ADDRESS,), allow=("*",), links=()):
         self.written = []
         self.deleted = []
         self.time = 1e9
@@ -36,7 +36,7 @@ class Cluster:
         self.federation = SimpleNamespace(
             info=PeerInfo("east", "east-net", "cluster.local", "lineage", addresses=addresses),
             table=SimpleNamespace(snapshot=lambda: links, remotes=lambda: [row.remote for row in links]),
-            announced=lambda: Announced(heard),
+            announced=lambda: Announced(introduced),
             owner_of_announced=lambda address: "a Pod" if address == parse_ip("10.0.0.1") else "",
             introduce=self.introduced.append,
             announce_members=lambda _changes: None,
@@ -51,7 +51,7 @@ class Cluster:
             clock=SimpleNamespace(time=lambda: self.time),
             own=lambda: OWN,
             issuer=lambda: "e" * 64,
-            report=lambda found: setattr(self, "problems", found),
+            report=lambda problems: setattr(self, "problems", problems),
         )
         self.linking._update()
 
@@ -125,17 +125,17 @@ def link(namespace, state=PeerState.LIVE, capability=CAPABILITY, addresses=(ADDR
 
 def test_a_cluster_that_left_is_not_linked_again_while_others_still_name_it():
     cluster = Cluster()
-    told = cluster.federation.announced = lambda: Announced(reported=[WEST])
-    for rows, heard in (
-        ((link("edge", capability=""),), told),
-        ((), told),  # its link is deleted
+    reports_west = cluster.federation.announced = lambda: Announced(reported=[WEST])
+    for rows, announced in (
+        ((link("edge", capability=""),), reports_west),
+        ((), reports_west),  # its link is deleted
         ((), Announced),  # all others have noticed
     ):
-        cluster.federation.table.snapshot, cluster.federation.announced = lambda rows=rows: rows, heard
+        cluster.federation.table.snapshot, cluster.federation.announced = lambda rows=rows: rows, announced
         cluster.linking._update()
         assert cluster.written == []
     assert cluster.deleted == [link("edge").key]
-    cluster.federation.announced = told  # it takes part again
+    cluster.federation.announced = reports_west  # it takes part again
     cluster.linking._update()
     assert len(cluster.written) == 1
     assert not cluster.proven
@@ -165,9 +165,9 @@ def test_a_link_that_another_replica_made_stays_even_if_only_that_one_hears_the_
 def test_a_link_of_another_revision_stays_if_only_this_one_refuses_it(allow):
     """*allow*: None for `--linking=manual`. A link without a revision is of an older version."""
     for revision, deleted in (("", True), ("default", True), ("green", False)):
-        found = link("edge", revision=revision)
-        cluster = Cluster(allow=allow, links=(found,))
-        assert cluster.deleted == [found.key] * deleted
+        edge = link("edge", revision=revision)
+        cluster = Cluster(allow=allow, links=(edge,))
+        assert cluster.deleted == [edge.key] * deleted
 
 
 @pytest.mark.parametrize("allow", [None, ("north",)])
@@ -181,5 +181,5 @@ async def test_a_link_of_a_revision_that_has_ended_is_as_our_own(allow):
 
 
 def test_any_revision_that_links_removes_the_link_of_a_cluster_that_left():
-    found = link("edge", capability="", revision="green")
-    assert Cluster(links=(found,)).deleted == [found.key]
+    edge = link("edge", capability="", revision="green")
+    assert Cluster(links=(edge,)).deleted == [edge.key]

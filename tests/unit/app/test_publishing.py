@@ -109,8 +109,8 @@ class Rig:
 
     @property
     def writer(self):
-        (found,) = [each for each in self.replicas if each.writes]
-        return found
+        (replica,) = [each for each in self.replicas if each.writes]
+        return replica
 
     def change_peer(self, *state, **more):
         for replica in self.replicas:

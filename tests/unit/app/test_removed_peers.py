@@ -24,14 +24,14 @@ OTHER = ObjectChange("Namespace", ObjectKey("", "shop"), Namespace(ObjectMeta(na
 
 
 class Stage:
-    """`said` has the changes of each batch, and `leave` at the time when the peer left."""
+    """`calls` has the changes of each batch, and `leave` at the time when the peer left."""
 
     def __init__(self, *, many=True):
-        self.said = []
+        self.calls = []
         self.may_leave, self.may_derive = asyncio.Event(), asyncio.Event()
         self.waits = asyncio.Event()
         self.removed_peers = RemovedPeers(
-            lambda changes: self.said.append(list(changes)),
+            lambda changes: self.calls.append(list(changes)),
             derived=self._derived,
             has_many_imports=lambda _key: many,
             withdraw=self._withdraw,
@@ -41,7 +41,7 @@ class Stage:
         assert key == WEST
         self.waits.set()
         await self.may_leave.wait()
-        self.said.append("left")
+        self.calls.append("left")
 
     async def _derived(self):
         self.waits.set()
@@ -66,14 +66,14 @@ async def test_a_deleted_gateway_is_reported_after_its_imports_are_withdrawn():
     stage = Stage()
     async with stage.running():
         stage.removed_peers([GONE, OTHER])
-        assert stage.said == [[OTHER]]
+        assert stage.calls == [[OTHER]]
         await stage.until_it_waits()
         stage.removed_peers([OTHER])
-        assert stage.said == [[OTHER], [OTHER]]
+        assert stage.calls == [[OTHER], [OTHER]]
         stage.may_leave.set()
         stage.may_derive.set()
         await stage.until_it_waits()
-    assert stage.said == [[OTHER], [OTHER], "left", [GONE]]
+    assert stage.calls == [[OTHER], [OTHER], "left", [GONE]]
 
 
 async def test_a_gateway_that_is_created_again_is_reported_after_its_deletion():
@@ -85,14 +85,14 @@ async def test_a_gateway_that_is_created_again_is_reported_after_its_deletion():
         stage.removed_peers([gateway("first")])
         stage.may_leave.set()
         await stage.until_it_waits()
-        assert stage.said == ["left", [GONE]]
+        assert stage.calls == ["left", [GONE]]
         stage.removed_peers([GONE])
         stage.removed_peers([gateway("second")])
-        assert stage.said == ["left", [GONE]]
+        assert stage.calls == ["left", [GONE]]
         stage.may_derive.set()
         await asyncio.sleep(0)
         await asyncio.sleep(0)
-    assert stage.said == ["left", [GONE], [gateway("second")]]
+    assert stage.calls == ["left", [GONE], [gateway("second")]]
 
 
 async def test_a_gateway_can_be_deleted_twice():
@@ -106,7 +106,7 @@ async def test_a_gateway_can_be_deleted_twice():
                 while stage.removed_peers._delayed:  # noqa: ASYNC110 (it tells nobody)
                     await asyncio.sleep(0)
             stage.removed_peers([gateway()])
-    assert stage.said == ["left", [GONE], [gateway()]] * 2
+    assert stage.calls == ["left", [GONE], [gateway()]] * 2
 
 
 async def test_a_gateway_with_another_class_counts_as_deleted():
@@ -117,17 +117,17 @@ async def test_a_gateway_with_another_class_counts_as_deleted():
         await stage.until_it_waits()
         stage.may_leave.set()
         await stage.until_it_waits()
-    assert stage.said == ["left", [edited]]
+    assert stage.calls == ["left", [edited]]
 
 
 @pytest.mark.parametrize("change", [gateway(), OTHER, ObjectChange("Service", WEST, None)])
 async def test_other_changes_are_passed_on_at_once(change):
     stage = Stage()
     stage.removed_peers([change])
-    assert stage.said == [[change]]
+    assert stage.calls == [[change]]
 
 
 async def test_a_peer_with_few_imports_is_removed_at_once():
     stage = Stage(many=False)
     stage.removed_peers([GONE])
-    assert stage.said == [[GONE]]
+    assert stage.calls == [[GONE]]

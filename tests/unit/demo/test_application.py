@@ -12,20 +12,20 @@ PORTS = {"east_hbone": 15008, "west_hbone": 25008, "east_peer": 1, "west_peer": 
 
 
 def objects(folder):
-    found = {}
+    by_key = {}
     for path in sorted(folder.rglob("*.yaml")):
         manifest = parse(str(path), path.read_bytes(), 0.0)
         assert manifest.diagnostics == ()
         assert manifest.unknown == ()
-        found |= manifest.objects
-    return found
+        by_key |= manifest.objects
+    return by_key
 
 
 @pytest.mark.parametrize(("cluster", "pods"), [("east", 9), ("west", 12)])
 def test_manifests_are_written_whole_and_parse(tmp_path, cluster, pods):
     application.write_manifests(cluster, tmp_path, PORTS)
-    found = objects(tmp_path)
-    assert sum(kind == "Pod" for kind, _ in found) == pods
+    by_key = objects(tmp_path)
+    assert sum(kind == "Pod" for kind, _ in by_key) == pods
     assert not any("$" in path.read_text() for path in tmp_path.rglob("*.yaml"))
 
 

@@ -267,7 +267,7 @@ CALLERS = {
         ({"trustDomains": ["east.example"], "notPrincipals": [EAST]}, set()),
         ({"trustDomains": ["east.example"], "namespaces": ["bank"]}, set()),
     ],
-    ids=lambda found: str(sorted(found) if isinstance(found, set) else found),  # the same in all workers
+    ids=lambda param: str(sorted(param) if isinstance(param, set) else param),  # the same in all workers
 )
 @pytest.mark.parametrize("action", ["ALLOW", "DENY"])
 def test_trust_domains_select_the_callers_of_these_domains(source, admitted, action):

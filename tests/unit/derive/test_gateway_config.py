@@ -205,8 +205,8 @@ def test_a_gateway_has_a_listener_for_each_address():
 
 def test_each_gateway_has_its_own_listeners():
     gateways = [own_gateway(name="a"), own_gateway(name="b", port=15999)]
-    found = Cluster("west", gateways).gateway_listeners.values()
-    ports = {each.group: each.port for each in found if each.bind == "0.0.0.0"}
+    configured = Cluster("west", gateways).gateway_listeners.values()
+    ports = {each.group: each.port for each in configured if each.bind == "0.0.0.0"}
     assert ports == {"gateway/istio-system/a/0.0.0.0": 15008, "gateway/istio-system/b/0.0.0.0": 15999}
 
 
@@ -233,9 +233,9 @@ def test_gateways_of_other_classes_have_no_listeners(class_name):
 
 def test_listeners_have_unique_names():
     """Envoy needs them."""
-    found = listeners(own_gateway(expose_istiod="15012").object)
-    assert set(found) == {each.name for each in found.values()}
-    assert "gateway/istio-system/eastwest/0.0.0.0/hbone" in found
+    by_name = listeners(own_gateway(expose_istiod="15012").object)
+    assert set(by_name) == {each.name for each in by_name.values()}
+    assert "gateway/istio-system/eastwest/0.0.0.0/hbone" in by_name
 
 
 def test_an_address_counts_once_with_its_larger_weight():
@@ -291,8 +291,8 @@ CLOSE = (Scope.REGION, Scope.ZONE)
 def test_places_are_ranked_by_the_leading_preferences_that_they_share(prefers, gateway_location, priorities):
     """As in ztunnel, a zone with the same name in another region is another zone. Envoy wants no gaps."""
     where = (("r1", "a", "n1"), ("r1", "a", "n2"), ("r1", "b", "n3"), ("r2", "a", "n4"))
-    found = tuple(GatewayPlace(Locality(region, zone), (), each) for region, zone, each in where)
-    result = ranked(GatewayEndpoints(EDS, found, prefers), gateway_location)
+    places = tuple(GatewayPlace(Locality(region, zone), (), each) for region, zone, each in where)
+    result = ranked(GatewayEndpoints(EDS, places, prefers), gateway_location)
     assert [place.priority for place in result.places] == priorities
 
 

@@ -158,10 +158,10 @@ def test_annotations_describe_the_peers_control_plane(issuer):
     addresses = "{type: IPAddress, value: 192.0.2.1}, {type: Hostname, value: w.example}"
     listeners = "{name: xds-tls, port: 443, protocol: TLS}"
     settings = Settings(peer_service_account="mesh")
-    found = peer(world(notes=notes, spec=addresses, listeners=listeners, settings=settings))
-    assert (found.trust_domain, found.namespace, found.service_account) == ("west.local", "sys", "cp")
-    assert (found.issuer, found.expire_after) == ("ab" * 32, 5400)
-    assert (found.addresses, found.port) == (("192.0.2.1", "w.example"), 443)
+    remote = peer(world(notes=notes, spec=addresses, listeners=listeners, settings=settings))
+    assert (remote.trust_domain, remote.namespace, remote.service_account) == ("west.local", "sys", "cp")
+    assert (remote.issuer, remote.expire_after) == ("ab" * 32, 5400)
+    assert (remote.addresses, remote.port) == (("192.0.2.1", "w.example"), 443)
     assert peer(world(settings=settings)).service_account == "mesh"
 
 

@@ -38,9 +38,9 @@ def test_names_with_dots_are_unique():
 
 @given(st.lists(st.tuples(names, names, st.one_of(st.just(""), names)), max_size=8, unique=True))
 def test_names_of_service_entries_are_valid_and_unique(services):
-    made = [service_entry_name(*each) for each in services]
-    assert len(set(made)) == len(services)
-    for name in made:
+    entry_names = [service_entry_name(*each) for each in services]
+    assert len(set(entry_names)) == len(services)
+    for name in entry_names:
         assert_valid(name)
         assert name.startswith("autogen.")
         assert LABEL_VALUE.fullmatch(label_value(name))
@@ -49,13 +49,13 @@ def test_names_of_service_entries_are_valid_and_unique(services):
 @given(st.lists(anything, min_size=1, max_size=6, unique=True))
 def test_names_of_workload_entries_are_valid_and_unique(clusters):
     uids = [f"autogen.{cluster}.shop.reviews.0123abcd" for cluster in clusters]
-    made = {workload_entry_name(uid, "c", "shop", uid) for uid in uids}
-    made |= {workload_entry_name(f"{cluster}//Pod/a/b", cluster, "a", "b") for cluster in clusters}
-    assert len(made) == 2 * len(clusters)
-    for name in made:
+    entry_names = {workload_entry_name(uid, "c", "shop", uid) for uid in uids}
+    entry_names |= {workload_entry_name(f"{cluster}//Pod/a/b", cluster, "a", "b") for cluster in clusters}
+    assert len(entry_names) == 2 * len(clusters)
+    for name in entry_names:
         assert_valid(name)
 
 
 @given(st.lists(names, min_size=2, max_size=6, unique=True))
-def test_different_names_have_different_label_values(found):
-    assert len({label_value(name) for name in found}) == len(found)
+def test_different_names_have_different_label_values(distinct):
+    assert len({label_value(name) for name in distinct}) == len(distinct)

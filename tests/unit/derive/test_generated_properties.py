@@ -123,26 +123,26 @@ def test_generated_entries_are_valid_and_correct_and_change_nothing_else(seed):
     for entry in cluster.generated.values():
         for host in entry.hosts if isinstance(entry, GeneratedServiceEntry) else ():
             members = seen.workloads_of(f"{entry.namespace}/{host}")
-            remote = {found.cluster_id for found in members if "/WorkloadEntry/" in found.uid}
+            remote = {member.cluster_id for member in members if "/WorkloadEntry/" in member.uid}
             serving = {
                 name
                 for name, peer in peers.items()
-                if (found := peer.exports.get(entry.service)) is not None and found.capacity
+                if (export := peer.exports.get(entry.service)) is not None and export.capacity
             }
             assert remote <= serving, host
 
 
-def _ordinary(told, users):
+def _ordinary(served, users):
     """Return services of users' objects with their endpoints, without the field `canonical`."""
-    own = {found.key for found in users if isinstance(found, KubeService | ServiceEntry)}
+    own = {obj.key for obj in users if isinstance(obj, KubeService | ServiceEntry)}
     names = {(key.namespace, key.name) for key in own}
-    found = {
+    services = {
         record.resource_name: (msgspec.structs.replace(record, canonical=False), [])
-        for record in told.values()
+        for record in served.values()
         if isinstance(record, Service) and (record.namespace, record.name) in names
     }
-    for uid, record in sorted(told.items()):
+    for uid, record in sorted(served.items()):
         for entry in record.services if isinstance(record, Workload) else ():
-            if entry.service in found:
-                found[entry.service][1].append((uid, entry))
-    return found
+            if entry.service in services:
+                services[entry.service][1].append((uid, entry))
+    return services

@@ -33,15 +33,15 @@ OWN = Definition(
 
 
 def peer(cluster, **fields):
-    said = {"cluster": cluster, "peer": f"istio-system/{cluster}", "identities": (f"id-{cluster}",)}
-    return msgspec.structs.replace(OWN, **{**said, **fields})
+    defaults = {"cluster": cluster, "peer": f"istio-system/{cluster}", "identities": (f"id-{cluster}",)}
+    return msgspec.structs.replace(OWN, **{**defaults, **fields})
 
 
 def test_equal_definitions_have_no_conflict_and_join_their_identities():
-    found = merge((OWN, peer("west"), peer("north", identities=("id-west", "b"))))
-    assert found.identities == ("b", "id-west")
-    assert found.diagnostics == ()
-    assert found.key == "shop/a.shop.mesh.internal"
+    merged = merge((OWN, peer("west"), peer("north", identities=("id-west", "b"))))
+    assert merged.identities == ("b", "id-west")
+    assert merged.diagnostics == ()
+    assert merged.key == "shop/a.shop.mesh.internal"
 
 
 def test_the_oldest_wins_then_the_cluster_name_whatever_the_order():
@@ -49,7 +49,7 @@ def test_the_oldest_wins_then_the_cluster_name_whatever_the_order():
     same_age = peer("north", created="2026-01-01T00:00:00Z", ports=(FederatedPort(2),))
     ageless = peer("a-cluster", created="", ports=(FederatedPort(3),))
     merged = [merge(order) for order in permutations([OWN, old, same_age, ageless])]
-    assert all(found == merged[0] for found in merged)
+    assert all(each == merged[0] for each in merged)
     assert merged[0].ports == (FederatedPort(2),)
 
 

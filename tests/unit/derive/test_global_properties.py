@@ -83,13 +83,13 @@ class Kept:
             self.objects[change.kind, change.key] = change
 
 
-def _east(network, found):
+def _east(network, change):
     """Return east with a Gateway that names the network of west."""
-    if found.kind != "Gateway" or found.object is None:
-        return found
-    labels = {**found.object.metadata.labels, "topology.istio.io/network": network}
-    meta = msgspec.structs.replace(found.object.metadata, labels=labels)
-    return ObjectChange(found.kind, found.key, msgspec.structs.replace(found.object, metadata=meta))
+    if change.kind != "Gateway" or change.object is None:
+        return change
+    labels = {**change.object.metadata.labels, "topology.istio.io/network": network}
+    meta = msgspec.structs.replace(change.object.metadata, labels=labels)
+    return ObjectChange(change.kind, change.key, msgspec.structs.replace(change.object, metadata=meta))
 
 
 def _addresses(cluster):
@@ -111,7 +111,7 @@ def test_any_history_of_two_clusters_gives_what_a_fresh_start_gives(steps, fresh
     """
     networks = {"east": "east", "west": network}
     east, west = Cluster("east", [system("east")]), Cluster("west", [system(network)])
-    places = {name: system(found) for name, found in networks.items()}
+    places = {name: system(network) for name, network in networks.items()}
     kept = {"east": Kept(), "west": Kept()}
     for where, what in steps:
         before = {"east": _addresses(east), "west": _addresses(west)}
@@ -130,7 +130,7 @@ def test_any_history_of_two_clusters_gives_what_a_fresh_start_gives(steps, fresh
             assert all(now[host] == before[name][host] for host in now.keys() & before[name].keys())
     east.pull("peer", west, freshness)
     fresh_west = Cluster("west", [*reversed(kept["west"].objects.values()), places["west"]])
-    fresh_east = Cluster("east", [TakeoverChange(name, found) for name, found in east.takeovers.items()])
+    fresh_east = Cluster("east", [TakeoverChange(name, each) for name, each in east.takeovers.items()])
     fresh_east.apply([places["east"]])
     fresh_east.pull("peer", fresh_west, freshness)
     fresh_east.apply([*reversed(kept["east"].objects.values())])
@@ -157,7 +157,7 @@ def test_a_cluster_that_exports_nothing_adds_only_its_gateways(objects, theirs, 
     linked.pull("peer", Cluster("west", [system("west"), service("a"), *theirs]))
     added = linked.addresses.keys() ^ alone.addresses.keys()
     assert all(name.startswith("NetworkGateway/") for name in added)
-    assert {name: found for name, found in _encoded(linked).items() if name not in added} == _encoded(alone)
+    assert {name: each for name, each in _encoded(linked).items() if name not in added} == _encoded(alone)
 
 
 @settings(max_examples=25)
@@ -235,11 +235,11 @@ def test_an_import_cannot_change_names_of_others(imports, pods):
     east.pull("peer", Cluster("west", [system("west")]))
     before = _encoded(east)
     key = ObjectKey("istio-system", "peer")
-    east.apply([ImportChange(key, found.resource_name, found) for found in imports])
+    east.apply([ImportChange(key, service.resource_name, service) for service in imports])
     now = _encoded(east)
     shared = "shop/b.shop.mesh.internal"  # we export it, so others may serve it too
     assert {name: now[name] for name in before if name != shared} == {
-        name: found for name, found in before.items() if name != shared
+        name: each for name, each in before.items() if name != shared
     }
     for name in now.keys() - before.keys():
         host = name.partition("/")[2]

@@ -174,8 +174,8 @@ def messages(draw):
 
 
 def _resource(resource, name):
-    (found,) = parse_delta_response(resource.frame).resources
-    return Put(name, found.version, found.payload)
+    (sent,) = parse_delta_response(resource.frame).resources
+    return Put(name, sent.version, sent.payload)
 
 
 def _imported(info, services, workloads):
@@ -222,19 +222,19 @@ def _shared(cluster, owned):
 
 def _others(cluster, shared, before):
     """Return what is sent about other names than the *shared* ones."""
-    found = {}
+    records = {}
     for name, record in cluster.addresses.items():
         if name in before and name not in shared:
-            found[name] = record
+            records[name] = record
             if isinstance(record, Workload):
                 kept = tuple(entry for entry in record.services if entry.service not in shared)
-                found[name] = msgspec.structs.replace(record, services=kept)
-    return found
+                records[name] = msgspec.structs.replace(record, services=kept)
+    return records
 
 
 def _places(cluster, names):
     """Return who is at each address; only *names* if they exist."""
-    found = {}
+    owners = {}
     for name, record in cluster.addresses.items():
         addresses = (
             [(record.network, each) for each in record.addresses]
@@ -242,8 +242,8 @@ def _places(cluster, names):
             else [(each.network, each.address) for each in record.addresses]
         )
         for address in addresses:
-            found.setdefault(address, set()).add(name)
-    return {address: there for address, there in found.items() if there & names}
+            owners.setdefault(address, set()).add(name)
+    return {address: there for address, there in owners.items() if there & names}
 
 
 class Sent:

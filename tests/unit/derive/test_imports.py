@@ -45,8 +45,8 @@ def test_a_correct_service_is_imported_with_the_settings_of_the_gateway():
         same_names=True,
         locality=Locality("eu"),
     )
-    found = imported(annotations=annotations, labels={"topology.kubernetes.io/region": "eu"})
-    assert found == Import(origin, "shop/reviews.shop.mesh.internal", SERVICE)
+    accepted = imported(annotations=annotations, labels={"topology.kubernetes.io/region": "eu"})
+    assert accepted == Import(origin, "shop/reviews.shop.mesh.internal", SERVICE)
 
 
 @pytest.mark.parametrize(

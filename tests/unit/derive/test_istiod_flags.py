@@ -52,11 +52,11 @@ def test_every_false_of_go_is_accepted(word):
     ],
 )
 def test_any_other_value_is_reported(env, named):
-    found = read(deployment(*env))
-    assert not found.safe
-    assert named in found.problem
-    assert found.flag == named
-    assert found.where == "Deployment/istio-system/istiod"
+    flags = read(deployment(*env))
+    assert not flags.safe
+    assert named in flags.problem
+    assert flags.flag == named
+    assert flags.where == "Deployment/istio-system/istiod"
 
 
 def test_multi_network_may_be_false():
@@ -80,8 +80,8 @@ def test_multi_network_may_be_false():
 )
 def test_an_istiod_of_envoys_alone_must_know_other_networks(env, wrong):
     """This is needed if peerd serves the ztunnels. Otherwise waypoints know no gateways and no host names."""
-    found = read(deployment(RIGHT, *env), multi_network=True)
-    assert (found.safe, found.flag) == (not wrong, wrong)
+    flags = read(deployment(RIGHT, *env), multi_network=True)
+    assert (flags.safe, flags.flag) == (not wrong, wrong)
 
 
 def test_a_value_from_a_config_map_is_unknown():

@@ -59,7 +59,7 @@ class East(Cluster):
 
     def probed(self, answering=(), silent=(), **fields):
         """Report which addresses answer probes."""
-        data = Answers(*(tuple((each, 15008) for each in found) for found in (answering, silent)))
+        data = Answers(*(tuple((each, 15008) for each in hosts) for hosts in (answering, silent)))
         self.history = msgspec.structs.replace(self.history, **({"data": data} | fields))
         self.apply([GatewayHistoryChange(WEST, self.history)])
 

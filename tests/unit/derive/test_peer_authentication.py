@@ -115,11 +115,11 @@ def test_a_policy_of_another_label_or_namespace_or_a_selector_in_the_root_does_n
 
 def test_in_the_root_namespace_an_empty_selector_means_that_namespace_and_not_the_mesh():
     """Only a policy without a selector is mesh-wide (wire-contract §4.8). The owner is told."""
-    found = mesh("STRICT", selector={})
-    assert listed(found) == ()
-    assert listed(found, namespace=ROOT) == listed(mesh("STRICT"), namespace=ROOT) == STATIC
-    assert listed(found, mesh("PERMISSIVE", created="2026-02-01T00:00:00Z")) == ()
-    (problem,) = convert_peer_authentication(found, (found,), ROOT)[1]
+    strict = mesh("STRICT", selector={})
+    assert listed(strict) == ()
+    assert listed(strict, namespace=ROOT) == listed(mesh("STRICT"), namespace=ROOT) == STATIC
+    assert listed(strict, mesh("PERMISSIVE", created="2026-02-01T00:00:00Z")) == ()
+    (problem,) = convert_peer_authentication(strict, (strict,), ROOT)[1]
     assert (problem.field, problem.message) == (
         "spec.selector",
         "a selector in the root namespace selects the root namespace alone",
@@ -203,8 +203,8 @@ def test_a_listed_policy_always_exists():
 
 
 def problems(policy):
-    _, found = convert_peer_authentication(policy, (policy,), ROOT)
-    return [(problem.field, problem.object) for problem in found]
+    _, diagnostics = convert_peer_authentication(policy, (policy,), ROOT)
+    return [(problem.field, problem.object) for problem in diagnostics]
 
 
 def test_invalid_fields_and_fields_without_an_effect_are_reported():

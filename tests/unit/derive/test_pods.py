@@ -128,9 +128,9 @@ def services(service="manual", family="IPv4", uid="u1", app="x"):
 
 
 def test_a_slice_adds_a_pod_to_a_service_that_does_not_select_it():
-    found = services()
-    assert found.keys() == {"shop/manual.shop.svc.cluster.local", SELECTED}
-    assert found["shop/manual.shop.svc.cluster.local"] == (Port(80, 9090), Port(81, 8081))
+    by_name = services()
+    assert by_name.keys() == {"shop/manual.shop.svc.cluster.local", SELECTED}
+    assert by_name["shop/manual.shop.svc.cluster.local"] == (Port(80, 9090), Port(81, 8081))
 
 
 @pytest.mark.parametrize(

@@ -29,12 +29,12 @@ SLICE = """
 def test_endpoints_that_are_not_pods_are_workloads_with_the_tcp_ports_of_the_slice():
     """Ports are matched by name. UDP ports, and names that the Service does not have, are ignored."""
     records = derive(SLICE).parts["addresses"].items()
-    found = {uid.rpartition("/")[2]: each for uid, each in records if isinstance(each, Workload)}
-    assert sorted(found) == ["192.0.2.1", "192.0.2.2", "192.0.2.5"]
-    assert found["192.0.2.1"].status is WorkloadStatus.UNHEALTHY
-    assert found["192.0.2.2"].status is WorkloadStatus.HEALTHY
-    assert found["192.0.2.2"].addresses == (b"\xc0\x00\x02\x02", b"\xc0\x00\x02\x03")
-    assert found["192.0.2.1"].services[0].ports == (Port(80, 1),)
+    workloads = {uid.rpartition("/")[2]: each for uid, each in records if isinstance(each, Workload)}
+    assert sorted(workloads) == ["192.0.2.1", "192.0.2.2", "192.0.2.5"]
+    assert workloads["192.0.2.1"].status is WorkloadStatus.UNHEALTHY
+    assert workloads["192.0.2.2"].status is WorkloadStatus.HEALTHY
+    assert workloads["192.0.2.2"].addresses == (b"\xc0\x00\x02\x02", b"\xc0\x00\x02\x03")
+    assert workloads["192.0.2.1"].services[0].ports == (Port(80, 1),)
 
 
 LABEL = "metadata.labels[kubernetes.io/service-name]"

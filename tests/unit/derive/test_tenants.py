@@ -76,7 +76,7 @@ SPECS = {
             "addresses": st.lists(st.one_of(addresses, blocks), min_size=1, max_size=2, unique=True),
             "resolution": st.sampled_from(["STATIC", "DNS", "NONE"]),
             "endpoints": st.lists(endpoints, max_size=2),
-            "workloadSelector": st.builds(lambda found: {"labels": found}, selectors),
+            "workloadSelector": st.builds(lambda selector: {"labels": selector}, selectors),
         },
     ),
     "WorkloadEntry": endpoints,
@@ -95,25 +95,25 @@ SPECS = {
     ),
     "AuthorizationPolicy": st.fixed_dictionaries(
         {"action": st.sampled_from(["DENY", "ALLOW"]), "rules": st.just([{}])},
-        optional={"selector": st.builds(lambda found: {"matchLabels": found}, selectors)},
+        optional={"selector": st.builds(lambda selector: {"matchLabels": selector}, selectors)},
     ),
     "PeerAuthentication": st.just({"mtls": {"mode": "STRICT"}}),
     "Segment": st.just({"domain": "mesh.acme", "aliases": [{"pattern": "{service}.shop.svc.cluster.local"}]}),
 }
 
 
-def written(kind, name, found, notes, spec):
+def written(kind, name, own_labels, notes, spec):
     """Return an object that is younger than all others, with a status of the tenant's choice."""
-    metadata = {"labels": found, "annotations": notes, "created": "2026-06-01T00:00:00Z"}
+    metadata = {"labels": own_labels, "annotations": notes, "created": "2026-06-01T00:00:00Z"}
     status = {"addresses": spec["addresses"]} if kind == "Gateway" else {}
     return manifest(kind, name, spec, namespace=TENANT, status=status, **metadata)
 
 
-def pods(name, found, notes):
+def pods(name, own_labels, notes):
     """Draw Pods, whose addresses come from Kubernetes."""
     spec = {"nodeName": "n1", "serviceAccountName": name}
     status = {"phase": "Running", "podIP": "10.0.7.7", "conditions": [{"type": "Ready", "status": "True"}]}
-    return manifest("Pod", name, spec, namespace=TENANT, status=status, labels=found, annotations=notes)
+    return manifest("Pod", name, spec, namespace=TENANT, status=status, labels=own_labels, annotations=notes)
 
 
 def slices(name, address):
@@ -137,7 +137,7 @@ objects = st.one_of(
     ),
     st.builds(pods, names, labels, annotations),
     st.builds(slices, names, addresses),
-    st.builds(lambda found: put("Namespace", {"metadata": {"name": TENANT, "labels": found}}), labels),
+    st.builds(lambda drawn: put("Namespace", {"metadata": {"name": TENANT, "labels": drawn}}), labels),
 )
 
 
@@ -146,8 +146,8 @@ def unchanged(seen):
     now = seen_by_clients(seen)
     assert {key: now.get(key) for key in CLIENTS} == CLIENTS
     assert seen_by_peers(seen) == PEERS
-    found = policies(seen)
-    assert {key: found.get(key) for key in POLICIES} == POLICIES
+    actual = policies(seen)
+    assert {key: actual.get(key) for key in POLICIES} == POLICIES
 
 
 @settings(max_examples=150)

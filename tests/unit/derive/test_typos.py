@@ -55,8 +55,8 @@ def problems(kind, place, name, value):
     ],
 )
 def test_a_typing_error_is_reported(kind, place, name, value, fix):
-    (found,) = problems(kind, place, name, value)
-    assert found.startswith(fix)
+    (problem,) = problems(kind, place, name, value)
+    assert problem.startswith(fix)
 
 
 @pytest.mark.parametrize(

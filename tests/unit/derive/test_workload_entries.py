@@ -52,8 +52,8 @@ def entry(labels=APP, notes="", spec="address: 192.0.2.1", *policies, **settings
     return workload(derive(text, settings=Settings(**settings)), "vm")
 
 
-def ports(found):
-    return {each.service: each.ports for each in found.services}
+def ports(record):
+    return {each.service: each.ports for each in record.services}
 
 
 def test_the_port_map_is_by_port_name_or_by_named_target():
@@ -91,8 +91,8 @@ def test_the_workload_name_is_the_group_the_label_or_the_object(labels, notes, n
     ],
 )
 def test_hbone_needs_redirection_or_the_tunnel_label(labels, notes, protocol, native):
-    found = entry(labels, notes)
-    assert (found.tunnel_protocol, found.native_tunnel) == (protocol, native)
+    record = entry(labels, notes)
+    assert (record.tunnel_protocol, record.native_tunnel) == (protocol, native)
 
 
 @pytest.mark.parametrize(
@@ -118,8 +118,8 @@ def test_a_named_port_of_a_pod_is_the_target_of_the_service_entrys_port():
     spec: {containers: [{name: c, ports: [{name: web, containerPort: 9000}]}]}
     status: {phase: Running, podIP: 10.0.0.1}
     """
-    found = workload(derive(SERVICES + pod), "p")
-    assert ports(found) == {S: (Port(80, 8080),), E: (Port(80, 9000), Port(90, 90))}
+    record = workload(derive(SERVICES + pod), "p")
+    assert ports(record) == {S: (Port(80, 8080),), E: (Port(80, 9000), Port(90, 90))}
 
 
 def test_endpoints_have_their_own_waypoint_and_the_policies_of_their_entry():
@@ -167,8 +167,8 @@ def test_policies_of_the_namespace_and_the_root_are_sorted_and_mtls_comes_last()
     metadata: {namespace: istio-system, name: default}
     spec: {mtls: {mode: STRICT}}
     """
-    found = entry("app: vm, tier: x", "", "address: 192.0.2.1", *policies, strict, revision="stable")
-    assert found.authorization_policies == (
+    record = entry("app: vm, tier: x", "", "address: 192.0.2.1", *policies, strict, revision="stable")
+    assert record.authorization_policies == (
         "istio-system/m",
         "shop/a",
         "shop/z",
@@ -189,8 +189,8 @@ def test_policies_of_the_namespace_and_the_root_are_sorted_and_mtls_comes_last()
 )
 def test_a_workload_without_labels_lists_only_policies_that_select_everything(namespace, selector, applies):
     """An empty selector has no labels, or no matchLabels at all (§4.7)."""
-    found = entry("", "", "address: 192.0.2.1", policy(selector, namespace=namespace))
-    assert found.authorization_policies == ((f"{namespace}/p",) if applies else ())
+    record = entry("", "", "address: 192.0.2.1", policy(selector, namespace=namespace))
+    assert record.authorization_policies == ((f"{namespace}/p",) if applies else ())
 
 
 def test_of_two_endpoints_with_one_address_the_last_one_counts():
@@ -207,6 +207,6 @@ def test_of_two_endpoints_with_one_address_the_last_one_counts():
       - {address: 192.0.2.1, weight: 1, ports: {web: 8001}}
       - {address: 192.0.2.1, weight: 2, ports: {web: 8002}}
     """
-    found = workload(derive(text), "twins")
-    assert found.capacity == 2
-    assert ports(found) == {E: (Port(80, 8002),)}
+    twins = workload(derive(text), "twins")
+    assert twins.capacity == 2
+    assert ports(twins) == {E: (Port(80, 8002),)}

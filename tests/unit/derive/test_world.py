@@ -11,8 +11,8 @@ from tests.support.worlds import Seen, finish
 
 
 def pod(name, app, ip="10.0.0.1"):
-    found = Pod(ObjectMeta(name, "shop", labels={"app": app}), status=PodStatus("Running", ip))
-    return ObjectChange("Pod", found.key, found)
+    obj = Pod(ObjectMeta(name, "shop", labels={"app": app}), status=PodStatus("Running", ip))
+    return ObjectChange("Pod", obj.key, obj)
 
 
 def test_the_first_commit_has_this_clusters_own_peer_info():

@@ -119,8 +119,8 @@ def test_ztunnel_accepts_everything_that_is_sent(objects):
     """Records of any random world obey ztunnel's rules, alone and together (wire-contract §1.6)."""
     seen = from_scratch(objects)
     addresses, policies = seen.parts["addresses"].values(), seen.parts["policies"].values()
-    found = world_violations(addresses, policies, network=seen.network)
-    assert [text for text in found if not any(each in text for each in _MISTAKES_OF_OBJECTS)] == []
+    problems = world_violations(addresses, policies, network=seen.network)
+    assert [text for text in problems if not any(each in text for each in _MISTAKES_OF_OBJECTS)] == []
 
 
 def test_work_of_a_change_does_not_grow_with_the_cluster():

@@ -53,11 +53,11 @@ asyncio.run(main())
 @pytest.fixture
 def directory(tmp_path):
     """Return a gateway's directory with this Envoy."""
-    found = Path(settings(tmp_path).directory)
-    found.mkdir(exist_ok=True)
-    (found / "envoy").write_text(textwrap.dedent(ENVOY))
-    (found / "envoy").chmod(0o700)
-    return found
+    path = Path(settings(tmp_path).directory)
+    path.mkdir(exist_ok=True)
+    (path / "envoy").write_text(textwrap.dedent(ENVOY))
+    (path / "envoy").chmod(0o700)
+    return path
 
 
 async def start(tmp_path):

@@ -88,9 +88,9 @@ def ca(tmp_path, given):
 @pytest.fixture
 async def companion(given, ca):
     """A companion that has its first certificate."""
-    found = Companion(given, ca, ca.clock, Random(1), look=0.01)
-    await found.prepare()
-    return found
+    prepared = Companion(given, ca, ca.clock, Random(1), look=0.01)
+    await prepared.prepare()
+    return prepared
 
 
 @asynccontextmanager
@@ -199,8 +199,8 @@ async def test_new_roots_end_the_wait_for_the_ca(given, ca, monkeypatch):
 
 def trusted(directory):
     """Return the trusted roots of the gateway as PEM."""
-    found = json.loads((directory / "sds" / "trust.yaml").read_text())["resources"][0]["validation_context"]
-    validator = found["custom_validator_config"]["typed_config"]
+    context = json.loads((directory / "sds" / "trust.yaml").read_text())["resources"][0]["validation_context"]
+    validator = context["custom_validator_config"]["typed_config"]
     return str(validator["trust_domains"][0]["trust_bundle"]["inline_string"])
 
 

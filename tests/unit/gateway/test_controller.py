@@ -74,8 +74,8 @@ class Rig:
         tree["metadata"] |= {"namespace": namespace, "creationTimestamp": created}
         if account:
             tree["metadata"]["annotations"] = {"gateway.istio.io/service-account": account}
-        found = msgspec.convert(tree, Gateway) if there else None
-        self.controller.object(ObjectKey(namespace, name), found)
+        obj = msgspec.convert(tree, Gateway) if there else None
+        self.controller.object(ObjectKey(namespace, name), obj)
 
     def parameters(self, namespace, data):
         """Write the ConfigMap `edge`, or delete it."""

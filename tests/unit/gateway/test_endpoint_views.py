@@ -45,8 +45,8 @@ def endpoints(*, prefers=(Scope.REGION, Scope.ZONE)):
 
 def priorities(resource):
     """Return the priority of each zone, as Envoy reads it."""
-    found = endpoint_pb2.ClusterLoadAssignment.FromString(decode_frame(resource.frame).payload)
-    return {each.locality.zone: each.priority for each in found.endpoints}
+    assignment = endpoint_pb2.ClusterLoadAssignment.FromString(decode_frame(resource.frame).payload)
+    return {each.locality.zone: each.priority for each in assignment.endpoints}
 
 
 def test_the_place_of_a_replica_is_what_it_says_or_that_of_its_node():
@@ -127,5 +127,5 @@ def test_an_endpoint_on_another_node_is_another_version():
         )
         return GatewayEndpoints(NAME, places, (Scope.NODE,))
 
-    found = {encode_endpoints(on(*nodes)).version for nodes in (("a", "b"), ("b", "a"), ("a", "c"))}
-    assert len(found) == 3
+    versions = {encode_endpoints(on(*nodes)).version for nodes in (("a", "b"), ("b", "a"), ("a", "c"))}
+    assert len(versions) == 3

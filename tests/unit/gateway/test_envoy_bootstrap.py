@@ -11,7 +11,7 @@ from peerd.model.address import Locality
 from tests.support.envoys import settings
 
 
-def made(**given):
+def bootstrap_of(**given):
     """Return the bootstrap of a replica with these settings."""
     return json.loads(bootstrap(msgspec.structs.replace(settings(Path("unused")), **given)))
 
@@ -26,7 +26,7 @@ def made(**given):
     ],
 )
 def test_ports_are_bound_in_every_family_that_the_replica_has(ip, bind, compat):
-    tree = made(ip=ip, bind="", health="", stats="")
+    tree = bootstrap_of(ip=ip, bind="", health="", stats="")
     sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"]]
     assert [(each["address"], each["port_value"]) for each in sockets] == [(bind, 15021), (bind, 15020)]
     assert all(each.get("ipv4_compat", False) == compat for each in sockets)
@@ -36,7 +36,7 @@ def test_ports_are_bound_in_every_family_that_the_replica_has(ip, bind, compat):
 
 
 def test_given_addresses_are_used():
-    tree = made(ip="127.0.1.1,::1", bind="127.0.1.1", health="127.0.1.1:15021", stats="[::1]:15020")
+    tree = bootstrap_of(ip="127.0.1.1,::1", bind="127.0.1.1", health="127.0.1.1:15021", stats="[::1]:15020")
     sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"]]
     assert sockets == [
         {"address": "127.0.1.1", "port_value": 15021},
@@ -48,7 +48,7 @@ def test_given_addresses_are_used():
 @pytest.mark.parametrize(("ip", "bind"), [("10.0.0.1", "0.0.0.0"), ("fd00::1,10.0.0.1", "::")])
 def test_an_empty_host_means_every_interface(ip, bind):
     """This is as for every address of `peerd serve`."""
-    tree = made(ip=ip, health=":16021", stats=":16020")
+    tree = bootstrap_of(ip=ip, health=":16021", stats=":16020")
     sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"]]
     assert [(each["address"], each["port_value"]) for each in sockets] == [(bind, 16021), (bind, 16020)]
 
@@ -63,4 +63,4 @@ def test_an_empty_host_means_every_interface(ip, bind):
     ],
 )
 def test_the_given_locality_is_its_place(locality, text):
-    assert made(locality=locality)["node"]["metadata"]["LOCALITY"] == text
+    assert bootstrap_of(locality=locality)["node"]["metadata"]["LOCALITY"] == text

@@ -29,17 +29,17 @@ NAME = "reviews.shop.mesh.internal:80"
 
 def test_a_cluster_is_called_as_its_authority_and_finds_its_endpoints_by_service():
     resource = encode_cluster(GatewayCluster(NAME, "shop/reviews:80"))
-    found = cluster_pb2.Cluster.FromString(decode_frame(resource.frame).payload)
-    assert (resource.name, found.name, found.eds_cluster_config.service_name) == (
+    cluster = cluster_pb2.Cluster.FromString(decode_frame(resource.frame).payload)
+    assert (resource.name, cluster.name, cluster.eds_cluster_config.service_name) == (
         NAME,
         NAME,
         "shop/reviews:80",
     )
-    assert found.type == cluster_pb2.Cluster.EDS
-    assert found.eds_cluster_config.eds_config.HasField("ads")
-    assert found.alt_stat_name == "reviews_shop_mesh_internal_80"
-    assert found.circuit_breakers.thresholds[0].max_connections.value == limits.GATEWAY_TUNNELS.value
-    assert found.outlier_detection.max_ejection_percent.value == 50
+    assert cluster.type == cluster_pb2.Cluster.EDS
+    assert cluster.eds_cluster_config.eds_config.HasField("ads")
+    assert cluster.alt_stat_name == "reviews_shop_mesh_internal_80"
+    assert cluster.circuit_breakers.thresholds[0].max_connections.value == limits.GATEWAY_TUNNELS.value
+    assert cluster.outlier_detection.max_ejection_percent.value == 50
     assert len(resource.frame) < 512
 
 
@@ -55,8 +55,8 @@ def test_endpoints_have_a_locality_and_a_weight():
         ),
     )
     payload = decode_frame(encode_endpoints(GatewayEndpoints("shop/reviews:80", places)).frame).payload
-    found = endpoint_pb2.ClusterLoadAssignment.FromString(payload)
-    (place,) = found.endpoints
+    assignment = endpoint_pb2.ClusterLoadAssignment.FromString(payload)
+    (place,) = assignment.endpoints
     assert (place.locality.region, place.locality.zone) == ("us", "us-1")
     sockets = [each.endpoint.address.socket_address for each in place.lb_endpoints]
     assert [(each.address, each.port_value) for each in sockets] == [("10.0.0.1", 15008), ("fd00::1", 15008)]
@@ -66,8 +66,8 @@ def test_endpoints_have_a_locality_and_a_weight():
 def test_a_service_without_endpoints_is_sent_too():
     """Envoy waits for the endpoints of each cluster."""
     resource = encode_endpoints(GatewayEndpoints("shop/reviews:80"))
-    found = endpoint_pb2.ClusterLoadAssignment.FromString(decode_frame(resource.frame).payload)
-    assert (found.cluster_name, len(found.endpoints)) == ("shop/reviews:80", 0)
+    assignment = endpoint_pb2.ClusterLoadAssignment.FromString(decode_frame(resource.frame).payload)
+    assert (assignment.cluster_name, len(assignment.endpoints)) == ("shop/reviews:80", 0)
 
 
 def listener(kind):
@@ -79,9 +79,9 @@ def listener(kind):
 @pytest.mark.parametrize(("bind", "both"), [("::", True), ("0.0.0.0", False), ("fd00::1", False)])
 def test_any_address_of_ipv6_is_any_of_ipv4_too(bind, both):
     resource = encode_listener(GatewayListener("istio-system/ew", ListenerKind.HBONE, bind, 15008))
-    found = listener_pb2.Listener.FromString(decode_frame(resource.frame).payload)
-    assert found.address.socket_address.address == bind
-    assert found.address.socket_address.ipv4_compat == both
+    listener = listener_pb2.Listener.FromString(decode_frame(resource.frame).payload)
+    assert listener.address.socket_address.address == bind
+    assert listener.address.socket_address.ipv4_compat == both
 
 
 def test_the_hbone_port_wants_tls_1_3_and_a_certificate_of_files():
@@ -118,8 +118,8 @@ def test_the_peers_port_has_no_tls_of_its_own():
 
 
 def test_the_route_names_no_service():
-    found = route_pb2.RouteConfiguration.FromString(decode_frame(encode_route().frame).payload)
-    (host,) = found.virtual_hosts
+    routes = route_pb2.RouteConfiguration.FromString(decode_frame(encode_route().frame).payload)
+    (host,) = routes.virtual_hosts
     assert list(host.domains) == ["*"]
     assert [each.name for each in host.routes] == ["exported", "malformed-authority", "not-connect"]
     assert host.routes[0].route.cluster_header == ":authority"

@@ -52,9 +52,9 @@ def stream(uri):
 
 @pytest.fixture
 def gateways():
-    found = Gateways(lambda: "cluster.local", Revocations("istio-system"), active=True)
-    found.committed(Commit(1, gateways=tuple(OWN.items())))
-    return found
+    own = Gateways(lambda: "cluster.local", Revocations("istio-system"), active=True)
+    own.committed(Commit(1, gateways=tuple(OWN.items())))
+    return own
 
 
 async def test_the_port_admits_accounts_of_our_gateways(gateways):

@@ -41,9 +41,9 @@ def gateway(name="istio-eastwest", infrastructure=None, **meta):
     return msgspec.convert(tree, Gateway)
 
 
-def only(made, resource):
+def only(manifests, resource):
     """Return the one object of that kind."""
-    (tree,) = [tree for ref, tree in made.items() if ref.resource is resource]
+    (tree,) = [tree for ref, tree in manifests.items() if ref.resource is resource]
     return tree
 
 
@@ -74,8 +74,8 @@ CASES = {
 
 @pytest.mark.parametrize("name", CASES)
 def test_its_objects_are_as_reviewed(name):
-    found = workloads(*CASES[name], INSTALLATION)
-    trees = [{"kind": ref.resource.kind, **tree} for ref, tree in found.items()]
+    manifests = workloads(*CASES[name], INSTALLATION)
+    trees = [{"kind": ref.resource.kind, **tree} for ref, tree in manifests.items()]
     expected = list(yaml.safe_load_all((GOLDEN / f"{name}.yaml").read_text("utf-8")))
     assert trees == expected
 
@@ -84,28 +84,28 @@ def test_two_gateways_share_nothing():
     """They have different names and Pods."""
     one, two = workloads(gateway(), {}, INSTALLATION), workloads(gateway("other"), {}, INSTALLATION)
     assert not one.keys() & two.keys()
-    first, second = (only(found, DEPLOYMENT)["spec"]["selector"]["matchLabels"] for found in (one, two))
+    first, second = (only(each, DEPLOYMENT)["spec"]["selector"]["matchLabels"] for each in (one, two))
     assert first != second
 
 
 def test_the_account_is_the_annotations():
-    found = workloads(gateway(annotations={"gateway.istio.io/service-account": "edge"}), {}, INSTALLATION)
-    names = {ref.resource.kind: ref.name for ref in found}
+    manifests = workloads(gateway(annotations={"gateway.istio.io/service-account": "edge"}), {}, INSTALLATION)
+    names = {ref.resource.kind: ref.name for ref in manifests}
     assert (names["ServiceAccount"], names["Deployment"]) == ("edge", "istio-eastwest")
 
 
 def test_a_scaled_deployment_says_nothing_of_replicas():
-    found = workloads(gateway(), {"horizontalPodAutoscaler": {"spec": {"maxReplicas": 3}}}, INSTALLATION)
-    deployment = only(found, DEPLOYMENT)
+    manifests = workloads(gateway(), {"horizontalPodAutoscaler": {"spec": {"maxReplicas": 3}}}, INSTALLATION)
+    deployment = only(manifests, DEPLOYMENT)
     assert "replicas" not in deployment["spec"]
-    assert AUTOSCALER in {ref.resource for ref in found}
+    assert AUTOSCALER in {ref.resource for ref in manifests}
     assert AUTOSCALER not in {ref.resource for ref in workloads(gateway(), {}, INSTALLATION)}
 
 
 def test_no_port_without_its_label():
     """Port 15012 is exposed only with the label (D37)."""
-    found = workloads(gateway(labels={}), {}, INSTALLATION)
-    ports = only(found, SERVICE)["spec"]["ports"]
+    manifests = workloads(gateway(labels={}), {}, INSTALLATION)
+    ports = only(manifests, SERVICE)["spec"]["ports"]
     assert [port["name"] for port in ports] == ["hbone", "status"]
 
 
@@ -145,8 +145,8 @@ def test_merging_keeps_other_fields():
 
 
 def test_objects_are_written_in_order():
-    made = [ref.resource for ref in workloads(*CASES["parameters"], INSTALLATION)]
-    assert made == list(RESOURCES)
+    resources = [ref.resource for ref in workloads(*CASES["parameters"], INSTALLATION)]
+    assert resources == list(RESOURCES)
 
 
 @pytest.mark.parametrize(
@@ -189,18 +189,18 @@ def test_its_status_says_how_far_it_is(facts, expected):
 
 def variables(other_roots):
     """Return the environment of both containers that run `peerd gateway`."""
-    made = workloads(gateway(), {}, INSTALLATION, other_roots)
-    deployment = only(made, DEPLOYMENT)
+    manifests = workloads(gateway(), {}, INSTALLATION, other_roots)
+    deployment = only(manifests, DEPLOYMENT)
     pod = deployment["spec"]["template"]["spec"]
     both = [pod["initContainers"][0], *(each for each in pod["containers"] if each["name"] == "companion")]
-    return [{each["name"]: each.get("value") for each in found["env"]} for found in both]
+    return [{each["name"]: each.get("value") for each in container["env"]} for container in both]
 
 
 def test_roots_of_other_trust_domains_are_in_the_deployment():
-    for found in variables({"b.example": b"PEM b", "a.example": b"PEM a", "cluster.local": b"PEM"}):
-        assert json.loads(found["PEERD_GATEWAY_TRUST_JSON"]) == {"a.example": "PEM a", "b.example": "PEM b"}
-    for found in variables({"cluster.local": b"PEM"}):
-        assert "PEERD_GATEWAY_TRUST_JSON" not in found
+    for env in variables({"b.example": b"PEM b", "a.example": b"PEM a", "cluster.local": b"PEM"}):
+        assert json.loads(env["PEERD_GATEWAY_TRUST_JSON"]) == {"a.example": "PEM a", "b.example": "PEM b"}
+    for env in variables({"cluster.local": b"PEM"}):
+        assert "PEERD_GATEWAY_TRUST_JSON" not in env
 
 
 def test_too_many_roots_are_reported_and_change_nothing():
@@ -216,9 +216,9 @@ def test_all_objects_have_the_labels_and_annotations_of_infrastructure():
         "labels": {"team": "network", "gateway.networking.k8s.io/gateway-name": "other"},
         "annotations": {"cloud.example/internal": "true", "prometheus.io/scrape": "false"},
     }
-    made = workloads(gateway(infrastructure=wanted), CASES["parameters"][1], INSTALLATION)
-    metas = {ref.resource.kind: tree["metadata"] for ref, tree in made.items()}
-    deployment = only(made, DEPLOYMENT)
+    manifests = workloads(gateway(infrastructure=wanted), CASES["parameters"][1], INSTALLATION)
+    metas = {ref.resource.kind: tree["metadata"] for ref, tree in manifests.items()}
+    deployment = only(manifests, DEPLOYMENT)
     metas["Pod"] = deployment["spec"]["template"]["metadata"]
     assert len(metas) == 6
     for kind, meta in metas.items():
@@ -231,8 +231,8 @@ def test_all_objects_have_the_labels_and_annotations_of_infrastructure():
 
 def test_parameters_count_before_the_infrastructure():
     wanted = gateway(infrastructure={"annotations": {"a": "1", "b": "1"}})
-    made = workloads(wanted, {"service": {"metadata": {"annotations": {"a": "2"}}}}, INSTALLATION)
-    service = only(made, SERVICE)
+    manifests = workloads(wanted, {"service": {"metadata": {"annotations": {"a": "2"}}}}, INSTALLATION)
+    service = only(manifests, SERVICE)
     assert service["metadata"]["annotations"] == {"a": "2", "b": "1"}
 
 
@@ -251,8 +251,8 @@ def test_an_invalid_account_name_is_reported(account):
 
 def test_a_budget_has_one_bound():
     """The API server refuses two."""
-    made = workloads(gateway(), {"podDisruptionBudget": {"spec": {"minAvailable": 1}}}, INSTALLATION)
-    budget = only(made, DISRUPTION_BUDGET)
+    manifests = workloads(gateway(), {"podDisruptionBudget": {"spec": {"minAvailable": 1}}}, INSTALLATION)
+    budget = only(manifests, DISRUPTION_BUDGET)
     assert budget["spec"].keys() == {"minAvailable", "selector"}
 
 

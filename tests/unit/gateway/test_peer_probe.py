@@ -59,10 +59,10 @@ class Rig:
 
     async def _probe(self, host, port):
         self.asked.append((host, port))
-        found = self.answers.get(host, (IDENTITY,))
-        if isinstance(found, str):
-            raise ProbeError(found)
-        return found
+        answer = self.answers.get(host, (IDENTITY,))
+        if isinstance(answer, str):
+            raise ProbeError(answer)
+        return answer
 
     async def run(self, seconds):
         """Look once a second."""
@@ -108,8 +108,8 @@ async def test_another_identity_is_not_reached(rig):
     rig.probes.ways([way()])
     await rig.run(1)
     assert rig.path is Path.UNREACHABLE
-    said = rig.probes.facts(WEST).message
-    assert said == f"192.0.2.1:15008: its certificate names spiffe://cluster.local/ns/x/sa/y, not {IDENTITY}"
+    text = rig.probes.facts(WEST).message
+    assert text == f"192.0.2.1:15008: its certificate names spiffe://cluster.local/ns/x/sa/y, not {IDENTITY}"
 
 
 async def test_the_trust_domain_of_the_annotation_is_demanded(rig):

@@ -26,22 +26,22 @@ def config_map(text, namespace="istio-system"):
 
 def test_all_lists_count_until_the_config_map_is_gone():
     """Numbers have Envoy's form: lower case, with an even number of digits."""
-    found = Revocations("istio-system")
+    revocations = Revocations("istio-system")
     lists = cas.revocations(ROOT, 2000, 0xABC) + cas.revocations(ROOT) + cas.revocations(ROOT, 2000, 7)
-    found.apply([config_map(lists.decode())])
-    assert found.serials == ("07", "07d0", "0abc")
-    found.apply([config_map("", "shop"), gone("ConfigMap", "shop", "istio-ca-crl")])
-    assert found.serials == ("07", "07d0", "0abc")
-    found.apply([gone("ConfigMap", "istio-system", "istio-ca-crl")])
-    assert found.serials == ()
+    revocations.apply([config_map(lists.decode())])
+    assert revocations.serials == ("07", "07d0", "0abc")
+    revocations.apply([config_map("", "shop"), gone("ConfigMap", "shop", "istio-ca-crl")])
+    assert revocations.serials == ("07", "07d0", "0abc")
+    revocations.apply([gone("ConfigMap", "istio-system", "istio-ca-crl")])
+    assert revocations.serials == ()
 
 
 GOOD = cas.revocations(ROOT, 8).decode()
 
 
 def of_version_6():
-    found = x509.load_pem_x509_crl(GOOD.encode()).public_bytes(Encoding.DER)
-    text = base64.b64encode(found.replace(b"\2\1\1", b"\2\1\5", 1)).decode()
+    der = x509.load_pem_x509_crl(GOOD.encode()).public_bytes(Encoding.DER)
+    text = base64.b64encode(der.replace(b"\2\1\1", b"\2\1\5", 1)).decode()
     return f"-----BEGIN X509 CRL-----\n{text}\n-----END X509 CRL-----"
 
 
@@ -67,10 +67,10 @@ def test_of_a_damaged_text_the_readable_lists_and_the_last_good_text_count(tmp_p
     table = Table(tmp_path / "revocations")
     after_restart = Revocations("istio-system", table, problems.append)
     assert after_restart.serials == (), "the ConfigMap may be gone"
-    for found in (first, after_restart, Revocations("istio-system", None, problems.append)):
-        found.apply([config_map(text)])
+    for revocations in (first, after_restart, Revocations("istio-system", None, problems.append)):
+        revocations.apply([config_map(text)])
     assert first.serials == after_restart.serials == ("07", *readable)
-    assert found.serials == readable
+    assert revocations.serials == readable
     (problem,), (other,) = problems
     assert (problem.object, problem.field) == ("ConfigMap/istio-system/istio-ca-crl", "data[ca-crl.pem]")
     assert problem.message.startswith(reason)
@@ -82,6 +82,6 @@ def test_of_a_damaged_text_the_readable_lists_and_the_last_good_text_count(tmp_p
 
 def test_of_too_many_the_last_revoked_count(monkeypatch):
     monkeypatch.setattr(limits, "GATEWAY_REVOKED", limits.GATEWAY_REVOKED._replace(value=2))
-    found = Revocations("istio-system")
-    found.apply([config_map(cas.revocations(ROOT, 3, 2, 1).decode())])
-    assert found.serials == ("02", "03")
+    revocations = Revocations("istio-system")
+    revocations.apply([config_map(cas.revocations(ROOT, 3, 2, 1).decode())])
+    assert revocations.serials == ("02", "03")

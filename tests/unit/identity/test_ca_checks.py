@@ -71,10 +71,10 @@ def test_a_ca_that_openssl_refuses_is_refused(name):
     extensions, message = REFUSED[name]
     root = cas.ca("root")
     ca = a_ca(root, *extensions)
-    made = x509_builder.sign_leaf(
+    leaf = x509_builder.sign_leaf(
         ca, pem.new_key().public_key(), [IDENTITY], x509_builder.utc(NOW), x509_builder.utc(NOW + DAY)
     )
-    chain = tuple(pem.write_certificates(each).decode() for each in (made, ca.certificate, root.certificate))
+    chain = tuple(pem.write_certificates(each).decode() for each in (leaf, ca.certificate, root.certificate))
     with pytest.raises(AssertionError):
         verify_for_both(chain)
     with pytest.raises(BundleError, match=message):

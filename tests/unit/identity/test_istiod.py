@@ -68,10 +68,10 @@ class Istiod:
 
 @pytest.fixture
 async def istiod(tmp_path):
-    found = Istiod(tmp_path, ca_create.make_root("test", time.time()))
-    await found.start()
-    yield found
-    await found.stop()
+    server = Istiod(tmp_path, ca_create.make_root("test", time.time()))
+    await server.start()
+    yield server
+    await server.stop()
 
 
 @pytest.fixture
@@ -100,9 +100,9 @@ async def identity(config, istiod, monkeypatch):
 
     monkeypatch.setattr("peerd.identity.istiod.asyncio.sleep", sleep)
     clock = Clock()
-    found = IstiodIdentity(config, clock, random.Random(1), istiod.ask)
-    found.own = OWN
-    task = asyncio.ensure_future(found.run(lambda: found.own))
+    client = IstiodIdentity(config, clock, random.Random(1), istiod.ask)
+    client.own = OWN
+    task = asyncio.ensure_future(client.run(lambda: client.own))
 
     async def look():
         """Let it continue; return how long it will wait next."""
@@ -112,8 +112,8 @@ async def identity(config, istiod, monkeypatch):
         return await slept.get()
 
     look.turns = 0
-    found.look, found.clock = look, clock
-    yield found
+    client.look, client.clock = look, clock
+    yield client
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
 
@@ -196,6 +196,6 @@ async def test_missing_files_are_reported(identity, config, tmp_path):
 @pytest.mark.parametrize(("word", "safe"), [("auto", None), ("right", True), ("wrong", False)])
 def test_istiods_flags_can_be_given(word, safe):
     """This is for an istiod that runs elsewhere (D41)."""
-    found = explicit_flags(ServeConfig(source="kube", state_dir="s", mode="beside", istiod_flags=word))
-    assert (found is None) is (safe is None)
-    assert found is None or found.safe is safe
+    flags = explicit_flags(ServeConfig(source="kube", state_dir="s", mode="beside", istiod_flags=word))
+    assert (flags is None) is (safe is None)
+    assert flags is None or flags.safe is safe

@@ -28,8 +28,8 @@ def namespace(name="shop", **labels):
 
 
 def entry(name, account, where="shop"):
-    made = None if account is None else WorkloadEntry(spec=WorkloadEntrySpec(service_account=account))
-    return ObjectChange("WorkloadEntry", ObjectKey(where, name), made)
+    obj = None if account is None else WorkloadEntry(spec=WorkloadEntrySpec(service_account=account))
+    return ObjectChange("WorkloadEntry", ObjectKey(where, name), obj)
 
 
 ALLOWED = namespace(machines="true")
@@ -96,7 +96,7 @@ async def renew(who, api):
         return who
 
     stream = FakeStream([b""])
-    is_machine = lambda found: found == caller()  # noqa: E731
+    is_machine = lambda who: who == caller()  # noqa: E731
     await MachineTokens(authenticate, is_machine, api, ("istio-ca", "other")).handle(stream)
     return b"".join(stream.sent)
 

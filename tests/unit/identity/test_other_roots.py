@@ -18,8 +18,8 @@ TWO = pem.write_certificates(ca_create.make_root("two", NOW).certificate)
 
 def change(name="istio", namespace="istio-system", mesh=None):
     text = mesh if isinstance(mesh, str) else json.dumps(mesh or {})
-    made = ConfigMap(metadata=ObjectMeta(name=name, namespace=namespace), data={"mesh": text})
-    return ObjectChange("ConfigMap", ObjectKey(namespace, name), made)
+    config_map = ConfigMap(metadata=ObjectMeta(name=name, namespace=namespace), data={"mesh": text})
+    return ObjectChange("ConfigMap", ObjectKey(namespace, name), config_map)
 
 
 def entries(*certificates):

@@ -82,9 +82,9 @@ async def test_apply_removes_fields_that_are_no_longer_applied():
     def entry(host, **metadata):
         return {"metadata": {"namespace": "shop", "name": "e", **metadata}, "spec": {"hosts": [host]}}
 
-    made = await client.apply(ENTRIES, entry("a", labels={"ours": "1"}), manager="peerd")
+    stored = await client.apply(ENTRIES, entry("a", labels={"ours": "1"}), manager="peerd")
     labels = {"ours": "1", "theirs": "2"}
-    client.server.put({**made, "metadata": {**made["metadata"], "labels": labels}}, manager="kubectl")
+    client.server.put({**stored, "metadata": {**stored["metadata"], "labels": labels}}, manager="kubectl")
     same = [await client.apply(ENTRIES, entry("a", labels={"ours": "1"}), manager="peerd") for _ in range(2)]
     assert same[0]["metadata"]["resourceVersion"] == same[1]["metadata"]["resourceVersion"]
     after = await client.apply(ENTRIES, entry("b"), manager="peerd")
@@ -102,8 +102,8 @@ async def test_conditions_of_other_writers_stay():
         """Apply these conditions, and return all that the object has."""
         listed = [{"type": type_, "status": value} for type_, value in conditions.items()]
         tree = {**gateway, "status": {"conditions": listed}}
-        found = await client.apply(GATEWAYS, tree, manager=manager, subresource="status")
-        return {each["type"]: each["status"] for each in found["status"]["conditions"]}
+        stored = await client.apply(GATEWAYS, tree, manager=manager, subresource="status")
+        return {each["type"]: each["status"] for each in stored["status"]["conditions"]}
 
     await apply("istiod", Accepted="True")
     await apply("peerd", PeerConnected="True", Programmed="False")

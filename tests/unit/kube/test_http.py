@@ -166,7 +166,7 @@ async def test_pods_arrive_as_protobuf_and_are_split_by_length(rig, size):
         rig.connected(handler) as transport,
         aclosing(transport.stream("/api/v1/pods", query={})) as received,
     ):
-        assert [event async for found in received for event in found] == events
+        assert [event async for batch in received for event in batch] == events
 
 
 async def test_a_broken_stream_raises_an_error(rig):

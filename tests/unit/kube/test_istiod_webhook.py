@@ -22,7 +22,7 @@ def service(*ports):
 
 
 @pytest.mark.parametrize(
-    ("found", "ports", "reported"),
+    ("configuration", "ports", "reported"),
     [
         (None, None, False),
         (webhook(), None, True),
@@ -32,10 +32,10 @@ def service(*ports):
     ],
     ids=["none", "no-service", "peerds-service", "istiod", "fails-open"],
 )
-async def test_an_unanswered_webhook_is_reported(found, ports, reported):
+async def test_an_unanswered_webhook_is_reported(configuration, ports, reported):
     api = FakeObjects()
-    if found:
-        api.put("validatingwebhookconfigurations", found)
+    if configuration:
+        api.put("validatingwebhookconfigurations", configuration)
     if ports:
         api.put("services", service(*ports))
     diagnostic = await find_problem(KubeClient(api), "istio-system")

@@ -16,11 +16,11 @@ def head(name, version, uid="u1"):
 @pytest.fixture
 def known():
     """Return a `Known` with `a` in version 3, from a list with version 10."""
-    made = KnownObjects()
-    made.begin_list()
-    made.add_listed(head("a", 3))
-    made.end_list("10")
-    return made
+    objects = KnownObjects()
+    objects.begin_list()
+    objects.add_listed(head("a", 3))
+    objects.end_list("10")
+    return objects
 
 
 def test_a_list_reports_only_changed_objects(known):

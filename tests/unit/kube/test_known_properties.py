@@ -43,13 +43,13 @@ def disordered(draw):
 
 
 def state(events):
-    found = {}
+    objects = {}
     for type_, head in events:
         if type_ == "DELETED":
-            found.pop(head.key, None)
+            objects.pop(head.key, None)
         else:
-            found[head.key] = head
-    return found
+            objects[head.key] = head
+    return objects
 
 
 @given(disordered())

@@ -20,8 +20,8 @@ def test_text_that_is_not_utf_8_is_read_as_from_json():
     annotation = b"\x0a%c%b\x12\x02\xff\xfe" % (len(key), key)
     owner = b"\x1a\x04web\xff"
     meta = pb.ObjectMeta(name="web-1", namespace="shop", annotations=[annotation], ownerReferences=[owner])
-    found = read(pb.Pod(metadata=meta)).metadata
-    assert (found.annotations.redirection, found.owner_references[0].name) == ("\ufffd\ufffd", "web\ufffd")
+    parsed = read(pb.Pod(metadata=meta)).metadata
+    assert (parsed.annotations.redirection, parsed.owner_references[0].name) == ("\ufffd\ufffd", "web\ufffd")
 
 
 def test_conditions_of_every_length_are_read():
@@ -31,8 +31,8 @@ def test_conditions_of_every_length_are_read():
     for length in (5, 127, 128, 200, 255, 317):
         gate = "x" * length
         condition = pb.PodCondition(type=gate, status="True").SerializeToString() + times
-        (found,) = read(pb.Pod(metadata=meta, status=pb.PodStatus(conditions=[condition]))).status.conditions
-        assert (found.type, found.status) == (gate, "True")
+        (parsed,) = read(pb.Pod(metadata=meta, status=pb.PodStatus(conditions=[condition]))).status.conditions
+        assert (parsed.type, parsed.status) == (gate, "True")
 
 
 def test_a_time_after_the_year_9999_is_refused():

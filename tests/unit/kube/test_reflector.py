@@ -29,7 +29,7 @@ ENTRIES = Target(
 WATCH = "/api/v1/pods"
 
 
-class Heard:
+class Recorder:
     """A handler that records its calls."""
 
     def __init__(self):
@@ -76,16 +76,16 @@ class Bench:
         self.server = kinds.cluster(streams_lists=streams_lists)
         self.faults = Scripted()
         self.transport = self.server.transport(self.faults)
-        self.heard = Heard()
+        self.handler = Recorder()
         self.put(*pods)
 
     @asynccontextmanager
     async def following(self, target=PODS):
         cluster_uid = ClusterUid(self.transport, "istio-system")
-        reflector = Reflector(self.transport, target, self.heard, cluster_uid, Random(1))
+        reflector = Reflector(self.transport, target, self.handler, cluster_uid, Random(1))
         task = asyncio.ensure_future(reflector.run())
         try:
-            yield self.heard
+            yield self.handler
         finally:
             assert not task.done(), task
             task.cancel()
@@ -95,9 +95,9 @@ class Bench:
     @asynccontextmanager
     async def listed(self, target=PODS):
         """Follow a kind whose first list is complete."""
-        async with self.following(target) as heard:
-            await heard.until(lambda: heard.lists == 1)
-            yield heard
+        async with self.following(target) as handler:
+            await handler.until(lambda: handler.lists == 1)
+            yield handler
 
     def put(self, *names, address="10.0.0.1"):
         for name in names:
@@ -116,8 +116,8 @@ class Bench:
 async def listed(*pods):
     """Follow these Pods. The first list is complete."""
     bench = Bench(*pods)
-    async with bench.listed() as heard:
-        yield bench, heard
+    async with bench.listed() as handler:
+        yield bench, handler
 
 
 # -- lists -----------------------------------------------------------------------------------------------
@@ -125,10 +125,10 @@ async def listed(*pods):
 
 @virtual
 async def test_a_list_is_streamed_where_the_server_can():
-    async with listed("a", "b") as (bench, heard):
-        assert heard.objects.keys() == {"a", "b"}
+    async with listed("a", "b") as (bench, handler):
+        assert handler.objects.keys() == {"a", "b"}
         bench.put("c")
-        await heard.until(lambda: "c" in heard.objects)
+        await handler.until(lambda: "c" in handler.objects)
     assert bench.lists() == []
     (query,) = bench.watches()
     assert query.items() >= {
@@ -142,10 +142,10 @@ async def test_a_list_is_streamed_where_the_server_can():
 @virtual
 async def test_a_list_is_paged_where_the_server_cannot_stream_it():
     bench = Bench(*(f"p{number}" for number in range(1203)), streams_lists=False)
-    async with bench.listed() as heard:
-        assert len(heard.objects) == 1203
+    async with bench.listed() as handler:
+        assert len(handler.objects) == 1203
         bench.put("late")
-        await heard.until(lambda: "late" in heard.objects)
+        await handler.until(lambda: "late" in handler.objects)
     assert [query["limit"] for query in bench.lists()] == [str(LIST_PAGE_OBJECTS.value)] * 3
     assert "resourceVersion" in bench.watches()[-1]
 
@@ -155,8 +155,8 @@ async def test_a_watch_that_gives_plain_bookmarks_first_does_not_stream_lists():
     bench = Bench("a")
     bookmark = b'{"type":"BOOKMARK","object":{"metadata":{"resourceVersion":"5"}}}'
     bench.faults.line(WATCH, lambda line: [bookmark, line])
-    async with bench.listed() as heard:
-        assert heard.objects.keys() == {"a"}
+    async with bench.listed() as handler:
+        assert handler.objects.keys() == {"a"}
     assert len(bench.lists()) == 1
 
 
@@ -165,8 +165,8 @@ async def test_a_streamed_list_that_fails_again_and_again_is_paged():
     bench = Bench("a")
     for _ in range(3):
         bench.faults.line(WATCH, lambda _line: [ApiUnreachableError("reset")])
-    async with bench.following() as heard:
-        await heard.until(lambda: heard.lists == 1)
+    async with bench.following() as handler:
+        await handler.until(lambda: handler.lists == 1)
     assert len(bench.lists()) == 1
 
 
@@ -175,24 +175,24 @@ async def test_a_list_that_expires_between_pages_is_taken_in_one_piece():
     """After 410 for a continuation, the whole list is read again in one piece."""
     bench = Bench(*(f"p{number}" for number in range(600)), streams_lists=False)
     bench.faults.answer("never", 0.0)
-    async with bench.following() as heard:
+    async with bench.following() as handler:
         while not any("continue" in query for _, _, query in bench.server.requests):
             if bench.lists():
                 bench.server.compact()
             await asyncio.sleep(0)
-        await heard.until(lambda: heard.lists == 1)
-        assert len(heard.objects) == 600
+        await handler.until(lambda: handler.lists == 1)
+        assert len(handler.objects) == 600
     assert "limit" not in bench.lists()[-1]
 
 
 @virtual
 async def test_a_list_that_breaks_deletes_nothing():
-    async with listed("a", "b", "c") as (bench, heard):
+    async with listed("a", "b", "c") as (bench, handler):
         bench.faults.line(WATCH, lambda _line: [error_event(410, "Expired", "too old")])
         bench.faults.line(WATCH, lambda line: [line, ApiUnreachableError("reset")])
         bench.put("d")
-        await heard.until(lambda: heard.lists == 2)
-        assert heard.events == ["+a", "+b", "+c", "+d"]
+        await handler.until(lambda: handler.lists == 2)
+        assert handler.events == ["+a", "+b", "+c", "+d"]
 
 
 @virtual
@@ -206,10 +206,10 @@ async def test_a_streamed_list_that_stops_is_started_again():
 @virtual
 async def test_a_page_that_never_arrives_is_requested_again():
     bench = Bench("a", streams_lists=False)
-    async with bench.following() as heard:
+    async with bench.following() as handler:
         bench.faults.answer(WATCH, Response(422, status(422, "Invalid", "")))
         bench.faults.answer(WATCH, 1e6)
-        await heard.until(lambda: heard.lists == 1)
+        await handler.until(lambda: handler.lists == 1)
         assert PAGE_SECONDS <= asyncio.get_running_loop().time() < PAGE_SECONDS + 5
 
 
@@ -221,7 +221,7 @@ def test_after_410_a_new_list_reports_only_differences(as_event):
     """The status or an ERROR event says 410. Known objects stay in the meantime."""
 
     async def test():
-        async with listed("kept", "changed", "gone") as (bench, heard):
+        async with listed("kept", "changed", "gone") as (bench, handler):
             bench.server.stop()
             bench.put("changed", address="10.0.0.2")
             bench.server.delete("Pod", "shop", "gone")
@@ -231,41 +231,41 @@ def test_after_410_a_new_list_reports_only_differences(as_event):
                 bench.faults.answer("/api/v1/namespaces", 0.0)
                 bench.faults.answer(WATCH, Response(410, status(410, "Expired", "too old")))
             bench.server.start()
-            heard.events.clear()
-            await heard.until(lambda: heard.lists == 2)
-            assert sorted(heard.events) == ["+changed", "+new", "-gone"]
-            assert heard.objects == {"kept": "10.0.0.1", "changed": "10.0.0.2", "new": "10.0.0.1"}
+            handler.events.clear()
+            await handler.until(lambda: handler.lists == 2)
+            assert sorted(handler.events) == ["+changed", "+new", "-gone"]
+            assert handler.objects == {"kept": "10.0.0.1", "changed": "10.0.0.2", "new": "10.0.0.1"}
 
     run(test())
 
 
 @virtual
 async def test_objects_stay_if_the_api_server_loses_its_data():
-    async with listed("a", "b") as (bench, heard):
+    async with listed("a", "b") as (bench, handler):
         backup = bench.server.storage.snapshot()
         bench.server.stop()
         bench.server.lose_etcd()
         bench.server.start()
         await asyncio.sleep(600)
-        assert heard.events == ["+a", "+b"]
-        assert "istio-system" in heard.problem
+        assert handler.events == ["+a", "+b"]
+        assert "istio-system" in handler.problem
         bench.server.stop()
         bench.server.storage.restore(backup)
         bench.server.start()
-        await heard.until(lambda: heard.problem == "")
-        assert heard.events == ["+a", "+b"]
+        await handler.until(lambda: handler.problem == "")
+        assert handler.events == ["+a", "+b"]
 
 
 @virtual
 async def test_the_objects_of_a_new_cluster_replace_the_old_ones():
-    async with listed("a", "b") as (bench, heard):
+    async with listed("a", "b") as (bench, handler):
         bench.server.stop()
         bench.server.lose_etcd()
         bench.server.start()
         bench.server.storage.version += 10_000  # versions alone would not show this
         bench.server.put(kinds.namespace("istio-system"))
         bench.put("b", address="10.0.0.7")
-        await heard.until(lambda: heard.objects == {"b": "10.0.0.7"})
+        await handler.until(lambda: handler.objects == {"b": "10.0.0.7"})
 
 
 class LostBeforeListing(Scripted):
@@ -290,16 +290,16 @@ async def test_objects_stay_if_the_api_server_loses_its_data_during_a_list():
     bench = Bench(streams_lists=False)
     faults = bench.faults = bench.transport.faults = LostBeforeListing(bench)
     bench.put("a")
-    async with bench.listed() as heard:
+    async with bench.listed() as handler:
         faults.armed = True
         faults.answer(WATCH, Response(410, status(410, "Expired", "too old")))
         bench.server.restart()
         await asyncio.sleep(60)
         assert not faults.armed
-        assert heard.events == ["+a"]
+        assert handler.events == ["+a"]
         bench.server.storage.restore(faults.backup)
-        await heard.until(lambda: heard.problem == "" and heard.lists >= 2)
-        assert heard.events == ["+a"]
+        await handler.until(lambda: handler.problem == "" and handler.lists >= 2)
+        assert handler.events == ["+a"]
 
 
 @virtual
@@ -307,13 +307,13 @@ async def test_a_server_that_was_restored_from_a_backup_is_listed_again():
     bench = Bench("a")
     backup = bench.server.storage.snapshot()
     bench.server.storage.version += 100
-    async with bench.following() as heard:
+    async with bench.following() as handler:
         bench.put("b")
-        await heard.until(lambda: "b" in heard.objects)
+        await handler.until(lambda: "b" in handler.objects)
         bench.server.stop()
         bench.server.storage.restore(backup)
         bench.server.start()
-        await heard.until(lambda: heard.objects.keys() == {"a"})
+        await handler.until(lambda: handler.objects.keys() == {"a"})
 
 
 # -- watches ---------------------------------------------------------------------------------------------
@@ -321,14 +321,14 @@ async def test_a_server_that_was_restored_from_a_backup_is_listed_again():
 
 @virtual
 async def test_a_broken_watch_continues_where_it_stopped():
-    async with listed("a") as (bench, heard):
+    async with listed("a") as (bench, handler):
         bench.put("b")
-        await heard.until(lambda: "b" in heard.objects)
+        await handler.until(lambda: "b" in handler.objects)
         bench.server.restart()
         bench.put("c")
-        await heard.until(lambda: "c" in heard.objects)
-    assert heard.lists == 1
-    assert heard.events == ["+a", "+b", "+c"]
+        await handler.until(lambda: "c" in handler.objects)
+    assert handler.lists == 1
+    assert handler.events == ["+a", "+b", "+c"]
     assert len(bench.watches()) == 2
 
 
@@ -348,13 +348,13 @@ async def test_watches_end_by_themselves_at_different_times():
 @virtual
 async def test_a_watch_without_bookmarks_is_started_again():
     """There are not even bookmarks, so the connection is dead."""
-    async with listed() as (bench, heard):
+    async with listed() as (bench, handler):
         bench.faults.line(WATCH, lambda line: [1e6, line])
         bench.put("a")  # its event never arrives
         began = asyncio.get_running_loop().time()
-        await heard.until(lambda: "a" in heard.objects)
+        await handler.until(lambda: "a" in handler.objects)
         assert SILENCE_SECONDS <= asyncio.get_running_loop().time() - began < SILENCE_SECONDS + 5
-        assert heard.lists == 1
+        assert handler.lists == 1
 
 
 @pytest.mark.parametrize(
@@ -371,47 +371,47 @@ def test_after_an_unreadable_line_the_watch_continues_without_a_loss(mangled):
     """It continues from the last good event, after a cut line, random text, another error, or a reset."""
 
     async def test():
-        async with listed() as (bench, heard):
+        async with listed() as (bench, handler):
             bench.faults.line(WATCH, mangled)
             bench.put("a")
-            await heard.until(lambda: "a" in heard.objects)
-            assert heard.events == ["+a"]
-            assert heard.lists == 1
+            await handler.until(lambda: "a" in handler.objects)
+            assert handler.events == ["+a"]
+            assert handler.lists == 1
 
     run(test())
 
 
 @virtual
 async def test_an_event_that_can_never_be_read_causes_a_new_list():
-    async with listed("a") as (bench, heard):
+    async with listed("a") as (bench, handler):
         for _ in range(10):
             bench.faults.line(WATCH, lambda _line: [b"\xff\x00"])
         bench.put("b")
-        await heard.until(lambda: "b" in heard.objects)
-        assert (heard.events, heard.lists) == (["+a", "+b"], 2)
+        await handler.until(lambda: "b" in handler.objects)
+        assert (handler.events, handler.lists) == (["+a", "+b"], 2)
 
 
 @virtual
 async def test_repeated_events_are_reported_once():
-    async with listed() as (bench, heard):
+    async with listed() as (bench, handler):
         for _ in range(2):
             bench.faults.line(WATCH, lambda line: [line, line])
         bench.put("a")
         bench.server.delete("Pod", "shop", "a")
-        await heard.until(lambda: "-a" in heard.events)
-        assert heard.events == ["+a", "-a"]
+        await handler.until(lambda: "-a" in handler.events)
+        assert handler.events == ["+a", "-a"]
 
 
 @virtual
 async def test_an_event_of_unknown_order_causes_a_new_list():
-    async with listed() as (bench, heard):
+    async with listed() as (bench, handler):
         held = []
         bench.faults.line(WATCH, lambda line: held.append(line) or [])
         bench.faults.line(WATCH, lambda line: [line, held[0]])
         bench.put("a")
         bench.put("b")
-        await heard.until(lambda: heard.lists == 2)
-        assert heard.objects.keys() == {"a", "b"}
+        await handler.until(lambda: handler.lists == 2)
+        assert handler.objects.keys() == {"a", "b"}
 
 
 # -- refusals --------------------------------------------------------------------------------------------
@@ -443,13 +443,13 @@ async def test_the_reflector_waits_as_long_as_an_error_event_asks():
 async def test_lasting_failures_are_reported_and_so_is_their_end():
     bench = Bench("a")
     bench.faults.answer(WATCH, ApiUnreachableError("refused"))
-    async with bench.listed() as heard:
-        assert heard.problems == []
+    async with bench.listed() as handler:
+        assert handler.problems == []
         bench.server.stop()
-        await heard.until(lambda: heard.problem != "")
-        assert "refused" in heard.problem
+        await handler.until(lambda: handler.problem != "")
+        assert "refused" in handler.problem
         bench.server.start()
-        await heard.until(lambda: heard.problem == "")
+        await handler.until(lambda: handler.problem == "")
 
 
 @virtual
@@ -457,63 +457,63 @@ async def test_forbidden_kinds_are_reported_at_once_and_watched_once_allowed():
     """The source is not synced, and the problem has the reason of the server."""
     bench = Bench("a")
     bench.server.forbidden = {("watch", "pods"), ("list", "pods")}
-    async with bench.following() as heard:
-        await heard.until(lambda: "Forbidden" in heard.problem)
+    async with bench.following() as handler:
+        await handler.until(lambda: "Forbidden" in handler.problem)
         await asyncio.sleep(100)
-        assert heard.lists == 0
+        assert handler.lists == 0
         bench.server.forbidden = set()
-        await heard.until(lambda: heard.lists == 1)
-        assert heard.problem == ""
+        await handler.until(lambda: handler.lists == 1)
+        assert handler.problem == ""
 
 
 @virtual
 async def test_a_watch_continues_without_the_right_to_list_namespaces():
-    async with listed("a", "b") as (bench, heard):
+    async with listed("a", "b") as (bench, handler):
         bench.server.forbidden = {("list", "namespaces")}
         bench.server.restart()
         bench.put("c")
-        await heard.until(lambda: "c" in heard.objects)
+        await handler.until(lambda: "c" in handler.objects)
         bench.server.delete("Pod", "shop", "a")
-        await heard.until(lambda: "a" not in heard.objects)
+        await handler.until(lambda: "a" not in handler.objects)
         await asyncio.sleep(2000)  # other watches, one after the other
         bench.put("d")
-        await heard.until(lambda: "d" in heard.objects)
+        await handler.until(lambda: "d" in handler.objects)
         bench.server.stop()
         bench.server.delete("Pod", "shop", "b")
         bench.server.compact()
         bench.server.start()
-        await heard.until(lambda: 'cannot list resource "namespaces"' in heard.problem)
+        await handler.until(lambda: 'cannot list resource "namespaces"' in handler.problem)
         await asyncio.sleep(100)
-        assert heard.lists == 1
-        assert "b" in heard.objects
+        assert handler.lists == 1
+        assert "b" in handler.objects
         bench.server.forbidden = set()
-        await heard.until(lambda: heard.lists == 2)
-        assert "b" not in heard.objects
-        assert heard.problem == ""
+        await handler.until(lambda: handler.lists == 2)
+        assert "b" not in handler.objects
+        assert handler.problem == ""
 
 
 @virtual
 async def test_a_lasting_failure_is_reported_once():
     bench = Bench()
     bench.server.forbidden = {("watch", "pods"), ("list", "pods")}
-    async with bench.following() as heard:
+    async with bench.following() as handler:
         await asyncio.sleep(1000)
-        assert len(heard.problems) == 2, heard.problems  # one of the watch, then one of the list
+        assert len(handler.problems) == 2, handler.problems  # one of the watch, then one of the list
 
 
 @virtual
 async def test_expired_credentials_remove_nothing_and_are_reported():
     """The server answers 401 for minutes. With a new token, the watch continues at the same place."""
-    async with listed("a", "b") as (bench, heard):
+    async with listed("a", "b") as (bench, handler):
         bench.server.refuse_tokens = True
         bench.server.restart()
-        await heard.until(lambda: "401 Unauthorized" in heard.problem)
+        await handler.until(lambda: "401 Unauthorized" in handler.problem)
         await asyncio.sleep(300)
         bench.server.delete("Pod", "shop", "b")
-        assert heard.objects.keys() == {"a", "b"}
+        assert handler.objects.keys() == {"a", "b"}
         bench.server.refuse_tokens = False
-        await heard.until(lambda: heard.problem == "" and heard.objects.keys() == {"a"})
-        assert heard.lists == 1
+        await handler.until(lambda: handler.problem == "" and handler.objects.keys() == {"a"})
+        assert handler.lists == 1
 
 
 # -- kinds that need not be there ------------------------------------------------------------------------
@@ -530,13 +530,13 @@ def define_entries(bench):
 async def test_a_kind_that_is_not_installed_is_empty_and_checked_again():
     bench = Bench()
     bench.server.undefine("serviceentries", "networking.istio.io")
-    async with bench.listed(ENTRIES) as heard:
-        assert heard.problem == ""
+    async with bench.listed(ENTRIES) as handler:
+        assert handler.problem == ""
         before = len(bench.server.requests)
         await asyncio.sleep(100)
         assert 10 <= len(bench.server.requests) - before <= 100 / ABSENT_SECONDS[0] + 1
         define_entries(bench)
-        await heard.until(lambda: "e" in heard.objects, seconds=ABSENT_SECONDS[1] + 5)
+        await handler.until(lambda: "e" in handler.objects, seconds=ABSENT_SECONDS[1] + 5)
 
 
 @virtual
@@ -546,34 +546,34 @@ async def test_an_older_version_of_a_kind_is_accepted():
     (entries,) = [each for each in kinds.DEFINED if each.kind == "ServiceEntry"]
     bench.server.define(type(entries)(entries.group, "v1beta1", entries.plural, entries.kind))
     bench.server.put({**kinds.service_entry("e", "e.example"), "apiVersion": "networking.istio.io/v1beta1"})
-    async with bench.following(ENTRIES) as heard:
-        await heard.until(lambda: "e" in heard.objects)
+    async with bench.following(ENTRIES) as handler:
+        await handler.until(lambda: "e" in handler.objects)
 
 
 @virtual
 async def test_a_404_alone_removes_no_objects():
     bench = Bench()
     bench.server.put(kinds.service_entry("e", "e.example"))
-    async with bench.listed(ENTRIES) as heard:
+    async with bench.listed(ENTRIES) as handler:
         bench.server.compact()
         bench.server.restart()
         path = "v1/serviceentries"
         bench.faults.answer(path, Response(404, status(404, "NotFound", "not found")), times=8)
-        await heard.until(lambda: bool(heard.problems))
-        assert "does not serve" in heard.problems[0]
-        await heard.until(lambda: heard.problem == "" and heard.lists > 1)
-        assert heard.events == ["+e"]
+        await handler.until(lambda: bool(handler.problems))
+        assert "does not serve" in handler.problems[0]
+        await handler.until(lambda: handler.problem == "" and handler.lists > 1)
+        assert handler.events == ["+e"]
 
 
 @virtual
 async def test_objects_are_removed_with_their_definition():
     bench = Bench()
     bench.server.put(kinds.service_entry("e", "e.example"))
-    async with bench.listed(ENTRIES) as heard:
+    async with bench.listed(ENTRIES) as handler:
         bench.server.stop()
         bench.server.undefine("serviceentries", "networking.istio.io")
         bench.server.start()
-        await heard.until(lambda: heard.events == ["+e", "-e"])
+        await handler.until(lambda: handler.events == ["+e", "-e"])
 
 
 @virtual
@@ -581,28 +581,28 @@ async def test_without_the_right_to_read_definitions_no_objects_are_removed():
     bench = Bench()
     bench.server.forbidden = {("get", "customresourcedefinitions")}
     bench.server.undefine("serviceentries", "networking.istio.io")
-    async with bench.listed(ENTRIES) as heard:
+    async with bench.listed(ENTRIES) as handler:
         define_entries(bench)
-        await heard.until(lambda: "e" in heard.objects)
+        await handler.until(lambda: "e" in handler.objects)
         bench.server.stop()
         bench.server.storage.delete("serviceentries.networking.istio.io", ("shop", "e"))
         bench.server.undefine("serviceentries", "networking.istio.io")
         bench.server.start()
         await asyncio.sleep(200)
-        assert heard.events == ["+e"]
-        assert heard.problem
+        assert handler.events == ["+e"]
+        assert handler.problem
 
 
 @virtual
 async def test_a_404_for_a_kind_of_kubernetes_removes_no_objects():
     """A 404 for Pods means a broken server, not an empty cluster."""
-    async with listed("a") as (bench, heard):
+    async with listed("a") as (bench, handler):
         bench.server.compact()
         bench.server.restart()
         bench.faults.answer(WATCH, Response(404, b"404 page not found"), times=6)
-        await heard.until(lambda: bool(heard.problems))
-        await heard.until(lambda: heard.problem == "")
-        assert heard.events == ["+a"]
+        await handler.until(lambda: bool(handler.problems))
+        await handler.until(lambda: handler.problem == "")
+        assert handler.events == ["+a"]
 
 
 @virtual
@@ -619,8 +619,8 @@ async def test_other_tasks_run_while_many_lines_are_read():
     real = under_test.SLICE_MS
     under_test.SLICE_MS = real._replace(value=0)
     try:
-        async with bench.following() as heard:
-            await heard.until(lambda: heard.lists == 1)
+        async with bench.following() as handler:
+            await handler.until(lambda: handler.lists == 1)
     finally:
         under_test.SLICE_MS = real
         task.cancel()
@@ -637,14 +637,14 @@ def test_a_kind_without_events_is_not_a_failure(monkeypatch):
     @virtual
     async def test():
         bench = Bench("a", streams_lists=False)
-        async with bench.listed() as heard:
+        async with bench.listed() as handler:
             for _ in range(3600):
                 await asyncio.sleep(1)
                 assert bench.transport.streams == 1
-            assert heard.lists == 1
+            assert handler.lists == 1
             bench.put("b")
-            await heard.until(lambda: "b" in heard.objects, seconds=1)
-        assert heard.problems == []
+            await handler.until(lambda: "b" in handler.objects, seconds=1)
+        assert handler.problems == []
 
     test()
 
@@ -667,9 +667,9 @@ def test_versions_of_other_kinds_do_not_matter(others):
             return Response(answer.status, json.dumps(tree).encode())
 
         bench.transport.request = request
-        async with bench.following() as heard:
+        async with bench.following() as handler:
             await asyncio.sleep(6 * 3600)
-            assert heard.lists == 1
-            assert heard.problems == []
+            assert handler.lists == 1
+            assert handler.problems == []
 
     test()

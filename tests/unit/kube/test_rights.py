@@ -56,8 +56,8 @@ def rig():
 def test_the_missing_right_is_read_from_the_refusal(resource, group, namespace, expected):
     """The words are those of `kubectl auth can-i`."""
     error = ApiError("list", Response(403, refused("list", resource, group, namespace)))
-    found = refused_right(str(error))
-    assert (str(found.right), found.namespace) == (expected, namespace)
+    refusal = refused_right(str(error))
+    assert (str(refusal.right), refusal.namespace) == (expected, namespace)
 
 
 @pytest.mark.parametrize(

@@ -129,10 +129,10 @@ async def test_after_random_failures_all_objects_are_as_requested(seed):
         await world.step()
     await world.calm(200)
     for name in NAMES[:5]:
-        found = world.api.get("serviceentries", "shop", name)
+        stored = world.api.get("serviceentries", "shop", name)
         wanted = world.wanted.get(name)
         if name in world.wanted:
-            assert (found and found["spec"]) == (wanted and wanted["spec"]), name
+            assert (stored and stored["spec"]) == (wanted and wanted["spec"]), name
     user = world.api.get("serviceentries", "shop", NAMES[5])
     assert user["spec"] == USERS["spec"]
     before = len(world.api.writes)

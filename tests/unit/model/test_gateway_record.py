@@ -29,6 +29,6 @@ def test_a_record_fits_into_the_status_and_comes_back():
 
 def test_invalid_parts_of_a_record_are_ignored():
     values = ("", "x", ":", "h:", "h:0x1", "h:99999,1", "h:1", "h:1,x", "h:1,99999", "h:²,1", "ok:1,2")
-    found = read_record(("peering.peerd.io/current", value) for value in values)
-    assert found == GatewayRecord((DataPlaneAddress("Hostname", "ok", 1, 2),))
+    record = read_record(("peering.peerd.io/current", value) for value in values)
+    assert record == GatewayRecord((DataPlaneAddress("Hostname", "ok", 1, 2),))
     assert read_record([("NamedAddress", "h:1,2")]) == GatewayRecord()

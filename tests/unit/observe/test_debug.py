@@ -104,7 +104,7 @@ def test_a_peers_path_and_drift_are_shown_and_measured():
         (peer,) = debug.peers(snapshot)
         assert (peer["dataPlane"], peer["drift"]) == (word, "10.0.0.1 is no longer there")
         assert peer["toldAddresses"] == ["[fd00::7]:15008", "gw:443"]
-        text = Metrics(lambda found=snapshot: found).render().decode()
+        text = Metrics(lambda taken=snapshot: taken).render().decode()
         assert f"peerd_peer_address_drift{label} 1.0" in text
         assert (f"{gauge}{label} {value}" in text) if value else (f"{gauge}{label}" not in text)
     (peer,) = debug.peers(SNAPSHOT)
@@ -131,8 +131,8 @@ def test_syncz_has_older_fields_for_envoys():
     """Kiali reads only these."""
     types = (TypeView(CLUSTER, "n2", acked="n1"), TypeView(ENDPOINT, "n3"), TypeView(ADDRESS, "n4"))
     stream = msgspec.structs.replace(SNAPSHOT.streams[0], types=types)
-    (found,) = debug.syncz(msgspec.structs.replace(SNAPSHOT, streams=(stream,)))
-    older = {name: value for name, value in found.items() if name.endswith(("_sent", "_acked"))}
+    (row,) = debug.syncz(msgspec.structs.replace(SNAPSHOT, streams=(stream,)))
+    older = {name: value for name, value in row.items() if name.endswith(("_sent", "_acked"))}
     assert older == {"cluster_sent": "n2", "cluster_acked": "n1", "endpoint_sent": "n3"}
 
 

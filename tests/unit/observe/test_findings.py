@@ -23,7 +23,7 @@ ROOT = pathlib.Path(__file__).parents[3]
 
 
 @pytest.mark.parametrize(
-    ("found", "level", "word"),
+    ("view", "level", "word"),
     [
         (peer("w"), Level.GOOD, "live"),
         (peer("w", refused=(("shop/a", "no port"),)), Level.WARNING, "incomplete"),
@@ -37,8 +37,8 @@ ROOT = pathlib.Path(__file__).parents[3]
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_connection_to_a_peer(found, level, word):
-    (judged,) = findings.peer(found, Path.REACHED)
+def test_connection_to_a_peer(view, level, word):
+    (judged,) = findings.peer(view, Path.REACHED)
     assert (judged.level, judged.word) == (level, word)
     assert level > Level.WARNING or (judged.reason and judged.advice in ADVICE)
 
@@ -67,9 +67,9 @@ def test_a_peer_without_services_needs_no_gateway():
 
 
 def test_draining_is_shown_and_no_problem():
-    found = peer("w")
-    remote = msgspec.structs.replace(found.remote, draining=75)
-    live, draining = findings.peer(msgspec.structs.replace(found, remote=remote), Path.REACHED)
+    west = peer("w")
+    remote = msgspec.structs.replace(west.remote, draining=75)
+    live, draining = findings.peer(msgspec.structs.replace(west, remote=remote), Path.REACHED)
     assert (live.word, draining.word, draining.level) == ("live", "draining", Level.NONE)
     assert "75 %" in draining.reason
     own = snapshot(info=PeerInfo("east", "east-net", "cluster.local", "lineage", draining=100))
@@ -77,9 +77,9 @@ def test_draining_is_shown_and_no_problem():
 
 
 def test_an_outdated_address_is_reported():
-    found = peer("w")
-    moved = msgspec.structs.replace(found.remote, outdated="the gateway is no longer at 203.0.113.7")
-    drifted, live = findings.peer(msgspec.structs.replace(found, remote=moved), Path.REACHED)
+    west = peer("w")
+    moved = msgspec.structs.replace(west.remote, outdated="the gateway is no longer at 203.0.113.7")
+    drifted, live = findings.peer(msgspec.structs.replace(west, remote=moved), Path.REACHED)
     assert (drifted.level, drifted.word, drifted.advice) == (Level.WARNING, "old address", "drift")
     assert live.word == "live"
 
@@ -134,14 +134,14 @@ def test_an_old_root_is_a_warning_while_another_one_is_used():
 
 
 def test_a_cluster_without_a_writer_or_a_certificate_is_not_well():
-    found = snapshot(
+    facts = snapshot(
         publishing=PublishingView(False, "", 3),
         certificates=CertificatesView(),
         withheld=2,
         withheld_for=("istio-system/west",),
         taken_at=NOW + DAY,
     )
-    judged = {title: finding.level for title, finding in findings.cluster_findings(found, mesh(found))}
+    judged = {title: finding.level for title, finding in findings.cluster_findings(facts, mesh(facts))}
     assert judged == {
         "State": Level.GOOD,
         "Writes status": Level.ERROR,

@@ -42,8 +42,8 @@ def test_boxes_do_not_cover_each_other():
 
 
 def test_many_clusters_are_grouped_by_state():
-    found = group((*sites(1990), *sites(9, Finding(Level.WARNING, "incomplete")), *sites(1, STALE)))
-    assert [(site.label, site.finding.word) for site in found] == [
+    grouped = group((*sites(1990), *sites(9, Finding(Level.WARNING, "incomplete")), *sites(1, STALE)))
+    assert [(site.label, site.finding.word) for site in grouped] == [
         ("c0", "stale"),
         ("9 peers", "incomplete"),
         ("1,990 peers", "live"),

@@ -11,7 +11,7 @@ class Names:
     """Ten names, each served by two clusters."""
 
     def __init__(self):
-        self.found = {
+        self.by_key = {
             f"shop/s{i}.shop.mesh.internal": ServedName(
                 f"s{i}",
                 "shop",
@@ -23,10 +23,10 @@ class Names:
         }
 
     def keys(self):
-        return sorted(self.found)
+        return sorted(self.by_key)
 
     def get(self, key):
-        return self.found.get(key)
+        return self.by_key.get(key)
 
 
 def test_a_small_mesh_is_one_page():

@@ -27,8 +27,8 @@ ILL = snapshot(
 )
 
 
-def show(found=HEALTHY, names=NAMES, traffic=None, **query):
-    return read_page(page.page(found, names, query, traffic).decode())
+def show(facts=HEALTHY, names=NAMES, traffic=None, **query):
+    return read_page(page.page(facts, names, query, traffic).decode())
 
 
 def rows(document, table):
@@ -221,9 +221,9 @@ def test_every_text_stays_text(traffic):
     assert "\\u202egnp.exe\\x1b[2J" in next(document.all("h1")).text
 
 
-@pytest.mark.parametrize("found", [HEALTHY, ILL, HOSTILE], ids=["healthy", "ill", "hostile"])
-def test_nothing_is_loaded_from_elsewhere(found):
-    document = show(found, q="a")
+@pytest.mark.parametrize("facts", [HEALTHY, ILL, HOSTILE], ids=["healthy", "ill", "hostile"])
+def test_nothing_is_loaded_from_elsewhere(facts):
+    document = show(facts, q="a")
     ids = [each["id"] for each in document.all() if each["id"]]
     assert len(ids) == len(set(ids))
     for each in document.all():
@@ -248,9 +248,9 @@ def test_the_policy_allows_the_style_sheet_and_nothing_else():
 # -- for everybody ---------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("found", [HEALTHY, ILL, HOSTILE], ids=["healthy", "ill", "hostile"])
-def test_a_screen_reader_finds_its_way(found):
-    document = show(found)
+@pytest.mark.parametrize("facts", [HEALTHY, ILL, HOSTILE], ids=["healthy", "ill", "hostile"])
+def test_a_screen_reader_finds_its_way(facts):
+    document = show(facts)
     assert next(document.all("html"))["lang"] == "en"
     assert next(next(document.all("body")).all("a"))["href"] == "#main"
     assert [len(list(document.all(landmark))) for landmark in ("header", "main", "footer")] == [1, 1, 1]
@@ -291,16 +291,16 @@ def contrast(one, other):
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_every_colour_has_enough_contrast(scheme):
     """Text needs 4.5, in both colour schemes."""
-    found = colours(CSS.partition("@media")[0] if scheme == "light" else CSS.partition("@media")[2])
+    palette = colours(CSS.partition("@media")[0] if scheme == "light" else CSS.partition("@media")[2])
     for text in ("text", "soft", "accent", "error", "warning", "unknown", "good", "none"):
-        backgrounds = ["page", "card"] + [f"{text}-back"] * (f"{text}-back" in found)
+        backgrounds = ["page", "card"] + [f"{text}-back"] * (f"{text}-back" in palette)
         for background in backgrounds:
-            assert contrast(found[text], found[background]) >= 4.5, (text, background)
-    assert contrast(found["text"], found["code"]) >= 4.5
+            assert contrast(palette[text], palette[background]) >= 4.5, (text, background)
+    assert contrast(palette["text"], palette["code"]) >= 4.5
 
 
 def test_ages_are_in_the_unit_that_fits():
     times = [(30, "30 s"), (150, "2 min"), (7200, "2 h"), (1.5 * DAY, "36 h"), (9 * DAY, "9 days")]
     for seconds, text in times:
-        found = snapshot(started_at=HEALTHY.taken_at - seconds)
-        assert f"Running for {text}" in show(found).find(id="cluster").text
+        facts = snapshot(started_at=HEALTHY.taken_at - seconds)
+        assert f"Running for {text}" in show(facts).find(id="cluster").text

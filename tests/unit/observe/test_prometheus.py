@@ -19,19 +19,19 @@ def server(answer, tls=None):
     return serving({"/api/v1/query": answer, "/base/api/v1/query": answer}, tls)
 
 
-async def first_answer(found):
+async def first_answer(client):
     async with asyncio.timeout(60):
-        while (traffic := await found.traffic()).fault == "it has not answered yet":
+        while (traffic := await client.traffic()).fault == "it has not answered yet":
             pass
     return traffic
 
 
 async def ask(url, **files):
-    found = Prometheus(url, "east", **files)
+    client = Prometheus(url, "east", **files)
     try:
-        return await first_answer(found)
+        return await first_answer(client)
     finally:
-        await found.close()
+        await client.close()
 
 
 async def test_an_answer_is_used_again_for_a_while(monkeypatch):
@@ -43,10 +43,10 @@ async def test_an_answer_is_used_again_for_a_while(monkeypatch):
         return web.Response(body=RECORDED)
 
     async with server(answer) as url:
-        found = Prometheus(f"{url}/base/", "east")
-        first = await first_answer(found)
-        assert await found.traffic() is first
-        await found.close()
+        client = Prometheus(f"{url}/base/", "east")
+        first = await first_answer(client)
+        assert await client.traffic() is first
+        await client.close()
     assert len(requests) == 1
     assert first.counted
     assert first.pairs
@@ -86,9 +86,9 @@ async def test_a_useless_answer_is_a_fault(monkeypatch, status, body, fault):
         return web.Response(status=status, body=body, headers=headers)
 
     async with server(answer) as url:
-        found = await ask(url)
-    assert fault in found.fault
-    assert not found.counted
+        traffic = await ask(url)
+    assert fault in traffic.fault
+    assert not traffic.counted
 
 
 async def test_the_token_goes_to_a_server_with_the_right_certificate_only(tmp_path):

@@ -52,11 +52,11 @@ def since(trust, *, root=None, issuer=None):
     ids=["ready", "lacks it", "new there", "cut off", "never heard", "an older version", "not written"],
 )
 def test_a_new_issuer_waits_for_clusters_that_lack_its_root(other, urgency, text):
-    found = before_signing([member("east", BOTH), other], NEW, NOW)
-    assert [(each.cluster, each.urgency) for each in found] == (
+    obstacles = before_signing([member("east", BOTH), other], NEW, NOW)
+    assert [(each.cluster, each.urgency) for each in obstacles] == (
         [] if urgency is None else [("west", urgency)]
     )
-    assert all(text in each.text and each.fix for each in found)
+    assert all(text in each.text and each.fix for each in obstacles)
 
 
 @pytest.mark.parametrize(
@@ -72,19 +72,19 @@ def test_a_new_issuer_waits_for_clusters_that_lack_its_root(other, urgency, text
     ids=["ready", "signs under it", "changed today", "cut off", "unknown root", "another trust domain"],
 )
 def test_a_root_is_removed_when_no_cluster_needs_it(other, urgency, text):
-    found = before_removal([member("east", CHANGED), other], OLD, NOW)
-    assert [(each.cluster, each.urgency) for each in found] == (
+    obstacles = before_removal([member("east", CHANGED), other], OLD, NOW)
+    assert [(each.cluster, each.urgency) for each in obstacles] == (
         [] if urgency is None else [("west", urgency)]
     )
-    assert all(text in each.text and each.fix for each in found)
+    assert all(text in each.text and each.fix for each in obstacles)
 
 
 def test_another_trust_domain_needs_the_root_in_its_mesh_configuration():
     """Its ztunnels do not call ours, so it need not have had the root for a day."""
     theirs = Root("c" * 64, "CN=theirs", NOW + DAY, "other.org", NOW)
     trust = Trust((theirs, OLD), theirs.key_sha256, NOW, DAY)
-    (found,) = before_signing([member("west", trust, domain="other.org")], NEW, NOW)
-    assert "caCertificates" in found.fix
+    (obstacle,) = before_signing([member("west", trust, domain="other.org")], NEW, NOW)
+    assert "caCertificates" in obstacle.fix
     trust = Trust((theirs, since(BOTH, root=NEW).roots[1]), theirs.key_sha256, NOW, DAY)
     assert before_signing([member("west", trust, domain="other.org")], NEW, NOW) == ()
 
@@ -114,8 +114,8 @@ def test_replicas_of_a_cluster_count_once():
     """They note a change at slightly different times."""
     other = msgspec.structs.replace(since(CHANGED, issuer=True), issuer_since=NOW - 3599)
     both = [member("west", since(CHANGED, issuer=True)), member("west", other)]
-    (found,) = before_removal(both, OLD, NOW)
-    assert "until 2027-01-16 07:00:01" in found.text, "the later one"
+    (obstacle,) = before_removal(both, OLD, NOW)
+    assert "until 2027-01-16 07:00:01" in obstacle.text, "the later one"
     assert [each.text for each in stages(both, NOW)] == ["old, but still needed", "west signs under it"]
 
 
@@ -124,9 +124,9 @@ def test_more_roots_than_DESCRIBED_ROOTS_are_left_out():  # noqa: N802
     many = tuple(msgspec.structs.replace(OLD, key_sha256=f"{n:064}", name=f"CN={n}") for n in range(100))
     liar = member("liar", msgspec.structs.replace(ONLY_OLD, roots=many))
     before = limits.hits(limits.DESCRIBED_ROOTS)
-    found = stages([liar, member("east", BOTH), member("west", BOTH)], NOW)
-    assert [each.root.name for each in found[:2]] == ["CN=old", "CN=new"]
-    assert (len(found), limits.hits(limits.DESCRIBED_ROOTS)) == (limits.DESCRIBED_ROOTS.value, before + 1)
+    ordered = stages([liar, member("east", BOTH), member("west", BOTH)], NOW)
+    assert [each.root.name for each in ordered[:2]] == ["CN=old", "CN=new"]
+    assert (len(ordered), limits.hits(limits.DESCRIBED_ROOTS)) == (limits.DESCRIBED_ROOTS.value, before + 1)
 
 
 def test_an_old_root_is_old_even_if_it_lasts_longer():
@@ -139,8 +139,8 @@ def test_an_old_root_is_old_even_if_it_lasts_longer():
 
 def test_an_issuer_that_was_changed_too_early_is_not_called_fine():
     early = since(CHANGED, root=NEW)
-    (found,) = stages([member("east", early)], NOW)[1].obstacles
-    assert (found.urgency, "may not have the root 'CN=new' until" in found.text) == (Urgency.UNKNOWN, True)
+    (first,) = stages([member("east", early)], NOW)[1].obstacles
+    assert (first.urgency, "may not have the root 'CN=new' until" in first.text) == (Urgency.UNKNOWN, True)
     # All roots of a cluster that was made today are as old as it is.
     fresh = since(since(CHANGED, root=NEW), root=OLD)
     assert [each.urgency for each in stages([member("east", fresh)], NOW)[1].obstacles] == [Urgency.WAITS]
@@ -180,14 +180,14 @@ def test_what_a_cluster_says_itself_counts_more_than_what_others_heard():
     """Another one's last word counts only if nobody hears the cluster now."""
     lost = says("west", ONLY_OLD, PeerState.STALE, last_heartbeat=NOW - 500)
     page_of_east = mesh_page(shown(BOTH, lost, says("north", None)))
-    found = {each.cluster: each for each in members([page_of_east])}
-    assert found["east"].trust == BOTH
-    assert (found["west"].trust, found["west"].unknown_since) == (ONLY_OLD, NOW - 500)
-    assert found["north"].trust is None
+    by_cluster = {each.cluster: each for each in members([page_of_east])}
+    assert by_cluster["east"].trust == BOTH
+    assert (by_cluster["west"].trust, by_cluster["west"].unknown_since) == (ONLY_OLD, NOW - 500)
+    assert by_cluster["north"].trust is None
 
     page_of_west = [{**page_of_east[0], "cluster": "west"}]
-    found = {each.cluster: each for each in members([page_of_east, page_of_west])}
-    assert (found["west"].trust, found["west"].unknown_since) == (BOTH, None)
+    by_cluster = {each.cluster: each for each in members([page_of_east, page_of_west])}
+    assert (by_cluster["west"].trust, by_cluster["west"].unknown_since) == (BOTH, None)
 
 
 def test_a_cluster_that_only_calls_us_counts_too():

@@ -16,10 +16,10 @@ RECORDED = Path(__file__).with_name("prometheus-traffic.json").read_bytes()
 
 def test_pairs_have_connections_bytes_and_failures_with_reasons():
     pairs, counted = read_answer(RECORDED, "east")
-    found = {(each.source, each.destination): each for each in pairs}
+    by_ends = {(each.source, each.destination): each for each in pairs}
     assert counted
-    assert sorted(found) == [("east", "north"), ("east", "unknown"), ("east", "west"), ("west", "east")]
-    north, west, back = (found[pair] for pair in (("east", "north"), ("east", "west"), ("west", "east")))
+    assert sorted(by_ends) == [("east", "north"), ("east", "unknown"), ("east", "west"), ("west", "east")]
+    north, west, back = (by_ends[pair] for pair in (("east", "north"), ("east", "west"), ("west", "east")))
     assert north.reasons == {"TLS_FAILURE": north.failed}
     assert north.opened == north.failed
     assert 0 < west.failed < west.opened < west.requested < west.answered
@@ -38,8 +38,8 @@ def labels(count, reporter="source", source="east", destination="west", flags="-
 
 def test_the_callers_count_comes_first():
     """It has the connections that never arrived."""
-    found = answer((labels("opened", "destination"), "3"), (labels("opened"), "5"))
-    assert read_answer(found, "east")[0] == (Pair("east", "west", "source", 5, 0),)
+    body = answer((labels("opened", "destination"), "3"), (labels("opened"), "5"))
+    assert read_answer(body, "east")[0] == (Pair("east", "west", "source", 5, 0),)
 
 
 def test_what_is_not_counted_is_not_zero():

@@ -63,12 +63,12 @@ async def test_nothing_secret_is_in_it(written):
 
 
 async def test_what_helps_is_in_it(written):
-    found = files(written)
-    assert {"README.md", "findings.json", "findings.txt", "1-_east/pages/peerd-0/peers.json"} <= found.keys()
-    assert msgspec.json.decode(found["findings.json"])["clusters"] == ["../east", "west"]
+    packed = files(written)
+    assert {"README.md", "findings.json", "findings.txt", "1-_east/pages/peerd-0/peers.json"} <= packed.keys()
+    assert msgspec.json.decode(packed["findings.json"])["clusters"] == ["../east", "west"]
     (tree,) = [
         each
-        for each in yaml.safe_load_all(found["1-_east/objects/pods.yaml"])
+        for each in yaml.safe_load_all(packed["1-_east/objects/pods.yaml"])
         if each["metadata"]["name"] == "peerd-0"
     ]
     own, other = tree["spec"]["containers"]

@@ -48,8 +48,8 @@ def test_unreadable_card_is_refused(raw, message):
 
 def test_unknown_field_is_a_warning():
     tree = TREE | {"more": 1, "gateway": {**TREE["gateway"], "adresses": 1}}
-    found, warnings = read_card("west.yaml", yaml.safe_dump(tree).encode())
-    assert found == card(region="eu")
+    parsed, warnings = read_card("west.yaml", yaml.safe_dump(tree).encode())
+    assert parsed == card(region="eu")
     assert sorted(warnings) == [
         "west.yaml: adresses is not a field of a card; write addresses, if you mean that",
         "west.yaml: more is not a field of a card",

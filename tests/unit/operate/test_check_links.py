@@ -49,13 +49,13 @@ def test_a_lost_peer_is_named_with_reason_age_and_what_stays():
     lost.probes["istio-system/west"] = probe([REFUSED])
     here = cluster("east", "west", replicas=(lost,))
     (line,) = lines(links.peers, here)
-    (found,) = line.findings
+    (finding,) = line.findings
     assert line.text == "not connected to 1 of 1 peers"
-    assert found.text == "Disconnected from west (address: 203.0.113.7)"
-    assert (found.object, found.since) == ("Gateway/istio-system/west", HOURS_AGO)
-    assert found.reason == "no heartbeat for 45 seconds"
-    assert found.works.startswith("the 2 services of west are kept until ")
-    assert "203.0.113.7:15012" in found.fix
+    assert finding.text == "Disconnected from west (address: 203.0.113.7)"
+    assert (finding.object, finding.since) == ("Gateway/istio-system/west", HOURS_AGO)
+    assert finding.reason == "no heartbeat for 45 seconds"
+    assert finding.works.startswith("the 2 services of west are kept until ")
+    assert "203.0.113.7:15012" in finding.fix
 
 
 def test_a_peer_must_be_connected_on_every_replica():
@@ -95,9 +95,9 @@ def test_without_peerds_pages_the_conditions_count():
     ],
 )
 def test_each_step_of_a_dial_has_its_fix(step, reason, part_of_fix):
-    found = replica("east", "west")
-    found.probes["istio-system/west"] = probe([dial("203.0.113.7:15012", step, reason)])
-    east, west = cluster("east", "west", replicas=(found,)), cluster("west", "east")
+    peerd = replica("east", "west")
+    peerd.probes["istio-system/west"] = probe([dial("203.0.113.7:15012", step, reason)])
+    east, west = cluster("east", "west", replicas=(peerd,)), cluster("west", "east")
     _, problem = one(lines(links.control, east, west))
     assert problem.level is Level.ERROR
     assert problem.reason.endswith(f"{step}: {reason}")
@@ -106,18 +106,18 @@ def test_each_step_of_a_dial_has_its_fix(step, reason, part_of_fix):
 
 
 def test_one_dead_address_of_several_is_a_warning():
-    found = replica("east", "west")
-    found.probes["istio-system/west"] = probe(
+    peerd = replica("east", "west")
+    peerd.probes["istio-system/west"] = probe(
         data=[dial("203.0.113.7:15008"), dial("203.0.113.8:15008", "tcp", "x")]
     )
-    _, problem = one(lines(links.data, cluster("east", "west", replicas=(found,))))
+    _, problem = one(lines(links.data, cluster("east", "west", replicas=(peerd,))))
     assert (problem.level, "203.0.113.8:15008" in problem.text) == (Level.WARNING, True)
 
 
 def test_clusters_on_one_network_need_no_gateway():
-    found = replica("east", "west")
-    found.probes["istio-system/west"] = {"controlPlane": [dial("203.0.113.7:15012")], "dataPlane": None}
-    assert problems(lines(links.data, cluster("east", "west", replicas=(found,)))) == []
+    peerd = replica("east", "west")
+    peerd.probes["istio-system/west"] = {"controlPlane": [dial("203.0.113.7:15012")], "dataPlane": None}
+    assert problems(lines(links.data, cluster("east", "west", replicas=(peerd,)))) == []
 
 
 def test_a_link_in_one_direction_is_a_warning_if_the_other_cluster_shares_something():
@@ -222,7 +222,7 @@ def test_clusters_that_were_not_asked_show_themselves():
     ]
     here = cluster("east", "west", replicas=(replica("east", "west", mesh=rows),))
     (line,) = lines(links.other_clusters, here, cluster("west", "east"))
-    assert [(found.level, found.text.split()[0]) for found in line.findings] == [
+    assert [(each.level, each.text.split()[0]) for each in line.findings] == [
         (Level.INFO, "far"),
         (Level.UNKNOWN, "lost:"),
         (Level.OK, "north:"),

@@ -32,9 +32,9 @@ def telling(name, *others, **fields):
 
 
 def under_another_root(name, *others):
-    found = overview(name)["certificates"]
-    root = {**found["roots"][0], "keySha256": OTHER_KEY}
-    return telling(name, *others, certificates={**found, "root": OTHER_KEY, "roots": [root]})
+    certs = overview(name)["certificates"]
+    root = {**certs["roots"][0], "keySha256": OTHER_KEY}
+    return telling(name, *others, certificates={**certs, "root": OTHER_KEY, "roots": [root]})
 
 
 def test_equal_clusters_are_fine():
@@ -52,9 +52,9 @@ def test_equal_clusters_are_fine():
     ],
 )
 def test_a_ca_that_ends_is_named_in_time(begin, end, level):
-    found = overview("east")["certificates"]
-    ca = {**found["chain"][0], "notBefore": f"{begin}T00:00:00Z", "notAfter": f"{end}T00:00:00Z"}
-    bad = problems(certificates.certs(mesh(telling("east", certificates={**found, "chain": [ca]}))))
+    certs = overview("east")["certificates"]
+    ca = {**certs["chain"][0], "notBefore": f"{begin}T00:00:00Z", "notAfter": f"{end}T00:00:00Z"}
+    bad = problems(certificates.certs(mesh(telling("east", certificates={**certs, "chain": [ca]}))))
     assert [each.level for each in bad] == ([] if level is None else [level])
     if bad:
         assert "peerd certs rotate" in bad[0].fix
@@ -70,15 +70,15 @@ def test_linked_clusters_must_trust_each_others_root():
 
 
 def test_another_trust_domain_has_roots_of_its_own():
-    found = overview("east")["certificates"]
-    root = {**found["roots"][0], "keySha256": OTHER_KEY, "trustDomain": "west.local"}
-    east = telling("east", "west", certificates={**found, "roots": [*found["roots"], root]})
-    west_roots = [root, {**found["roots"][0], "trustDomain": "cluster.local"}]
+    certs = overview("east")["certificates"]
+    root = {**certs["roots"][0], "keySha256": OTHER_KEY, "trustDomain": "west.local"}
+    east = telling("east", "west", certificates={**certs, "roots": [*certs["roots"], root]})
+    west_roots = [root, {**certs["roots"][0], "trustDomain": "cluster.local"}]
     west = telling(
         "west",
         "east",
         trustDomain="west.local",
-        certificates={"chain": found["chain"], "root": OTHER_KEY, "roots": west_roots},
+        certificates={"chain": certs["chain"], "root": OTHER_KEY, "roots": west_roots},
     )
     assert problems(certificates.certs(mesh(east, west))) == []
 
@@ -158,9 +158,9 @@ def test_a_link_must_name_the_peers_trust_domain():
 
 
 def test_one_context_of_several_clusters_says_what_was_not_compared():
-    found = problems([*certificates.certs(mesh(EAST)), *certificates.roots(mesh(EAST))])
-    assert [(each.level, each.text) for each in found] == [(Level.UNKNOWN, "not compared with west")] * 2
-    assert "--contexts" in found[0].fix
+    findings = problems([*certificates.certs(mesh(EAST)), *certificates.roots(mesh(EAST))])
+    assert [(each.level, each.text) for each in findings] == [(Level.UNKNOWN, "not compared with west")] * 2
+    assert "--contexts" in findings[0].fix
     assert problems(networks.trust(EAST, mesh(EAST))) == []
     lost = replica("east", peers=[peer_row("istio-system/west", "west", "refused")])
     here = cluster("east", "west", replicas=(lost,))

@@ -29,8 +29,8 @@ def test_without_a_terminal_there_are_words():
 
 
 def test_short_is_empty_but_for_the_total_if_all_is_fine():
-    found = report.run(mesh(cluster("east", "west"), cluster("west", "east")), IDS)
-    assert list(report.text(found, symbols=True, short=True)) == ["0 errors, 0 warnings in 2 clusters"]
+    checked = report.run(mesh(cluster("east", "west"), cluster("west", "east")), IDS)
+    assert list(report.text(checked, symbols=True, short=True)) == ["0 errors, 0 warnings in 2 clusters"]
 
 
 def test_json_has_linkerds_fields_and_says_what_to_do():
@@ -46,9 +46,9 @@ def test_json_has_linkerds_fields_and_says_what_to_do():
 
 
 def test_a_cluster_that_cannot_be_asked_is_no_error_and_no_success():
-    found = report.run(mesh(cluster("east"), ClusterFacts("west", NOW, problem="no route to host")), IDS)
-    assert (found.count(Level.ERROR), found.not_asked, report.tree(found)["success"]) == (0, True, False)
-    assert "❔ the cluster could not be reached: no route to host" in report.text(found, symbols=True)
+    run = report.run(mesh(cluster("east"), ClusterFacts("west", NOW, problem="no route to host")), IDS)
+    assert (run.count(Level.ERROR), run.not_asked, report.tree(run)["success"]) == (0, True, False)
+    assert "❔ the cluster could not be reached: no route to host" in report.text(run, symbols=True)
 
 
 def test_a_precheck_leaves_out_what_needs_links():

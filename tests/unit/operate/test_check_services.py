@@ -71,9 +71,9 @@ def admitted(*policies):
         "east",
         replicas=(replica("west", "east", overview=overview("west", trustDomain="west.local")),),
     )
-    found = problems(lines(services.policy, east, west))
-    assert all(each.level is Level.WARNING for each in found)
-    return not found
+    findings = problems(lines(services.policy, east, west))
+    assert all(each.level is Level.WARNING for each in findings)
+    return not findings
 
 
 def test_a_policy_must_admit_the_linked_trust_domains():

@@ -40,11 +40,11 @@ def two_namespaces():
 def node_ports():
     annotation = {"peering.solo.io/data-plane-service-type": "nodeport"}
     entrance = {"addresses": [{"type": "IPAddress", "value": "10.0.0.1", "port": 31008}]}
-    found = replica("east", "west", overview=overview("east", gateway=entrance))
+    peerd = replica("east", "west", overview=overview("east", gateway=entrance))
     gateway = east_west("east", **annotation)
     gateway["status"]["addresses"] = []
     return mesh(
-        cluster("east", "west", replicas=(found,), gateways=(gateway, link("west", "west"))),
+        cluster("east", "west", replicas=(peerd,), gateways=(gateway, link("west", "west"))),
         cluster("west", "east"),
     )
 
@@ -58,12 +58,12 @@ def flat_network():
     """Clusters on one network have no gateways."""
 
     def one(name, other):
-        found = replica(name, other, overview=overview(name, network="flat"))
-        found.probes[f"istio-system/{other}"] = {
+        peerd = replica(name, other, overview=overview(name, network="flat"))
+        peerd.probes[f"istio-system/{other}"] = {
             "controlPlane": [dial("203.0.113.7:15012")],
             "dataPlane": None,
         }
-        here = cluster(name, other, replicas=(found,))
+        here = cluster(name, other, replicas=(peerd,))
         to_other = link(other, other)
         to_other["metadata"]["labels"]["topology.istio.io/network"] = "flat"
         here.objects["gateways"] = (to_other,)
@@ -102,8 +102,8 @@ def trust_domains():
 
 def revision():
     """The Lease of a revision has another name, and all names of Pods end differently."""
-    found = msgspec.structs.replace(replica("east", "west", name="peerd-blue-0"), revision="blue")
-    return mesh(cluster("east", "west", replicas=(found,), leases=()), cluster("west", "east"))
+    blue = msgspec.structs.replace(replica("east", "west", name="peerd-blue-0"), revision="blue")
+    return mesh(cluster("east", "west", replicas=(blue,), leases=()), cluster("west", "east"))
 
 
 def no_right_to_read_pods():
@@ -152,10 +152,10 @@ WITH_GAPS = {no_right_to_read_pods, upgrade}
 
 @pytest.mark.parametrize("setup", SETUPS, ids=lambda setup: setup.__name__)
 def test_a_valid_setup_has_no_errors(setup):
-    found = report.run(setup(), IDS)
-    text = "\n".join(report.text(found, symbols=False, short=True))
-    assert found.count(Level.ERROR) == 0, text
-    assert bool(found.count(Level.WARNING) + found.count(Level.UNKNOWN)) == (setup in WITH_GAPS), text
+    checked = report.run(setup(), IDS)
+    text = "\n".join(report.text(checked, symbols=False, short=True))
+    assert checked.count(Level.ERROR) == 0, text
+    assert bool(checked.count(Level.WARNING) + checked.count(Level.UNKNOWN)) == (setup in WITH_GAPS), text
 
 
 def test_the_same_setups_have_errors_once_a_peer_does_not_answer():

@@ -45,7 +45,7 @@ def nodes(*places):
 
 
 @pytest.mark.parametrize(
-    ("found", "place"),
+    ("all_nodes", "place"),
     [
         (nodes(), ("", "")),
         (nodes(("eu", "eu-1"), ("eu", "eu-1")), ("eu", "eu-1")),
@@ -54,17 +54,17 @@ def nodes(*places):
         (nodes(("eu", "eu-1"), ()), ("", "")),
     ],
 )
-def test_region_and_zone_are_those_of_all_nodes(found, place):
-    assert common_place(found) == place
+def test_region_and_zone_are_those_of_all_nodes(all_nodes, place):
+    assert common_place(all_nodes) == place
 
 
 def test_cluster_id_that_is_no_label_value_is_left_out():
     """On EKS, the id of a cluster can be its ARN. peerd knows its own id."""
     name = "arn:aws:eks:eu-west-1:123456789012:cluster/east"
-    made = east_west_gateway(
+    gateway = east_west_gateway(
         "g", "n", cluster=name, network="east-net", region="", zone="", service_type="loadbalancer"
     )
-    assert made["metadata"]["labels"] == {
+    assert gateway["metadata"]["labels"] == {
         "istio.io/expose-istiod": "15012",
         "topology.istio.io/network": "east-net",
     }

@@ -49,8 +49,8 @@ def problems(**fields):
 
 
 def test_a_service_mesh_controller_is_read_as_it_is():
-    found, warnings = read_description(THEIRS.encode())
-    assert found == Description("cluster1", "cluster1", "1.27.8")
+    wanted, warnings = read_description(THEIRS.encode())
+    assert wanted == Description("cluster1", "cluster1", "1.27.8")
     assert [each.partition(":")[0] for each in warnings] == ["trustDomain", "peerd.image"]
 
 
@@ -69,8 +69,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: gloo-extensions-config}
 """
-    found, warnings = read_description((THEIRS + more).encode())
-    assert (found.hub, found.pull_secrets, found.skips_tls_verify, found.takes_ownership) == (
+    wanted, warnings = read_description((THEIRS + more).encode())
+    assert (wanted.hub, wanted.pull_secrets, wanted.skips_tls_verify, wanted.takes_ownership) == (
         "",
         ("pull",),
         True,
@@ -146,11 +146,11 @@ def test_all_problems_are_told_at_once():
 
 
 def leaves(tree, place=""):
-    found = []
+    paths = []
     for key, value in tree.items():
         inner = isinstance(value, dict) and value
-        found += leaves(value, f"{place}{key}.") if inner else [f"{place}{key}"]
-    return found
+        paths += leaves(value, f"{place}{key}.") if inner else [f"{place}{key}"]
+    return paths
 
 
 @pytest.mark.parametrize("mode", ["standalone", "split", "beside"])

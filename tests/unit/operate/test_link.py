@@ -51,8 +51,8 @@ def test_link_goes_into_the_namespace_of_the_peers_gateway_if_it_counts_there():
 
 
 def annotations(where="istio-system", *, pin=False, here=None, **changed):
-    made = remote_gateway("to-west", where, card(**changed), here or overview(), pin=pin)
-    return made["metadata"]["annotations"]
+    gateway = remote_gateway("to-west", where, card(**changed), here or overview(), pin=pin)
+    return gateway["metadata"]["annotations"]
 
 
 def test_link_says_only_what_differs_here():
@@ -80,14 +80,14 @@ def test_each_cluster_id_gives_a_name_that_kubernetes_accepts():
 
 
 def status(**conditions):
-    found = {
+    statuses = {
         "PeerConnected": "True",
         "PeeringSucceeded": "True",
         "PeerDataPlaneProgrammed": "True",
     } | conditions
     entries = [
         {"type": f"gloo.solo.io/{name}", "status": value, "reason": "Why", "message": f"{name} says"}
-        for name, value in found.items()
+        for name, value in statuses.items()
         if value
     ]
     return {"metadata": {"generation": 2}, "status": {"conditions": entries}}

@@ -18,13 +18,13 @@ from tests.support.derived import derive
 PORTS = (Port("http-web", 80, 8080), Port("tcp-9", 9, 9))
 
 
-def made(network=""):
+def machine_objects(network=""):
     machine = Machine("shop", "legacy", "203.0.113.5", "legacy", network, PORTS)
     return {kind.kind: tree for kind, tree in objects_of(machine, "cluster.local", ("istio-system", "peerd"))}
 
 
 def test_peerd_may_renew_the_token_of_this_account_only():
-    (rule,) = made()["Role"]["rules"]
+    (rule,) = machine_objects()["Role"]["rules"]
     assert (rule["resources"], rule["resourceNames"], rule["verbs"]) == (
         ["serviceaccounts/token"],
         ["legacy"],
@@ -34,18 +34,18 @@ def test_peerd_may_renew_the_token_of_this_account_only():
 
 def test_on_another_network_the_service_has_an_endpoint_of_its_own():
     """Because Pods reach it directly, while it calls through gateways."""
-    near, far = made()["ServiceEntry"]["spec"], made("vm-net")["ServiceEntry"]["spec"]
+    near, far = machine_objects()["ServiceEntry"]["spec"], machine_objects("vm-net")["ServiceEntry"]["spec"]
     assert near["workloadSelector"] == {"labels": {"peerd.io/machine": "legacy"}}
     assert far["endpoints"] == [{"address": "203.0.113.5", "serviceAccount": "legacy"}]
     assert [port["protocol"] for port in near["ports"]] == ["HTTP", "TCP"]
 
 
 def test_a_folder_can_be_written_again_from_the_workload_entry():
-    found = read_machine(made("vm-net")["WorkloadEntry"])
-    assert (str(found), found.address, found.account, found.network) == (
+    machine = read_machine(machine_objects("vm-net")["WorkloadEntry"])
+    assert (str(machine), machine.address, machine.account, machine.network) == (
         *("shop/legacy", "203.0.113.5", "legacy", "vm-net"),
     )
-    assert [port.target for port in found.ports] == [8080, 9]
+    assert [port.target for port in machine.ports] == [8080, 9]
 
 
 @pytest.mark.parametrize("network", ["", "vm-net"])
@@ -111,8 +111,8 @@ def test_dns_queries_go_through_ztunnel(tmp_path, line):
     scripts.tool("curl", "exit 0")
     scripts.tool("iptables", 'echo "$*"; [ "$4" != -D ]')
     rules = [line.split() for line in scripts.run("redirect", "on").stdout.splitlines()]
-    found = [(rule[6], rule[8]) for rule in rules if "--dport" in rule]
-    assert found == [("192.0.2.53", "udp"), ("192.0.2.53", "tcp")]
+    targets = [(rule[6], rule[8]) for rule in rules if "--dport" in rule]
+    assert targets == [("192.0.2.53", "udp"), ("192.0.2.53", "tcp")]
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ URLS = {
 }
 
 
-def made(name, replica="peerd-0", **types):
+def proxy(name, replica="peerd-0", **types):
     """Return types by short name, with status and seconds since the last response."""
     resources = {
         URLS.get(kind, kind): {
@@ -31,13 +31,13 @@ def made(name, replica="peerd-0", **types):
     return client(row, replica, NOW)
 
 
-FINE = made("a.mesh", WDS=("SYNCED", 3), WADS=("SYNCED", 3))
-BUSY = made("b.mesh", WDS=("STALE", 1))
-LATE = made("c.mesh", WDS=("STALE", 240), WADS=("SYNCED", 300))
-LATER = made("d.mesh", WDS=("STALE", 7200))
-FAILED = made("e.mesh", WDS=("ERROR", 5))
+FINE = proxy("a.mesh", WDS=("SYNCED", 3), WADS=("SYNCED", 3))
+BUSY = proxy("b.mesh", WDS=("STALE", 1))
+LATE = proxy("c.mesh", WDS=("STALE", 240), WADS=("SYNCED", 300))
+LATER = proxy("d.mesh", WDS=("STALE", 7200))
+FAILED = proxy("e.mesh", WDS=("ERROR", 5))
 GONE = Client("f.mesh", "east")
-PEER = made("peerd-1.mesh", WDS=("SYNCED", 1), SGDS=("SYNCED", 1), FSDS=("SYNCED", 1))
+PEER = proxy("peerd-1.mesh", WDS=("SYNCED", 1), SGDS=("SYNCED", 1), FSDS=("SYNCED", 1))
 
 
 def test_what_is_wrong_comes_first_with_its_age():
@@ -55,7 +55,7 @@ def test_what_is_wrong_comes_first_with_its_age():
 
 
 def test_verbose_table_has_a_column_for_each_type_in_istioctls_order():
-    gateway = made("g.mesh", RDS=("NOT_SENT", 0), LDS=("SYNCED", 1), CDS=("SYNCED", 1))
+    gateway = proxy("g.mesh", RDS=("NOT_SENT", 0), LDS=("SYNCED", 1), CDS=("SYNCED", 1))
     head, first, second, third = rows([FINE, gateway, GONE], verbose=True)
     assert head == ["NAME", "CLUSTER", "CDS", "LDS", "RDS", "WADS", "WDS", "ISTIOD", "VERSION"]
     assert first[2:] == ["NOT CONNECTED"] * 5 + ["-", "-"]
@@ -64,7 +64,7 @@ def test_verbose_table_has_a_column_for_each_type_in_istioctls_order():
 
 
 def test_json_is_one_answer_for_each_replica():
-    first, second = documents([FINE, made("z.mesh", "peerd-1", WDS=("ERROR", 1)), GONE])
+    first, second = documents([FINE, proxy("z.mesh", "peerd-1", WDS=("ERROR", 1)), GONE])
     assert [each["node"]["id"] for each in first["resources"]] == ["a.mesh"]
     assert first["notConnected"] == [{"name": "f.mesh", "cluster": "east"}]
     (config,) = second["resources"][0]["genericXdsConfigs"]

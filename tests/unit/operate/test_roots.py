@@ -43,8 +43,8 @@ def ask(monkeypatch):
     """Return who is in the way of a step, as the peerds of several contexts say. No page: no peerd."""
 
     async def asked(step, pages, changed=(), key=OLD):
-        async def find(found):
-            return () if pages[found.context] is None else (found.context,)
+        async def find(cluster):
+            return () if pages[cluster.context] is None else (cluster.context,)
 
         async def read(_cluster, name, _page):
             if isinstance(pages[name], Exception):
@@ -63,8 +63,8 @@ def ask(monkeypatch):
 async def test_a_root_that_all_sign_under_is_not_removed(ask):
     """The files of step 2 are there, but nobody has put them into the Secrets."""
     pages = {name: [row(name, new=YESTERDAY)] for name in ("east", "west")}
-    found = await ask(before_removal, pages)
-    assert [(each.cluster, each.urgency) for each in found] == [
+    obstacles = await ask(before_removal, pages)
+    assert [(each.cluster, each.urgency) for each in obstacles] == [
         ("east", Urgency.LACKS),
         ("west", Urgency.LACKS),
     ]
@@ -86,8 +86,8 @@ async def test_a_root_matters_only_in_the_trust_domains_of_clusters_that_change(
 )
 async def test_a_cluster_that_does_not_answer_is_in_the_way(ask, answer):
     """It does not end the command, so that `--force` can take the step."""
-    (found,) = await ask(before_signing, {"east": [row("east", new=YESTERDAY)], "west": answer}, key=NEW)
-    assert (found.cluster, found.urgency) == ("west", Urgency.UNKNOWN)
+    (obstacle,) = await ask(before_signing, {"east": [row("east", new=YESTERDAY)], "west": answer}, key=NEW)
+    assert (obstacle.cluster, obstacle.urgency) == ("west", Urgency.UNKNOWN)
 
 
 def findings(*rows, **certificates):
@@ -114,15 +114,15 @@ def test_the_check_says_nothing_of_a_rotation_while_there_is_one_root():
     ids=["lacks it", "new there", "not heard", "an older version", "ready"],
 )
 def test_the_check_names_who_is_in_the_way_of_the_next_issuers(west, level, text):
-    found = findings(row("east", new=YESTERDAY), west)
-    assert {each for said, each in found.items() if said.startswith(text)} == {level}, found
-    assert max(found.values()) == level
+    levels = findings(row("east", new=YESTERDAY), west)
+    assert {each for message, each in levels.items() if message.startswith(text)} == {level}, levels
+    assert max(levels.values()) == level
 
 
 def test_the_check_fails_while_somebody_refuses_certificates():
-    found = findings(row("east", NEW, new=YESTERDAY, changed=TODAY), row("west"))
-    assert found["west: does not trust the root 'CN=new'"] == Level.ERROR
-    assert found["CN=old: west signs under it"] == Level.INFO
+    levels = findings(row("east", NEW, new=YESTERDAY, changed=TODAY), row("west"))
+    assert levels["west: does not trust the root 'CN=new'"] == Level.ERROR
+    assert levels["CN=old: west signs under it"] == Level.INFO
 
 
 def test_the_check_names_programs_with_older_certificates():

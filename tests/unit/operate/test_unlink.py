@@ -21,7 +21,7 @@ OURS, FROM_WEST, FROM_NORTH = ("east", "", 2), ("west", WEST, 1), ("north", NORT
 
 
 def test_names_end_if_nobody_else_has_them():
-    found = effect(
+    actual = effect(
         [
             name("only-west", FROM_WEST),
             name("idle", ("west", WEST, 0)),
@@ -35,7 +35,7 @@ def test_names_end_if_nobody_else_has_them():
         {WEST},
         {"entry"},
     )
-    assert found == Effect(
+    assert actual == Effect(
         ("idle", "only-west"),
         ("empty-here",),
         {("east",): ("both", "unknown-here"), ("east", "north"): ("all",), ("a ServiceEntry",): ("entry",)},

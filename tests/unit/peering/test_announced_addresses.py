@@ -22,17 +22,17 @@ def root():
 @pytest.fixture
 async def clusters(root, monkeypatch):
     monkeypatch.setattr(link, "RETRY_LONGEST", 0.0)
-    made = {name: PeeringCluster(name, Authority(name, root)) for name in ("east", "west", "north")}
-    for name, cluster in made.items():
+    by_name = {name: PeeringCluster(name, Authority(name, root)) for name in ("east", "west", "north")}
+    for name, cluster in by_name.items():
         await cluster.start(service(f"of-{name}"))
-    yield made
-    for cluster in made.values():
+    yield by_name
+    for cluster in by_name.values():
         await cluster.stop()
 
 
 def history(east):
-    found = [each.history for each in east.changes if isinstance(each, GatewayHistoryChange)]
-    return found[-1] if found else GatewayHistory()
+    histories = [each.history for each in east.changes if isinstance(each, GatewayHistoryChange)]
+    return histories[-1] if histories else GatewayHistory()
 
 
 def live(east, key):
@@ -47,9 +47,9 @@ async def test_a_dead_address_of_the_gateway_is_passed_over_until_it_answers(clu
     key = east.link(west, port=old, announced=(place,))
     await east.until(live(east, key))
     assert east.row(key).traffic.address == west.address
-    found = history(east)
-    assert found.control == Answers((place,), (("127.0.0.1", old),))
-    assert found.link == ("127.0.0.1",)
+    latest = history(east)
+    assert latest.control == Answers((place,), (("127.0.0.1", old),))
+    assert latest.link == ("127.0.0.1",)
 
     server = west._server
     await west.listen(f"127.0.0.1:{old}")

@@ -160,8 +160,8 @@ async def test_of_a_name_with_many_addresses_the_first_are_tried():
     dialling.dialer._connect = connect
     dialling.dialer.configure([(KEY, REMOTE)])
     async with asyncio.timeout(30):
-        found = [await tried.get() for _ in range(PEER_ADDRESSES.value + 1)]
-    assert found == [*many[: PEER_ADDRESSES.value], many[0]]
+        dialled = [await tried.get() for _ in range(PEER_ADDRESSES.value + 1)]
+    assert dialled == [*many[: PEER_ADDRESSES.value], many[0]]
     assert hits(PEER_ADDRESSES) > before
     await dialling.dialer.close()
 

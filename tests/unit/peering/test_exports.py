@@ -25,8 +25,8 @@ class Exporter:
         self.exports.put([(name, None if healthy is None else service("reviews", healthy, **fields))])
 
     def _announce(self, changes):
-        for _, found in changes:
-            total = None if found is None else sum(each.healthy for each in found.capacity)
+        for _, summary in changes:
+            total = None if summary is None else sum(each.healthy for each in summary.capacity)
             self.sent.append((self.timers.now, total))
 
 

@@ -328,13 +328,13 @@ def test_the_record_of_refused_resources_is_bounded(world):
 
 
 def stored(last_heartbeat, *services):
-    found = (
+    batches = (
         [received(encode_peer_info(INFO))],
         [received(encode_federated_service(each)) for each in services],
     )
     resources = [
         StoredResource(KEY, type_url, each.name, each.version, each.payload)
-        for type_url, puts in zip((PEER_INFO, FEDERATED_SERVICE), found, strict=True)
+        for type_url, puts in zip((PEER_INFO, FEDERATED_SERVICE), batches, strict=True)
         for each in puts
     ]
     return StoredPeer(KEY, last_heartbeat, tuple(resources))
@@ -399,7 +399,7 @@ def test_a_gateways_history_is_saved_and_deleted_with_its_imports():
     """Another cluster's history must not count for this one (decision D46)."""
     history = GatewayHistory(("192.0.2.1",), previous=(("192.0.2.1", 15008),))
     kept = msgspec.structs.replace(stored(NOW - 10, service("a")), history=history)
-    for remote, found in (
+    for remote, expected in (
         (REMOTE, [GatewayHistoryChange(KEY, history)]),
         (msgspec.structs.replace(REMOTE, cluster="north"), [GatewayHistoryChange(KEY, None)]),
     ):
@@ -407,7 +407,7 @@ def test_a_gateways_history_is_saved_and_deleted_with_its_imports():
         world.importer.restore([kept])
         assert GatewayHistoryChange(KEY, history) in world.importer.restored_changes(NOW)
         world.importer.configure(KEY, remote, NOW)
-        assert [each for each in world.changes() if isinstance(each, GatewayHistoryChange)] == found
+        assert [each for each in world.changes() if isinstance(each, GatewayHistoryChange)] == expected
         assert world.storage.histories == ({} if remote is REMOTE else {KEY: GatewayHistory()})
 
     world = World()
@@ -423,8 +423,8 @@ def test_the_history_in_the_gateways_status_is_the_fallback():
     record = GatewayRecord(announced, (("192.0.2.1", 15008),))
     world = World()
     world.importer.configure(KEY, msgspec.structs.replace(REMOTE, record=record), NOW)
-    (found,) = [each.history for each in world.changes() if isinstance(each, GatewayHistoryChange)]
-    assert found == GatewayHistory(("192.0.2.1",), record.previous, Answers((("192.0.2.9", 15008),)))
+    (history,) = [each.history for each in world.changes() if isinstance(each, GatewayHistoryChange)]
+    assert history == GatewayHistory(("192.0.2.1",), record.previous, Answers((("192.0.2.9", 15008),)))
 
 
 def test_saved_imports_that_are_invalid_now_are_left_out_even_before_gateways_are_known():

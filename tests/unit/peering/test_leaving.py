@@ -53,8 +53,8 @@ class Stage:
         self.dialer.configure([(KEY, REMOTE)])
         self.importer.put(KEY, PEER_INFO, [received(encode_peer_info(INFO))])
         self.importer.heartbeat(KEY, self.clock.time())
-        made = [encode_federated_service(service(f"s{number}")) for number in range(MANY)]
-        self.importer.put(KEY, FEDERATED_SERVICE, [received(each) for each in made])
+        resources = [encode_federated_service(service(f"s{number}")) for number in range(MANY)]
+        self.importer.put(KEY, FEDERATED_SERVICE, [received(each) for each in resources])
         self.importer.mark_synced(KEY)
 
     def _tell(self, changes):

@@ -23,7 +23,7 @@ DAY = 86_400
 
 def member(cluster, address="", *, issuer="", **fields):
     """A cluster with a CA and an address of its own."""
-    made = Member(
+    default = Member(
         cluster,
         f"{cluster}-net",
         "cluster.local",
@@ -32,26 +32,26 @@ def member(cluster, address="", *, issuer="", **fields):
         issuer or cluster.encode().hex().ljust(64, "0"),
         (DataPlaneAddress("IPAddress", address or f"192.0.2.{len(cluster)}", 15008, 15012),),
     )
-    return msgspec.structs.replace(made, **fields)
+    return msgspec.structs.replace(default, **fields)
 
 
 def link(cluster, *, automatic=True, connected=True, **fields):
     """One of our links. The peer is as `member` says, and was heard a moment ago."""
-    found = member(cluster)
+    peer = member(cluster)
     remote = RemotePeer(
         ObjectKey("istio-system", f"{'istio-remote-peer' if automatic else 'my'}-{cluster}"),
         cluster,
-        found.network,
-        (found.addresses[0].value,),
+        peer.network,
+        (peer.addresses[0].value,),
         15012,
         "cluster.local",
         "istio-system",
         "peerd",
-        issuer=found.issuer if automatic else "",
+        issuer=peer.issuer if automatic else "",
         automatic=automatic,
     )
-    made = Link(cluster, remote, found if connected else None, answered=True, silent=1.0)
-    return msgspec.structs.replace(made, **fields)
+    default = Link(cluster, remote, peer if connected else None, answered=True, silent=1.0)
+    return msgspec.structs.replace(default, **fields)
 
 
 def choose(*links, introduced=(), reported=(), allowed=ANY, expire_after=DAY):
@@ -119,9 +119,9 @@ def test_a_member_cannot_invent_clusters_that_it_answers_for_itself():
 
 def test_clusters_may_share_a_ca_that_the_allow_list_names():
     shared = "c" * 64
-    found = [member("east", issuer=shared), member("west", issuer=shared)]
-    assert set(choose(introduced=found).links) == {"east"}
-    assert set(choose(introduced=found, allowed=[Allowed(issuer=shared)]).links) == {"east", "west"}
+    members = [member("east", issuer=shared), member("west", issuer=shared)]
+    assert set(choose(introduced=members).links) == {"east"}
+    assert set(choose(introduced=members, allowed=[Allowed(issuer=shared)]).links) == {"east", "west"}
 
 
 def test_a_short_break_does_not_give_a_shared_ca_to_another_cluster():
@@ -224,9 +224,9 @@ def test_links_are_limited_and_working_ones_come_first():
     ],
 )
 def test_what_a_peer_says_about_other_clusters_is_checked(fields, reason):
-    found = member_error("east", msgspec.structs.replace(member("east"), **fields))
-    assert reason in found
-    assert bool(found) == bool(reason)
+    error = member_error("east", msgspec.structs.replace(member("east"), **fields))
+    assert reason in error
+    assert bool(error) == bool(reason)
 
 
 def test_an_invalid_introduction_is_ignored():

@@ -45,10 +45,10 @@ class West:
 
 @pytest.fixture
 async def west():
-    made = West()
-    await made.server.start()
-    yield made
-    await made.server.close(0)
+    cluster = West()
+    await cluster.server.start()
+    yield cluster
+    await cluster.server.close(0)
 
 
 async def test_a_peer_beyond_the_limit_is_refused_with_a_reason_and_admitted_once_another_leaves(

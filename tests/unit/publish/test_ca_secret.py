@@ -47,10 +47,10 @@ class Watched:
 @asynccontextmanager
 async def watched(server):
     """Open the CA of this server, and follow it for a second."""
-    found = Watched(await opened(server))
-    task = asyncio.ensure_future(found.ca.watch(found.changes.append, found.faults.append))
+    watch = Watched(await opened(server))
+    task = asyncio.ensure_future(watch.ca.watch(watch.changes.append, watch.faults.append))
     await asyncio.sleep(1)
-    yield found
+    yield watch
     assert not task.done(), task
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
@@ -112,12 +112,12 @@ async def test_an_invalid_secret_stops_the_start():
 async def test_a_new_ca_is_used_at_once():
     server = kinds.cluster()
     server.put(secret(OPERATOR_CA, self_signed_files()))
-    async with watched(server) as found:
-        assert found.changes == []
+    async with watched(server) as watch:
+        assert watch.changes == []
         rotated = self_signed_files()
         await write(server, OPERATOR_CA, rotated)
-        assert found.roots == [rotated["root-cert.pem"]]
-        assert found.ca.bundle is found.changes[0]
+        assert watch.roots == [rotated["root-cert.pem"]]
+        assert watch.ca.bundle is watch.changes[0]
 
 
 @virtual
@@ -125,26 +125,26 @@ async def test_an_invalid_change_is_reported_and_the_last_valid_ca_stays_in_use(
     server = kinds.cluster()
     valid = self_signed_files()
     server.put(secret(OPERATOR_CA, valid))
-    async with watched(server) as found:
+    async with watched(server) as watch:
         await write(server, OPERATOR_CA, {**valid, "root-cert.pem": b"rubbish"})
-        assert "root-cert.pem" in found.ca.problem
-        assert found.faults == [found.ca.problem]
+        assert "root-cert.pem" in watch.ca.problem
+        assert watch.faults == [watch.ca.problem]
         server.delete("Secret", "istio-system", OPERATOR_CA)
         await asyncio.sleep(1)
-        assert "is gone" in found.ca.problem
-        assert found.ca.bundle.roots_pem == valid["root-cert.pem"]
+        assert "is gone" in watch.ca.problem
+        assert watch.ca.bundle.roots_pem == valid["root-cert.pem"]
         await write(server, OPERATOR_CA, valid)
-        assert (found.ca.problem, found.changes) == ("", [])
+        assert (watch.ca.problem, watch.changes) == ("", [])
 
 
 @virtual
 async def test_an_operators_secret_that_appears_later_is_only_reported():
     server = kinds.cluster()
-    async with watched(server) as found:
-        before = found.ca.bundle
+    async with watched(server) as watch:
+        before = watch.ca.bundle
         await write(server, OPERATOR_CA, self_signed_files())
-        assert found.ca.bundle is before
-        assert "Secret/istio-system/cacerts: appeared" in found.faults[-1]
+        assert watch.ca.bundle is before
+        assert "Secret/istio-system/cacerts: appeared" in watch.faults[-1]
 
 
 @virtual

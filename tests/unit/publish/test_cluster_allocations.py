@@ -45,7 +45,7 @@ class Cluster:
         if addresses is not None:
             self.writes.append((key, addresses))
             name = key.rpartition("/")[2]
-            listed = [{"host": host, "value": each} for host, found in addresses.items() for each in found]
+            listed = [{"host": host, "value": each} for host, ips in addresses.items() for each in ips]
             self._report(name, {**self.trees[name], "status": {"addresses": listed}})
 
     def _report(self, name, tree):

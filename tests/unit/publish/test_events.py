@@ -253,8 +253,8 @@ def test_every_event_is_in_the_documentation():
 def test_the_end_of_a_state_is_an_event_only_if_there_was_this_state(condition, reason, before, expected):
     ref = Ref(GATEWAYS, "a", "b", "status")
     before = before and {"status": before}
-    found = reason_of(Transition(ref, before, {"type": condition, "reason": reason}))
-    assert (found and found.reason) == expected
+    event = reason_of(Transition(ref, before, {"type": condition, "reason": reason}))
+    assert (event and event.reason) == expected
 
 
 # -- leftovers -----------------------------------------------------------------------------------------------

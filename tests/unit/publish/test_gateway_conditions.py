@@ -32,12 +32,12 @@ REACHED = PathFacts(Path.REACHED)
 
 
 def conditions(peer, path=REACHED, diagnostics=(), *, of=None, **kwargs):
-    found = gw.remote_conditions(of or gateway("192.0.2.1"), peer, path, diagnostics, **kwargs)
-    return {each.type: each for each in found}
+    listed = gw.remote_conditions(of or gateway("192.0.2.1"), peer, path, diagnostics, **kwargs)
+    return {each.type: each for each in listed}
 
 
-def short(found):
-    return "—" if found is None else f"{found.status}, {found.reason}"
+def short(condition):
+    return "—" if condition is None else f"{condition.status}, {condition.reason}"
 
 
 def test_every_state_is_in_the_documentation():
@@ -70,8 +70,8 @@ def test_every_condition_of_a_gateway_is_described():
 
 @pytest.mark.parametrize("path", Path)
 def test_the_condition_of_the_data_plane_is_the_result_of_the_probe(path):
-    found = conditions(PeerFacts(PeerState.LIVE, synced=True), PathFacts(path, "why"))[gw.DATA_PLANE]
-    assert (found.reason, found.status, found.message) == (*path.value, "why")
+    condition = conditions(PeerFacts(PeerState.LIVE, synced=True), PathFacts(path, "why"))[gw.DATA_PLANE]
+    assert (condition.reason, condition.status, condition.message) == (*path.value, "why")
 
 
 @pytest.mark.parametrize(
@@ -89,38 +89,38 @@ def test_a_drained_cluster_is_named_on_both_gateways(percent, text):
 
 def test_a_gateway_to_this_cluster_itself_is_only_accepted():
     """Reason Self (D15): there is nothing to connect to."""
-    found = conditions(PeerFacts(PeerState.SELF))
-    assert short(found[gw.ACCEPTED]) == "True, Self"
-    assert not {gw.CONNECTED, gw.SUCCEEDED, gw.DATA_PLANE} & set(found)
+    by_type = conditions(PeerFacts(PeerState.SELF))
+    assert short(by_type[gw.ACCEPTED]) == "True, Self"
+    assert not {gw.CONNECTED, gw.SUCCEEDED, gw.DATA_PLANE} & set(by_type)
 
 
 def test_an_invalid_gateway_says_why():
     wrong = Diagnostic("Gateway/a/west", "spec.addresses", "has no address", "add one")
     odd = Diagnostic("Gateway/a/west", "spec.listeners", "is odd", "mend it", Severity.WARNING)
-    found = conditions(None, diagnostics=(odd, wrong), of=gateway())
-    assert short(found[gw.ACCEPTED]) == "False, Invalid"
-    assert found[gw.ACCEPTED].message == "spec.addresses: has no address; add one"
-    assert short(found[gw.PROGRAMMED]) == "False, AddressNotAssigned"
-    assert short(found[PROBLEM]) == "True, NotServed"
+    status = conditions(None, diagnostics=(odd, wrong), of=gateway())
+    assert short(status[gw.ACCEPTED]) == "False, Invalid"
+    assert status[gw.ACCEPTED].message == "spec.addresses: has no address; add one"
+    assert short(status[gw.PROGRAMMED]) == "False, AddressNotAssigned"
+    assert short(status[PROBLEM]) == "True, NotServed"
     assert (
-        found[PROBLEM].message == "spec.addresses: has no address; add one | spec.listeners: is odd; mend it"
+        status[PROBLEM].message == "spec.addresses: has no address; add one | spec.listeners: is odd; mend it"
     )
     assert short(conditions(None, peering=False)[gw.ACCEPTED]) == "True, PeeringOff"
 
 
 def test_a_warning_alone_leaves_the_gateway_accepted():
     odd = Diagnostic("Gateway/a/west", "spec.listeners", "is odd", "mend it", Severity.WARNING)
-    found = conditions(PeerFacts(PeerState.LIVE, synced=True), diagnostics=(odd,))
-    assert short(found[gw.ACCEPTED]) == "True, Accepted"
-    assert short(found[PROBLEM]) == "True, NotAsMeant"
+    by_type = conditions(PeerFacts(PeerState.LIVE, synced=True), diagnostics=(odd,))
+    assert short(by_type[gw.ACCEPTED]) == "True, Accepted"
+    assert short(by_type[PROBLEM]) == "True, NotAsMeant"
 
 
 def test_beside_istiod_only_our_own_conditions_are_written():
     """The rest of the status belongs to istiod, also addresses (D33)."""
     peer = PeerFacts(PeerState.LIVE, synced=True)
-    found = gw.remote_conditions(gateway("192.0.2.1"), peer, PathFacts(Path.REACHED))
-    alone = gw.remote_status(gateway("192.0.2.1"), found, beside=False)
-    beside = gw.remote_status(gateway("192.0.2.1"), found, beside=True)
+    listed = gw.remote_conditions(gateway("192.0.2.1"), peer, PathFacts(Path.REACHED))
+    alone = gw.remote_status(gateway("192.0.2.1"), listed, beside=False)
+    beside = gw.remote_status(gateway("192.0.2.1"), listed, beside=True)
     assert alone["addresses"] == [{"type": "IPAddress", "value": "192.0.2.1"}]
     assert {each["type"] for each in alone["conditions"]} >= {gw.ACCEPTED, gw.PROGRAMMED, gw.CONNECTED}
     assert {each["type"] for each in beside["conditions"]} == {gw.CONNECTED, gw.SUCCEEDED, gw.DATA_PLANE}

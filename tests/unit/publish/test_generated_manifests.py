@@ -29,8 +29,8 @@ def test_empty_fields_are_left_out():
 
 def test_all_objects_have_the_common_label():
     """An uninstall finds all objects by it (D36)."""
-    for found in (ENTRY, REMOTE):
-        assert manifest(found)["metadata"]["labels"]["peerd.io/generated"] == "true"
+    for generated in (ENTRY, REMOTE):
+        assert manifest(generated)["metadata"]["labels"]["peerd.io/generated"] == "true"
 
 
 def test_written_entries_can_be_read_again():
@@ -47,10 +47,10 @@ def test_written_entries_can_be_read_again():
     flat = msgspec.structs.replace(
         REMOTE, address="10.0.0.1", weight=3, locality="r/z", service_account="reviews", ports=(("web", 90),)
     )
-    found = msgspec.convert(manifest(flat), WorkloadEntry)
-    assert found.metadata.annotations.redirection == "enabled", "HBONE, or ztunnel would send plain text"
-    assert (found.spec.address, found.spec.weight, found.spec.locality) == ("10.0.0.1", 3, "r/z")
-    assert (found.spec.service_account, found.spec.ports) == ("reviews", {"web": 90})
+    entry = msgspec.convert(manifest(flat), WorkloadEntry)
+    assert entry.metadata.annotations.redirection == "enabled", "HBONE, or ztunnel would send plain text"
+    assert (entry.spec.address, entry.spec.weight, entry.spec.locality) == ("10.0.0.1", 3, "r/z")
+    assert (entry.spec.service_account, entry.spec.ports) == ("reviews", {"web": 90})
 
 
 @pytest.mark.parametrize("takeover", [None, Takeover(), Takeover(by_rule=True)])

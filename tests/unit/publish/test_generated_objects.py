@@ -8,9 +8,9 @@ from tests.support.fake_objects import FakeObjects
 from tests.support.generated_objects import NOBODY, NORTH, WEST, Process, endpoints, entry, key_of, puts
 
 
-async def started(*found, unheard=NOBODY, api=None):
+async def started(*generated, unheard=NOBODY, api=None):
     rig = Process(api or FakeObjects())
-    rig.kept.update(puts(*found))
+    rig.kept.update(puts(*generated))
     rig.kept.start(unheard)
     await rig.settle()
     return rig
@@ -156,8 +156,8 @@ async def test_an_object_that_is_too_large_is_not_sent():
 
 def name(*clusters, own=False, others=None, host="reviews.shop.mesh.internal"):
     """Return the clusters that serve the name of the entry."""
-    found = FederatedName("shop/reviews", host, own, tuple(clusters), others or len(clusters))
-    return [(f"shop/{host}", found)]
+    federated = FederatedName("shop/reviews", host, own, tuple(clusters), others or len(clusters))
+    return [(f"shop/{host}", federated)]
 
 
 def clusters(rig):

@@ -65,8 +65,8 @@ def named(*names, terminating=False):
 
 def roots(server, name=ROOTS_CONFIG_MAP):
     """Return the data of these ConfigMaps by namespace."""
-    found = server.objects("ConfigMap").items()
-    return {namespace: tree["data"] for (namespace, each), tree in found if each == name}
+    config_maps = server.objects("ConfigMap").items()
+    return {namespace: tree["data"] for (namespace, each), tree in config_maps if each == name}
 
 
 def pem(bundle):

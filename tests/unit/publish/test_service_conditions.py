@@ -26,14 +26,14 @@ def name(*clusters, own=True, others=None, outside=(), sidecars=(), host=HOST):
 
 def warning(topic, field, message):
     """Return a diagnostic of the Service with its key."""
-    found = Diagnostic("Service/shop/web", field, message, "mend it", Severity.WARNING)
-    return {f"{topic}Service/shop/web: {field}": found}
+    problem = Diagnostic("Service/shop/web", field, message, "mend it", Severity.WARNING)
+    return {f"{topic}Service/shop/web: {field}": problem}
 
 
 def conditions(*names, diagnostics=None, stale=(), **options):
     """Return status and reason, and the message, of each condition by type."""
-    found = service_conditions("east", names, diagnostics or {}, stale, **options)
-    return {each.type: (f"{each.status}, {each.reason}", each.message) for each in found}
+    listed = service_conditions("east", names, diagnostics or {}, stale, **options)
+    return {each.type: (f"{each.status}, {each.reason}", each.message) for each in listed}
 
 
 def test_an_ordinary_service_has_no_condition():
@@ -41,19 +41,19 @@ def test_an_ordinary_service_has_no_condition():
 
 
 def test_clusters_are_named_with_ours_first_and_stale_ones_marked():
-    found = conditions(name("north", "west"), stale={"west"})
+    by_type = conditions(name("north", "west"), stale={"west"})
     clusters = "east (this cluster), north, west (stale)"
-    assert found[FEDERATED] == ("True, Exported", f"{HOST} is served by clusters {clusters}")
-    assert found[CONFLICT][0] == "False, NoConflicts"
-    assert found[REACHABLE][0] == "True, InMesh"
+    assert by_type[FEDERATED] == ("True, Exported", f"{HOST} is served by clusters {clusters}")
+    assert by_type[CONFLICT][0] == "False, NoConflicts"
+    assert by_type[REACHABLE][0] == "True, InMesh"
     assert conditions(name())[FEDERATED][0] == "True, OnlyHere"
 
 
 def test_a_service_that_only_others_export_says_how_to_join():
     """Nothing is said of conflicts or reach: nothing of it leaves this cluster."""
-    found = conditions(name("west", own=False))
-    assert set(found) == {FEDERATED}
-    state, message = found[FEDERATED]
+    by_type = conditions(name("west", own=False))
+    assert set(by_type) == {FEDERATED}
+    state, message = by_type[FEDERATED]
     assert state == "False, NotExported"
     assert "solo.io/service-scope=global" in message
     state, message = conditions(name("west", own=False), external=True)[FEDERATED]
@@ -83,19 +83,19 @@ def test_conflicts_have_the_reasons_of_the_multi_cluster_services_api():
     topic = f"conflict {HOST} "
     ports = warning(topic, "spec.ports", "Conflict: ports")
     scope = warning(topic, "metadata.labels[solo.io/service-scope]", "scope")
-    found = conditions(name("west"), diagnostics=ports | scope)
-    assert found[CONFLICT] == ("True, LabelsConflict", "scope; mend it | Conflict: ports; mend it")
-    assert PROBLEM not in found
+    by_type = conditions(name("west"), diagnostics=ports | scope)
+    assert by_type[CONFLICT] == ("True, LabelsConflict", "scope; mend it | Conflict: ports; mend it")
+    assert PROBLEM not in by_type
     assert conditions(name("west"), diagnostics=ports)[CONFLICT][0] == "True, PortConflict"
 
 
 def test_pods_outside_the_mesh_are_named_by_their_controller():
     """The diagnostic that names Pods is left out: it changes with every one of them."""
     pods = warning("export ", "spec.selector", "3 of its endpoints are outside ambient, web-1, web-2")
-    found = conditions(name(outside=("web-v1", "web-v2")), diagnostics=pods)
-    assert found[REACHABLE][0] == "False, OutsideMesh"
-    assert "Pods of web-v1, web-v2" in found[REACHABLE][1]
-    assert "web-1" not in str(found)
+    by_type = conditions(name(outside=("web-v1", "web-v2")), diagnostics=pods)
+    assert by_type[REACHABLE][0] == "False, OutsideMesh"
+    assert "Pods of web-v1, web-v2" in by_type[REACHABLE][1]
+    assert "web-1" not in str(by_type)
 
 
 def test_sidecars_are_distinguished_from_pods_outside_the_mesh():
@@ -123,15 +123,15 @@ def test_sidecars_are_distinguished_from_pods_outside_the_mesh():
 )
 def test_an_unusable_waypoint_and_a_refused_takeover_have_a_reason(topic, label, condition, state):
     problem = warning(topic, f"metadata.labels[{label}]", "why")
-    found = conditions(name("west"), diagnostics=problem)
-    assert found[condition] == (state, "why; mend it")
-    assert PROBLEM not in found
+    by_type = conditions(name("west"), diagnostics=problem)
+    assert by_type[condition] == (state, "why; mend it")
+    assert PROBLEM not in by_type
 
 
 def test_all_other_warnings_are_a_problem():
     """Of ordinary Services too."""
-    found = conditions(diagnostics=warning("", "spec.ports", "m"))
-    assert {type_: state for type_, (state, _) in found.items()} == {PROBLEM: "True, NotAsMeant"}
+    by_type = conditions(diagnostics=warning("", "spec.ports", "m"))
+    assert {type_: state for type_, (state, _) in by_type.items()} == {PROBLEM: "True, NotAsMeant"}
 
 
 EXPORTED = "web.shop.svc.clusterset.local"
@@ -156,5 +156,5 @@ def test_a_service_export_has_the_conditions_of_the_standard(hosts, problem, exp
         f"{topic} ServiceExport/shop/web: f": Diagnostic("Service/shop/web", field, "m", "mend it")
         for topic, field in problem.items()
     }
-    found = export_conditions("east", [name("west", host=host) for host in hosts], diagnostics, ())
-    assert {each.type: f"{each.status}, {each.reason}" for each in found} == expected
+    listed = export_conditions("east", [name("west", host=host) for host in hosts], diagnostics, ())
+    assert {each.type: f"{each.status}, {each.reason}" for each in listed} == expected

@@ -20,10 +20,10 @@ def an_import(**more):
     return GeneratedServiceImport("shop", "reviews", **(given | more))
 
 
-async def started(*found, api=None, unheard=NOBODY, allowed=True):
+async def started(*generated, api=None, unheard=NOBODY, allowed=True):
     rig = Process(api or FakeObjects())
     rig.kept.allow_imports(allowed)
-    rig.kept.update(puts(*found))
+    rig.kept.update(puts(*generated))
     rig.kept.start(unheard)
     await rig.settle()
     return rig

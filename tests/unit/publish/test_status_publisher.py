@@ -54,8 +54,8 @@ class Rig:
 
     def seen(self, plural, namespace, name, tree):
         type_ = TYPES[plural]
-        found = None if tree is None else msgspec.convert(tree, type_)
-        self.statuses.update_object(type_.__name__, ObjectKey(namespace, name), found)
+        obj = None if tree is None else msgspec.convert(tree, type_)
+        self.statuses.update_object(type_.__name__, ObjectKey(namespace, name), obj)
 
     def restarted(self):
         """Return another process, which has read the present objects."""
@@ -97,8 +97,8 @@ class Rig:
         return {each["type"]: each["message"] for each in self.status(*place)["conditions"]}
 
     def conditions(self, *place):
-        found = self.status(*place).get("conditions", [])
-        return {each["type"]: f"{each['status']}, {each['reason']}" for each in found}
+        listed = self.status(*place).get("conditions", [])
+        return {each["type"]: f"{each['status']}, {each['reason']}" for each in listed}
 
     @property
     def west(self):

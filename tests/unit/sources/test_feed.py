@@ -31,8 +31,8 @@ def reading(script):
 
 
 def host(sink):
-    found = sink.get("ServiceEntry", "shop", "ext")
-    return found.spec.hosts[0] if found else ""
+    entry = sink.get("ServiceEntry", "shop", "ext")
+    return entry.spec.hosts[0] if entry else ""
 
 
 async def run(source, until):

@@ -31,10 +31,10 @@ class Endpoint:
 @pytest.fixture
 async def endpoint(monkeypatch):
     monkeypatch.setattr(http_feed, "POLL_SECONDS", 0.0)
-    made = Endpoint()
-    async with serving({"/objects": made.answer}) as url:
-        made.url = f"{url}/objects"
-        yield made
+    server = Endpoint()
+    async with serving({"/objects": server.answer}) as url:
+        server.url = f"{url}/objects"
+        yield server
 
 
 @pytest.mark.parametrize(

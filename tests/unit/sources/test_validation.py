@@ -66,9 +66,9 @@ KIND_NAMES = [kind.name for kind in KINDS]
 @pytest.mark.parametrize("kind", KIND_NAMES)
 def test_valid_objects_do_not_change(kind):
     tree = example(kind)
-    found, faults = check_fields(kind, tree)
+    checked, faults = check_fields(kind, tree)
     assert faults == []
-    assert found == tree
+    assert checked == tree
 
 
 @pytest.mark.parametrize("kind", KIND_NAMES)
@@ -90,11 +90,11 @@ def test_a_duplicate_field_is_reported_at_every_place(kind):
     for path, holder in list(objects(tree)):
         for name in list(holder):
             holder[DuplicateField(name, 7)] = "other"
-            found, (fault,) = check_fields(kind, tree)
+            checked, (fault,) = check_fields(kind, tree)
             del holder[DuplicateField(name, 7)]
             assert fault.field == path_text((*path, name))
             assert "is written twice (again in line 7)" in fault.message
-            assert found == tree
+            assert checked == tree
 
 
 def scalars(value, path=()):
@@ -144,8 +144,8 @@ def test_values_with_a_clear_meaning_are_corrected(kind):
         for written, accepted in spellings(value):
             if written == value and type(written) is type(value):
                 continue
-            found, faults = check_fields(kind, put(tree, path, written))
-            assert found == tree, (path, written)
+            checked, faults = check_fields(kind, put(tree, path, written))
+            assert checked == tree, (path, written)
             assert [fault.kind for fault in faults] == ([] if accepted else [FaultKind.CORRECTED])
             tried += 1
     assert tried
@@ -164,10 +164,10 @@ def test_values_with_a_clear_meaning_are_corrected(kind):
     ],
 )
 def test_single_values_are_corrected_or_kept(kind, path, written, read):
-    found, _ = check_fields(kind, put(example(kind, 3), path, written))
+    checked, _ = check_fields(kind, put(example(kind, 3), path, written))
     for step in path[:-1]:
-        found = found[step]
-    assert found.get(path[-1]) == read
+        checked = checked[step]
+    assert checked.get(path[-1]) == read
 
 
 @pytest.mark.parametrize(

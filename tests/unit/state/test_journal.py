@@ -79,8 +79,8 @@ def test_zeros_from_any_byte_on_cost_what_was_not_written_whole(tmp_path):
     whole = path.read_bytes()
     for cut in range(len(whole)):
         path.write_bytes(whole[:cut].ljust(len(whole), b"\0"))
-        found, torn = records(path)
-        assert found == [b"first", b"second", b"third"][: sum(end <= cut for end in ends)]
+        intact, torn = records(path)
+        assert intact == [b"first", b"second", b"third"][: sum(end <= cut for end in ends)]
         assert torn == len(whole) - max((end for end in ends if end <= cut), default=16 if cut >= 16 else 0)
 
 

@@ -54,7 +54,7 @@ def test_changes_during_a_compaction_are_kept(tmp_path, monkeypatch):
         log.flush(sync=False)
     before = log.size
     steps = log.compacting()
-    said = 0
+    writes = 0
     compaction = None
     while compaction is None:
         try:
@@ -62,14 +62,14 @@ def test_changes_during_a_compaction_are_kept(tmp_path, monkeypatch):
         except StopIteration as end:
             compaction = end.value
             break
-        said += 1
-        log.put("east", "busy", b"late %d" % said, replaces=True)
-        log.put("east", f"late-{said}", b"l", replaces=False)
+        writes += 1
+        log.put("east", "busy", b"late %d" % writes, replaces=True)
+        log.put("east", f"late-{writes}", b"l", replaces=False)
         log.flush(sync=False)
-    assert said > 20
+    assert writes > 20
     compaction.sync()
     compaction.finish()
-    late = said
+    late = writes
     assert log.size < before + 60 * late
     log.put("west", "after", b"x", replaces=False)
     log.flush()

@@ -27,19 +27,19 @@ WORKLOAD_FIELDS = (
 
 def _part(tree):
     if "service" in tree:
-        found = {field: tree["service"].get(field) for field in SERVICE_FIELDS}
+        part = {field: tree["service"].get(field) for field in SERVICE_FIELDS}
         ports = tree["service"].get("ports", [])
-        found["ports"] = [
+        part["ports"] = [
             (port["service_port"], port.get("target_port", 0), port.get("app_protocol", "")) for port in ports
         ]
-        return found
+        return part
     workload = tree["workload"]
-    found = {field: workload.get(field) for field in WORKLOAD_FIELDS}
-    found["services"] = {
+    part = {field: workload.get(field) for field in WORKLOAD_FIELDS}
+    part["services"] = {
         name: [(port["service_port"], port.get("target_port", 0)) for port in entry.get("ports", [])]
         for name, entry in (workload.get("services") or {}).items()
     }
-    return found
+    return part
 
 
 # This Gateway has no status, so it has no address yet (D7). This Pod belongs to a Service by a slice.
@@ -59,8 +59,8 @@ def test_model_reads_as_istiod_did(case):
         tree.pop("version", None)
         if _modelled(name):
             expected[name] = _part(normalised(workload_pb2.Address, tree))
-    found = {name: _part(address_json(record)) for name, record in records.items() if _modelled(name)}
-    assert found == expected
+    actual = {name: _part(address_json(record)) for name, record in records.items() if _modelled(name)}
+    assert actual == expected
 
 
 @pytest.mark.parametrize("select", [True, False])

@@ -128,9 +128,9 @@ BROKEN_RECORDS = [
 
 @pytest.mark.parametrize(("record", "reason"), BROKEN_RECORDS, ids=[reason for _, reason in BROKEN_RECORDS])
 def test_a_record_that_breaks_a_rule_is_named_with_the_rule(record, reason):
-    found = violations(record)
-    assert len(found) == 1
-    assert reason in found[0]
+    problems = violations(record)
+    assert len(problems) == 1
+    assert reason in problems[0]
 
 
 # mistakes that only bytes can have, not records
@@ -241,14 +241,14 @@ BROKEN_WORLDS = [
 
 @pytest.mark.parametrize(("records", "reason"), BROKEN_WORLDS, ids=[reason for _, reason in BROKEN_WORLDS])
 def test_what_only_shows_in_the_whole_is_found(records, reason):
-    found = world_violations(records, (POLICY,), network="net1")
-    assert any(reason in text for text in found)
+    problems = world_violations(records, (POLICY,), network="net1")
+    assert any(reason in text for text in problems)
 
 
 def test_a_listed_policy_of_another_scope_is_found():
     """ztunnel applies policies of a namespace or the mesh by itself, so the selector was lost."""
-    found = world_violations(WORLD, (change(POLICY, scope=PolicyScope.NAMESPACE),), network="net1")
-    assert found == ["c//Pod/ns/a: lists ns/p, whose scope is NAMESPACE (item 34)"]
+    problems = world_violations(WORLD, (change(POLICY, scope=PolicyScope.NAMESPACE),), network="net1")
+    assert problems == ["c//Pod/ns/a: lists ns/p, whose scope is NAMESPACE (item 34)"]
 
 
 def test_a_gateway_reached_by_hostname_needs_a_workload_of_that_host_and_namespace():

@@ -15,9 +15,9 @@ RULES = {
 
 
 def driver(*changes):
-    made = Driver(ResourceStore((ENDPOINT, LISTENER), "test"), rules=RULES, types=())
-    made.publish(*changes)
-    return made
+    machine = Driver(ResourceStore((ENDPOINT, LISTENER), "test"), rules=RULES, types=())
+    machine.publish(*changes)
+    return machine
 
 
 def listener(name, group, payload=b"1"):
@@ -30,20 +30,20 @@ def endpoints(name, payload=b"1"):
 
 def answers(machine):
     """Return all responses that are due, and ACK each."""
-    found = []
+    responses = []
     while (out := machine.outgoing()) is not None:
         response = parse_delta_response(out.frame.message)
-        found.append(response)
+        responses.append(response)
         machine.request(delta_request(response.type_url, nonce=response.nonce))
-    return found
+    return responses
 
 
 def sent(machine):
     """Return the names of new and of removed resources."""
-    found = answers(machine)
+    responses = answers(machine)
     return (
-        sorted(each.name for response in found for each in response.resources),
-        sorted(name for response in found for name in response.removed),
+        sorted(each.name for response in responses for each in response.resources),
+        sorted(name for response in responses for name in response.removed),
     )
 
 
@@ -105,7 +105,7 @@ class Place:
 
     def move(self, payload):
         """Change all payloads for this place."""
-        self.view = lambda found: resource(found.name, payload, type_url=ENDPOINT)
+        self.view = lambda original: resource(original.name, payload, type_url=ENDPOINT)
 
     def of(self, _node):
         return self.view

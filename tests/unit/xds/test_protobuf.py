@@ -14,10 +14,10 @@ def test_a_frame_equals_protobufs_own_serialisation_at_every_length_of_length(si
     resource = response.resources.add(name="n" * (size % 200 + 1), version="abc")
     resource.resource.type_url = "type"
     resource.resource.value = payload
-    made = frame(resource.name, "abc", any_header("type"), payload)
+    encoded = frame(resource.name, "abc", any_header("type"), payload)
     expected = response.SerializeToString()
     # Here an empty value is written, there it is left out. The message is the same.
-    assert made == expected or (not size and decode_frame(made).payload == b"")
+    assert encoded == expected or (not size and decode_frame(encoded).payload == b"")
 
 
 def test_joined_frames_are_one_response():

@@ -143,15 +143,15 @@ class DeltaModel(RuleBasedStateMachine):
             if versions in {"partial", "none"}:
                 for name in sorted(held)[:: 2 if versions == "partial" else 1]:
                     del held[name]
-            said = {name: version for name, (version, _) in held.items()}
+            claimed = {name: version for name, (version, _) in held.items()}
             if versions == "empty":
-                said = dict.fromkeys(said, "")
+                claimed = dict.fromkeys(claimed, "")
             elif versions == "false":
-                said = dict.fromkeys((*said, "never-was"), "abc")
+                claimed = dict.fromkeys((*claimed, "never-was"), "abc")
             else:
-                self.last.update({(url, name): version for name, version in said.items()})
+                self.last.update({(url, name): version for name, version in claimed.items()})
             star = ("*",) if on_demand and url == ADDRESS else ()
-            self.request(delta_request(url, subscribe=star, unsubscribe=star, versions=said, node=NODE))
+            self.request(delta_request(url, subscribe=star, unsubscribe=star, versions=claimed, node=NODE))
         if versions == "partial":
             known = self.held[AUTHORIZATION].keys()
             for name, (_, payload) in list(self.held[ADDRESS].items()):
