@@ -186,7 +186,7 @@ async def visit(client, replica, random, host):
     if not (replica.running and undisturbed):
         return False
     if status is not client.status or (status is None and not acted):
-        expected, found = ("no end" if code is None else code.name for code in (client.status, status))
-        problem = f"{client.name}: {replica.name} must end its stream with {expected}, and it was {found}"
+        expected, actual = ("no end" if code is None else code.name for code in (client.status, status))
+        problem = f"{client.name}: {replica.name} must end its stream with {expected}, and it was {actual}"
         raise Violation(REFUSAL, problem)
     return True

@@ -82,7 +82,7 @@ class ClientChecks(Checks):
         """Whether peerd has stopped waiting for a peer that it has not heard since the disk was lost."""
         if key[0] not in {"global", "endpoints", "flat"}:
             return False
-        cluster, found = client.cluster, False
+        cluster, given_up = client.cluster, False
         peers = self.truth.exporters(cluster, key[2]) if key[0] == "global" else [key[2]]
         for replica in self._replicas_of(client):
             if replica.forgot_at <= self.quiet_at:
@@ -93,9 +93,9 @@ class ClientChecks(Checks):
                 # The wait uses the wall clock, so it means nothing after the clock was set.
                 over = now - replica.forgot_at >= wait or replica.skewed_at > replica.forgot_at
                 if wait and over:
-                    found = True
+                    given_up = True
                     self.truth.touch_peer(cluster, peer, now)
-        return found
+        return given_up
 
     def _replicas_of(self, client):
         return [each for each in self.replicas.values() if each.cluster.name == client.cluster]

@@ -85,13 +85,13 @@ class SimCluster:
     def new_lineage(self):
         """Replace the state directories by empty ones with a new lineage."""
         self._issuers += 1
-        made = uuid.UUID(bytes=sha256(f"{self._seed}/{self.name}/{self._issuers}".encode()).digest()[:16])
+        lineage = uuid.UUID(bytes=sha256(f"{self._seed}/{self.name}/{self._issuers}".encode()).digest()[:16])
         for number, replica in enumerate(self.replicas):
             shutil.rmtree(replica.state, ignore_errors=True)
             replica.disk.replace()
             replica.state.mkdir(parents=True)
-            (replica.state / "lineage").write_text(f"{made}\n")
-            (replica.state / "replica").write_text(f"{uuid.UUID(int=made.int ^ (number + 1 << 96))}\n")
+            (replica.state / "lineage").write_text(f"{lineage}\n")
+            (replica.state / "replica").write_text(f"{uuid.UUID(int=lineage.int ^ (number + 1 << 96))}\n")
             replica.forgot.append(asyncio.get_running_loop().time())
 
     def new_issuer(self):

@@ -44,9 +44,9 @@ class DiskChecks(Checks):
         load = log.load
 
         def see_load():
-            found = load()
-            guard(self._loaded, replica, found)
-            return found
+            groups = load()
+            guard(self._loaded, replica, groups)
+            return groups
 
         def see_put(group, name, value, *, replaces):
             records[group, name] = now(), value
@@ -62,16 +62,16 @@ class DiskChecks(Checks):
         watch_calls(log, "delete", see_delete)
         watch_calls(log, "forget", see_forget)
 
-    def _loaded(self, replica, found):
-        """Check *found*, which a new process has read from its disk."""
+    def _loaded(self, replica, groups):
+        """Check *groups*, which a new process has read from its disk."""
         records, now = self._records[replica.name], replica.loop.time()
         for (group, name), (at, value) in records.items():
             if at <= replica.written_until:
                 problem = f"{replica.name} forgot what it was told of {group} {now - at:.0f} s ago: {name!r}"
-                self.check(KEPT, found.get(group, {}).get(name) == value, problem)
+                self.check(KEPT, groups.get(group, {}).get(name) == value, problem)
         before = dict(records)
         records.clear()
-        for group, names in found.items():
+        for group, names in groups.items():
             for name, value in names.items():
                 at, known = before.get((group, name), (now, None))
                 records[group, name] = (at if known == value else now), value
@@ -88,19 +88,19 @@ class DiskChecks(Checks):
         known = self._addresses.setdefault((replica.name, replica.disk.generation), {})
         for each in response.resources:
             record = client.addresses[each.name]
-            for found in record.addresses if isinstance(record, Service) else ():
-                if len(found.address) == 4 and ip_address(found.address) in POOLS[GLOBAL_POOL].ipv4:
-                    same = known.setdefault(record.hostname, found.address) == found.address
+            for place in record.addresses if isinstance(record, Service) else ():
+                if len(place.address) == 4 and ip_address(place.address) in POOLS[GLOBAL_POOL].ipv4:
+                    same = known.setdefault(record.hostname, place.address) == place.address
                     problem = f"{replica.name} gives {record.hostname} another address than before"
                     self.check(KEPT, same, problem)
 
     def _addresses_read(self, replica, peerd):
         """Check the addresses that a new process has read: all that clients know must be there."""
-        found = peerd._allocator._allocations._entries
+        allocations = peerd._allocator._allocations._entries
         for host, address in self._addresses.get((replica.name, replica.disk.generation), {}).items():
-            if replica.set_back and host not in found:
+            if replica.set_back and host not in allocations:
                 continue  # by the earlier clock, a freed address has been unused for long enough
-            kept = host in found and found[host].ipv4 == address
+            kept = host in allocations and allocations[host].ipv4 == address
             self.check(KEPT, kept, f"{replica.name} has told the address of {host}, and forgot it")
 
     # -- reports of trouble ------------------------------------------------------------------------------

@@ -85,8 +85,8 @@ class Chaos:
         return random.choice(some([each for each in self.world.replicas.values() if each.running]))
 
 
-def some(found):
+def some(candidates):
     """Return what was found. If that is nothing, the event cannot happen."""
-    if not found:
+    if not candidates:
         raise NotNow
-    return found
+    return candidates

@@ -36,12 +36,12 @@ class GatewayChecks(Checks):
         if self.armed and authority in gateway.held[CLUSTER] and not touched:
             raise Violation(RESTART, f"{gateway.name} was told a new {authority}, and nobody changed it")
 
-    def _endpoints(self, gateway, name, found):
+    def _endpoints(self, gateway, name, targets):
         """Check the addresses that answer for a port of a Service."""
         service, pods = name.rpartition("/")[2].partition(":")[0], self.truth.pods
-        foreign = [each for each in found if not pods.get((gateway.cluster, each), "").startswith(service)]
+        foreign = [each for each in targets if not pods.get((gateway.cluster, each), "").startswith(service)]
         self.check(ORIGIN, not foreign, f"{gateway.name} sends calls of {name} to {sorted(foreign)}")
-        lost = gateway.endpoints.get(name, frozenset()) - found
+        lost = gateway.endpoints.get(name, frozenset()) - targets
         fine = not lost or not self.armed or self._touched(gateway, f"{service}.shop")
         problem = f"{gateway.name} was told that {sorted(lost)} of {name} are gone"
         self.check(NO_PHANTOM_DELETE, fine, problem)
@@ -63,7 +63,7 @@ class GatewayChecks(Checks):
         for since, cluster, address in due:
             for gateway in gateways:
                 if gateway.cluster == cluster and self.undisturbed(gateway, since):
-                    called = any(address in found for found in gateway.endpoints.values())
+                    called = any(address in addresses for addresses in gateway.endpoints.values())
                     self.check(
                         ISOLATION, not called, f"{gateway.name} calls {address} {_BOUND} s after its end"
                     )

@@ -123,8 +123,8 @@ class Mesh:
 
     def replicas(self):
         """Return the replicas that run."""
-        found = [replica for cluster in (*self.members, *self.others) for replica in cluster.replicas]
-        return [replica for replica in found if replica.peerd is not None]
+        everyone = [replica for cluster in (*self.members, *self.others) for replica in cluster.replicas]
+        return [replica for replica in everyone if replica.peerd is not None]
 
     async def pass_time(self, seconds):
         """Let time pass. Check every second that no cluster believes the liar."""
@@ -150,15 +150,15 @@ class Mesh:
 
     def _wrong(self):
         names = {cluster.name for cluster in self.members}
-        found = []
+        wrong = []
         for cluster in self.members:
             (replica,) = cluster.replicas
             linked, live = _automatic(replica), _live(replica)
             # Links that people wrote stay, wherever they lead.
             if names - {cluster.name} - live or linked - names:
-                found.append(f"{cluster.name} links to {sorted(linked)}, and is connected to {sorted(live)}")
-        found += [f"{each.name} keeps links" for each in self.others if _automatic(each.replicas[0])]
-        return found
+                wrong.append(f"{cluster.name} links to {sorted(linked)}, and is connected to {sorted(live)}")
+        wrong += [f"{each.name} keeps links" for each in self.others if _automatic(each.replicas[0])]
+        return wrong
 
 
 def _automatic(replica):
@@ -168,12 +168,12 @@ def _automatic(replica):
 
 def _live(replica):
     """Return the clusters to which a replica is connected."""
-    federation, found = replica.peerd.federation, set()
+    federation, peers = replica.peerd.federation, set()
     for key, row in federation.table._rows.items():  # a snapshot would cost more than all else
         if row.status.state is PeerState.LIVE:
             info = federation._importer._peers[key].info
-            found.add(row.remote.cluster if info is None else info.cluster)
-    return found
+            peers.add(row.remote.cluster if info is None else info.cluster)
+    return peers
 
 
 def _gateway(address):

@@ -58,13 +58,13 @@ def population():
     """Return all mutants, ordered by file and line."""
     paths = [path for room in ROOMS for path in sorted((ROOT / room).glob("*.py"))]
     paths = [path for path in paths if path.name not in LEFT_OUT] + [ROOT / each for each in FILES]
-    found = []
+    mutants = []
     for path in paths:
         tree = ast.parse(path.read_text())
         relative = str(path.relative_to(ROOT))
         for number, place in enumerate(_places(tree)):
-            found.append(Mutant(relative, number, place.kind, place.line, place.what))
-    return found
+            mutants.append(Mutant(relative, number, place.kind, place.line, place.what))
+    return mutants
 
 
 def mutated(mutant):
@@ -124,10 +124,10 @@ def _states_of(source):
 
 def _states(tree):
     """Return the members of the enumerations that a module defines or imports, by their names there."""
-    found = {}
+    states = {}
     for node in tree.body:
         if isinstance(node, ast.ClassDef) and any("Enum" in ast.unparse(base) for base in node.bases):
-            found[node.name] = [
+            states[node.name] = [
                 each.targets[0].id
                 for each in node.body
                 if isinstance(each, ast.Assign) and isinstance(each.targets[0], ast.Name)
@@ -136,14 +136,14 @@ def _states(tree):
             source = ROOT / f"{(node.module or '').replace('.', '/')}.py"
             if source.exists():
                 known = _states_of(source)
-                found |= {each.name: known[each.name] for each in node.names if each.name in known}
+                states |= {each.name: known[each.name] for each in node.names if each.name in known}
         elif isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Tuple):
             names, values = node.targets[0].elts, node.value
             if isinstance(values, ast.Tuple):
                 for name, value in zip(names, values.elts, strict=False):
-                    if isinstance(name, ast.Name) and isinstance(value, ast.Name) and value.id in found:
-                        found[name.id] = found[value.id]
-    return found
+                    if isinstance(name, ast.Name) and isinstance(value, ast.Name) and value.id in states:
+                        states[name.id] = states[value.id]
+    return states
 
 
 def _state_places(node, states):

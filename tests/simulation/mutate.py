@@ -46,12 +46,10 @@ def main(arguments=None):
     for mutant in drawn:
         if mutant.name not in done:
             started = time.monotonic()
-            found = done[mutant.name] = {"name": mutant.name, **_run(mutant.id, chosen.seeds)}
+            row = done[mutant.name] = {"name": mutant.name, **_run(mutant.id, chosen.seeds)}
             with RESULTS.open("a") as file:
-                file.write(json.dumps(found) + "\n")
-            how = (
-                f"killed by {found['guarantee']}, seed {found['seed']}" if found["guarantee"] else "SURVIVED"
-            )
+                file.write(json.dumps(row) + "\n")
+            how = f"killed by {row['guarantee']}, seed {row['seed']}" if row["guarantee"] else "SURVIVED"
             print(f"{mutant.name}: {how} ({time.monotonic() - started:.0f} s)", flush=True)
     survivors = [each for each in drawn if not done[each.name]["guarantee"]]
     print(f"{len(drawn)} mutants, {len(drawn) - len(survivors)} killed")

@@ -44,10 +44,10 @@ class Fabric:
         self._links = {}
 
     def link(self, source, target):
-        found = self._links.get((source, target))
-        if found is None:
-            found = self._links[source, target] = Link((0.0, 0.0) if source == target else self.latency)
-        return found
+        link = self._links.get((source, target))
+        if link is None:
+            link = self._links[source, target] = Link((0.0, 0.0) if source == target else self.latency)
+        return link
 
     def route(self, address):
         """Return the host at `address:port`, and its server."""

@@ -60,7 +60,7 @@ class Oracle:
             ]
             if peer.network == cluster.network and not peer.older:  # these send their Pods (decision D31)
                 pods = segment_pods if near else pods
-                changes += [ImportedWorkloadChange(key, uid, found) for uid, found in pods.items()]
+                changes += [ImportedWorkloadChange(key, uid, pod) for uid, pod in pods.items()]
         return changes
 
 
@@ -90,19 +90,19 @@ class _Derived:
         addresses, policies = parts["addresses"], parts["policies"]
         broken = world_violations(addresses.values(), policies.values(), network=self._seen.network)
         assert broken == [], broken
-        found = {
+        by_type = {
             ADDRESS: _encoded(addresses, encode_address),
             AUTHORIZATION: _encoded(policies, encode_policy),
         }
         if self.cluster.gateway:
             route = encode_route()
-            found |= {
+            by_type |= {
                 CLUSTER: _encoded(parts["gateway_clusters"], encode_cluster),
                 ENDPOINT: _encoded(parts["gateway_endpoints"], encode_endpoints),
                 LISTENER: _encoded(parts["gateway_listeners"], encode_listener),
                 ROUTE: {route.name: route.version},
             }
-        return found
+        return by_type
 
 
 def _encoded(records, encode):

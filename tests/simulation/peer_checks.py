@@ -42,8 +42,8 @@ class PeerChecks(Checks):
         self._answered = {}  # when the last answer to a heartbeat arrived
         self._alive = {}  # when the heartbeat of the last answer was sent, on this stream
         self._recognised = set()  # links on whose present stream the peer has sent its PeerInfo
-        self._heard = {}  # when the confirmed peer was last alive
-        self._heard_wall = {}
+        self._last_alive = {}  # when the confirmed peer was last alive
+        self._last_alive_wall = {}
         self._opened = {}
         self.ended_at = {}
         self._offered = {}  # what the replica had when the stream was opened
@@ -51,9 +51,9 @@ class PeerChecks(Checks):
         self._generation = {}
         self._revisions = {}
 
-    def heard(self, name, peer):
+    def last_alive(self, name, peer):
         """Return when a replica sent the last heartbeat that a living cluster answered; -1: never."""
-        return self._heard.get((name, peer), -1.0)
+        return self._last_alive.get((name, peer), -1.0)
 
     def asked(self, name, peer):
         """Return when a replica last sent a heartbeat to a cluster of that name; -1: never."""
@@ -65,9 +65,9 @@ class PeerChecks(Checks):
 
     def ended(self, name, until):
         """Note an end: imports up to *until* are on disk, later ones may not be (decision D22)."""
-        for way, heard in self._heard.items():
-            if way[0] == name and heard > until - HEARTBEAT_LAG:
-                self._heard_wall.pop(way, None)
+        for way, alive_at in self._last_alive.items():
+            if way[0] == name and alive_at > until - HEARTBEAT_LAG:
+                self._last_alive_wall.pop(way, None)
 
     # -- watching a peerd --------------------------------------------------------------------------------
 
@@ -209,7 +209,7 @@ class PeerChecks(Checks):
             self._infos[way] = info, replica.loop.time()
         self._recognised.add(way)
         if way in self._alive:
-            self._heard[way], self._heard_wall[way] = self._alive[way]
+            self._last_alive[way], self._last_alive_wall[way] = self._alive[way]
 
     def _fired(self, replica, peer, event, held):
         """Note an event of the peer table."""
@@ -250,11 +250,11 @@ class PeerChecks(Checks):
                 self.truth.expired.discard(expired)
                 self.truth.touch_peer(viewer, peer, now)
             return
-        heard = self._heard_wall.get(way)
-        if heard is None or self._heard[way] - JOURNAL_LAG < replica.skewed_at:
+        alive_at = self._last_alive_wall.get(way)
+        if alive_at is None or self._last_alive[way] - JOURNAL_LAG < replica.skewed_at:
             age = float("inf")  # the replica has lost its state, or its clock was set
         else:
-            age = replica.clock.time() - heard
+            age = replica.clock.time() - alive_at
         expire = self.truth.expiry.get((viewer, peer), 0)
         problem = f"{replica.name} let {peer} expire after {age:.0f} of {expire} s"
         self.check(BOUNDED_STALENESS, expire and age >= expire - JOURNAL_LAG, problem)
@@ -281,7 +281,7 @@ class PeerChecks(Checks):
             self._answered[way] = replica.loop.time()
             self._alive[way] = asked
             if way in self._recognised:
-                self._heard[way], self._heard_wall[way] = asked
+                self._last_alive[way], self._last_alive_wall[way] = asked
         elif response is not None:
             if way in self._bytes:
                 self._bytes[way][0] += len(parcel.message)
@@ -319,12 +319,12 @@ class PeerChecks(Checks):
     def _look(self, now, replica, peer):
         way, key = (replica.name, peer), gateway_key(peer)
         importer, table = replica.peerd.federation._importer, replica.peerd.federation.table
-        heard = self._heard.get(way)
-        if key not in importer._peers or key not in table._rows or heard is None:
+        alive_at = self._last_alive.get(way)
+        if key not in importer._peers or key not in table._rows or alive_at is None:
             return
-        if heard - JOURNAL_LAG < replica.skewed_at:
+        if alive_at - JOURNAL_LAG < replica.skewed_at:
             return  # Ages use the wall clock, so they mean nothing after the clock was set.
-        silent = now - heard
+        silent = now - alive_at
         freshness, state = importer.freshness(key), table.state(key)
         fine = silent <= STALE_AFTER + SLACK or freshness is not Freshness.FRESH
         self.check(BOUNDED_STALENESS, fine, f"{replica.name} trusts {peer}, silent for {silent:.0f} s")
@@ -335,17 +335,17 @@ class PeerChecks(Checks):
         expire = self.truth.expiry.get((replica.cluster.name, peer), 0)
         # A silent connection is kept for 45 s, and nothing expires before it ends. A replica that was
         # paused may open a new one before it checks its age. One that has lost its disk cannot know the age.
-        due = max(heard + expire, replica.disturbed_at) + STALE_AFTER + SLACK
+        due = max(alive_at + expire, replica.disturbed_at) + STALE_AFTER + SLACK
         if expire and now > due and freshness is not Freshness.EXPIRED and importer.has_heartbeat(key):
             raise Violation(BOUNDED_STALENESS, f"{replica.name} keeps {peer}, silent for {silent:.0f} s")
 
 
-def _was_sent(exported, exporters, found, since):
-    """Return whether one of the *exporters* exported *found* at some time since then."""
+def _was_sent(exported, exporters, imported, since):
+    """Return whether one of the *exporters* exported *imported* at some time since then."""
     for exporter, near in product(exporters, (True, False)):
         sent = exported.get((exporter.name, near), [])
         ends = [at for at, _ in sent[1:]] + [float("inf")]
-        if any(found == each and end >= since - 1 for (_, each), end in zip(sent, ends, strict=True)):
+        if any(imported == each and end >= since - 1 for (_, each), end in zip(sent, ends, strict=True)):
             return True
     return False
 

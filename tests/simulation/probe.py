@@ -47,13 +47,13 @@ class Probe:
     def machine(self):
         """The server's side."""
         machines = [each.machine for each in self._replica.peerd.ads._streams]
-        (found,) = (each for each in machines if each.node.id == self._node.id)
-        return found
+        (machine,) = (each for each in machines if each.node.id == self._node.id)
+        return machine
 
     def status(self, type_url):
         """Return what peerd's status pages say about the stream."""
-        (found,) = (each for each in self.machine.statuses() if each.type_url == type_url)
-        return found
+        (status,) = (each for each in self.machine.statuses() if each.type_url == type_url)
+        return status
 
     async def close(self):
         await self._channel.close()

@@ -169,8 +169,8 @@ class Rig:
             self.west.apply(objects.gone("Service", "shop", name))
             return
         block = sum(map(ord, name)) % 250
-        made = [objects.pod(f"{name}-{each}", name, f"10.2.{block}.{each + 1}") for each in range(pods)]
-        self.west.apply(objects.service(name, GLOBAL), *made)
+        members = [objects.pod(f"{name}-{each}", name, f"10.2.{block}.{each + 1}") for each in range(pods)]
+        self.west.apply(objects.service(name, GLOBAL), *members)
 
     # -- what there is -----------------------------------------------------------------------------------
 
@@ -201,8 +201,8 @@ class Rig:
     def conditions(self, kind, namespace, name):
         """Return `<status>, <reason>` by type."""
         tree = self.server.objects(kind)[namespace, name]
-        found = (tree.get("status") or {}).get("conditions", ())
-        return {each["type"]: f"{each['status']}, {each['reason']}" for each in found}
+        listed = (tree.get("status") or {}).get("conditions", ())
+        return {each["type"]: f"{each['status']}, {each['reason']}" for each in listed}
 
     def served(self, replica):
         """Return the global names that its clients have."""

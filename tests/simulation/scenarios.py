@@ -92,15 +92,15 @@ async def until(world, holds, within, what, *, step=1.0):
 
 async def until_heard(world, viewer, peer):
     """Wait for a new answer of a cluster to a replica. Return when its heartbeat was sent."""
-    heard = world.validators.peers.heard
-    before = heard(viewer, peer)
-    await until(world, lambda: heard(viewer, peer) != before, 20, f"{viewer} hears {peer}", step=0.001)
-    return heard(viewer, peer)
+    last_alive = world.validators.peers.last_alive
+    before = last_alive(viewer, peer)
+    await until(world, lambda: last_alive(viewer, peer) != before, 20, f"{viewer} hears {peer}", step=0.001)
+    return last_alive(viewer, peer)
 
 
 def ztunnel(world, name):
-    (found,) = (each for each in world.ztunnels if each.name == name)
-    return found
+    (client,) = (each for each in world.ztunnels if each.name == name)
+    return client
 
 
 def has(world, client, prefix):

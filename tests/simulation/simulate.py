@@ -77,10 +77,10 @@ def _results(seeds, root, ca, workers):
 def _run(job):
     result = run_seed(*job)
     if result.failure is None and job[0] % _LINKED == 0:
-        found, result.failure = linked.run_mesh(*job)
-        result.history.events += found.events
-        result.history.checks += found.checks
-        result.history.lines = found.lines
+        history, result.failure = linked.run_mesh(*job)
+        result.history.events += history.events
+        result.history.checks += history.checks
+        result.history.lines = history.lines
     if result.failure is None:
         result.history.lines = []  # nobody will read them
     else:
@@ -110,17 +110,17 @@ class Total:
 
     def missing(self):
         """Return in words what should have happened in so many seeds, but did not."""
-        found = [f"no {name}" for name in (*FAULTS, *USERS, *linked.EVENTS) if name not in self._events]
+        gaps = [f"no {name}" for name in (*FAULTS, *USERS, *linked.EVENTS) if name not in self._events]
         expected = coverage.expected(rare=self.seeds >= _MANY)
-        found += [f"never {' + '.join(pair)}" for pair in expected if pair not in self._transitions]
-        found += [f"no check of {name}" for name in guarantees.CHECKED if name not in self._checks]
+        gaps += [f"never {' + '.join(pair)}" for pair in expected if pair not in self._transitions]
+        gaps += [f"no check of {name}" for name in guarantees.CHECKED if name not in self._checks]
         for what, counts, least in (
             ("deliveries", self._deliveries, _DELIVERIES),
             ("faults", self._faults, _FAULTS),
         ):
             if statistics.median(counts) < least:
-                found.append(f"the median seed has {statistics.median(counts):.0f} {what}")
-        return found
+                gaps.append(f"the median seed has {statistics.median(counts):.0f} {what}")
+        return gaps
 
     def text(self, seconds):
         tables = {}

@@ -38,7 +38,7 @@ class Unmoved:
 class ApiSource:
     """A DictSource that reads from an API server; new for each process."""
 
-    made = []
+    all_chaos = []
 
     def __init__(self, objects, random):
         self._random = random
@@ -49,7 +49,7 @@ class ApiSource:
 
     async def run(self, sink):
         chaos = Brisk(self._random, rate=0.05)
-        self.made.append(chaos)
+        self.all_chaos.append(chaos)
         transport = self._server.transport(chaos)
         source = KubernetesSource(transport, system_namespace="istio-system", random=self._random)
         await source.run(Unmoved(sink))
@@ -81,12 +81,12 @@ def test_every_guarantee_holds_over_an_api_server_that_keeps_failing(tmp_path, m
 
     monkeypatch.setattr(World, "expects_error", expects_missing)
     monkeypatch.setattr(replica, "DictSource", ApiSource)
-    monkeypatch.setattr(ApiSource, "made", [])
+    monkeypatch.setattr(ApiSource, "all_chaos", [])
     ca = make_ca(tmp_path)
     for seed in _SEEDS:
         result = run_seed(seed, tmp_path, ca)
         lines = "\n".join(result.history.lines[-60:])
         assert result.failure is None, f"seed {seed}: {result.failure}\n{lines}"
-    done = {fault for each in ApiSource.made for fault in each.done}
+    done = {fault for each in ApiSource.all_chaos for fault in each.done}
     assert done >= set(Brisk.requests)
     assert len(done & {f"line {each}" for each in Brisk.lines}) >= 6

@@ -8,9 +8,9 @@ from tests.simulation.loop import DeadlockError, LivelockError, Process, SimCloc
 
 
 def loop():
-    found = asyncio.get_running_loop()
-    assert isinstance(found, VirtualLoop)
-    return found
+    running = asyncio.get_running_loop()
+    assert isinstance(running, VirtualLoop)
+    return running
 
 
 def test_a_day_passes_at_once_and_timers_fire_in_order():

@@ -200,8 +200,8 @@ def _check_objects(rig):
     assert len(set(everything)) == len(everything), "an address twice"
     for replica in rig.replicas:
         served = {
-            name: sorted(ip_text(each.address) for each in found.addresses)
-            for name, found in rig.served(replica).items()
+            name: sorted(ip_text(each.address) for each in service.addresses)
+            for name, service in rig.served(replica).items()
         }
         assert served == {host(name): addresses for name, addresses in recorded.items()}
 
@@ -217,8 +217,8 @@ def _check_objects(rig):
         (False, False): None,
     }
     for namespace, name in rig.server.objects("Service"):
-        found = rig.conditions("Service", namespace, name).get("peering.peerd.io/Federated")
-        assert found == federated[name in here, name in there], name
+        condition = rig.conditions("Service", namespace, name).get("peering.peerd.io/Federated")
+        assert condition == federated[name in here, name in there], name
     roots = {namespace for namespace, name in rig.server.objects("ConfigMap") if name == "istio-ca-root-cert"}
     assert roots >= {name for _, name in rig.server.objects("Namespace")}  # nobody deletes old ones here
     theirs = {

@@ -70,9 +70,9 @@ def wrap(patch, owner, name, new):
 @breaks(POLICIES_FIRST)
 def forgets_policies_first(patch):
     def without(rules, withheld):
-        found = rules(withheld)
-        found[ADDRESS] = msgspec.structs.replace(found[ADDRESS], puts_after="")
-        return dict(sorted(found.items(), reverse=True))  # Address goes first
+        by_type = rules(withheld)
+        by_type[ADDRESS] = msgspec.structs.replace(by_type[ADDRESS], puts_after="")
+        return dict(sorted(by_type.items(), reverse=True))  # Address goes first
 
     wrap(patch, app, "ztunnel_rules", without)
 
@@ -98,8 +98,8 @@ def never_ages(patch):
 @breaks(BOUNDED_STALENESS)
 def expires_at_once(patch):
     def impatient(real, *args):
-        found = real(*args)
-        return Freshness.EXPIRED if found is Freshness.STALE else found
+        freshness = real(*args)
+        return Freshness.EXPIRED if freshness is Freshness.STALE else freshness
 
     wrap(patch, importer, "freshness", impatient)
 
@@ -209,10 +209,10 @@ def forgets_one_service(patch):
     """Nobody would notice a wrong digest for one resource, but a missing resource is noticed."""
 
     def odd(decode, payload):
-        found = decode(payload)
-        if len(found.ports) > 1 and found.ports[1].number % 2:
-            return msgspec.structs.replace(found, ports=found.ports[:1])
-        return found
+        service = decode(payload)
+        if len(service.ports) > 1 and service.ports[1].number % 2:
+            return msgspec.structs.replace(service, ports=service.ports[:1])
+        return service
 
     wrap(patch, validation, "decode_federated_service", odd)
 
@@ -274,9 +274,9 @@ def writes_down_nothing(patch):
 @breaks(ORIGIN)
 def lets_anything_be_called(patch):
     def more(clusters, *args):
-        found = clusters(*args)
+        by_name = clusters(*args)
         name = "db.bank.svc.cluster.local:80"
-        return {**found, name: GatewayCluster(name, next(iter(found.values())).endpoints)}
+        return {**by_name, name: GatewayCluster(name, next(iter(by_name.values())).endpoints)}
 
     wrap(patch, gateway_config, "clusters", more)
 

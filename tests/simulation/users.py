@@ -76,8 +76,8 @@ class Users:
         self.truth.services[cluster][name].pods.remove(pod)
         self.clusters[cluster].apply(objects.gone("Pod", "shop", pod))
         self.truth.pod_deleted(cluster, pod, now)
-        for (where, address), found in self.truth.pods.items():
-            if (where, found) == (cluster, pod):
+        for (where, address), owner in self.truth.pods.items():
+            if (where, owner) == (cluster, pod):
                 self.validators.gateways.pod_deleted(cluster, address, now)
         self.validators.clients.expect(cluster, pod, present=False, now=now)
 
@@ -205,10 +205,10 @@ class Users:
 
     def relabel(self, cluster, network=""):
         """Give the cluster another network, by default its own."""
-        found = self.clusters[cluster]
-        own = f"{cluster}-net2" if found.network == f"{cluster}-net" else f"{cluster}-net"
-        found.network = network or own
-        self.note(cluster, f"its network is {found.network}")
+        target = self.clusters[cluster]
+        own = f"{cluster}-net2" if target.network == f"{cluster}-net" else f"{cluster}-net"
+        target.network = network or own
+        self.note(cluster, f"its network is {target.network}")
         self._write_system(cluster)
 
     def join(self, cluster, segment):

@@ -160,32 +160,32 @@ class World(Users):
         """Return in words what is not as it must be in the end."""
         if stopped := [name for name, replica in self.replicas.items() if replica.peerd is None]:
             return [f"{name} does not run" for name in stopped]
-        found = [
+        wrong = [
             f"{name} shows {peer} as {state}"
             for name, replica in self.replicas.items()
             for peer in sorted(self.truth.links[replica.cluster.name])
             if (state := replica.peer_state(peer)) is not PeerState.LIVE
         ]
         clients = (*self.ztunnels, *self.gateways)
-        found += [f"{client.name} is not connected" for client in clients if client.at not in self.replicas]
-        if found:
-            return found
+        wrong += [f"{client.name} is not connected" for client in clients if client.at not in self.replicas]
+        if wrong:
+            return wrong
         served = {name: replica.versions() for name, replica in self.replicas.items()}
         for client in self.ztunnels:
             for type_url, versions in served[client.at].items():
                 expected = client.expected(type_url, versions, self.replicas[client.at])
-                found += _compare(f"{client.name} has", expected, client.versions(type_url))
-        if found:
-            return found  # a new derivation costs most, so it comes last
+                wrong += _compare(f"{client.name} has", expected, client.versions(type_url))
+        if wrong:
+            return wrong  # a new derivation costs most, so it comes last
         expected = self._oracle.versions()
         for name in self.replicas:
             for type_url, versions in served[name].items():
-                found += _compare(f"{name} serves", expected[name][type_url], versions)
+                wrong += _compare(f"{name} serves", expected[name][type_url], versions)
         for gateway in self.gateways:
             for type_url, held in gateway.held.items():
                 wanted = gateway.expected(type_url, expected[gateway.at][type_url])
-                found += _compare(f"{gateway.name} has", wanted, held)
-        return found
+                wrong += _compare(f"{gateway.name} has", wanted, held)
+        return wrong
 
     def background(self, coroutine):
         """Run *coroutine* in the background. A violation there ends the run."""
@@ -270,10 +270,10 @@ class World(Users):
         self.fail(Violation(NO_ERRORS, f"{context.get('message')}: {context.get('exception')!r}"))
 
 
-def _compare(what, expected, found):
-    if expected == found:
+def _compare(what, expected, actual):
+    if expected == actual:
         return []
-    missing = sorted(expected.keys() - found.keys())
-    extra = sorted(found.keys() - expected.keys())
-    differing = sorted(name for name in expected.keys() & found.keys() if expected[name] != found[name])
+    missing = sorted(expected.keys() - actual.keys())
+    extra = sorted(actual.keys() - expected.keys())
+    differing = sorted(name for name in expected.keys() & actual.keys() if expected[name] != actual[name])
     return [f"{what} wrong: lacks {missing}, has too much {extra}, differs in {differing}"]

@@ -85,8 +85,8 @@ async def _(world):
     for answered, left in ((1, 2), (3, 0)):
         await probe.ask(AUTHORIZATION, nonce=policies[answered].nonce)
         await world.pass_time(1)
-        found = probe.status(AUTHORIZATION).outstanding
-        must(STATUS, found == left, f"{found} outstanding after the answer to {answered + 1} of 4")
+        count = probe.status(AUTHORIZATION).outstanding
+        must(STATUS, count == left, f"{count} outstanding after the answer to {answered + 1} of 4")
     await probe.close()
 
 

@@ -51,8 +51,8 @@ def smaller(limit, value):
         (module, name)
         for key, module in list(sys.modules.items())
         if key.startswith("peerd.")
-        for name, found in list(vars(module).items())
-        if found is limit
+        for name, member in list(vars(module).items())
+        if member is limit
     ]
     for module, name in places:
         setattr(module, name, small)

@@ -38,9 +38,9 @@ async def _(world):
     await until(world, lambda: a.peer_state("b") is PeerState.LIVE, 60, "the first has spoken")
     await world.pass_time(20)
     assert a.peer_state("c") is not PeerState.LIVE, "and the second has not"
-    found = a.peerd.snapshot()
-    assert found.withheld > 0
-    assert found.withheld_for == ("istio-system/peer-c",), "log and metric name it (decision D13)"
+    snapshot = a.peerd.snapshot()
+    assert snapshot.withheld > 0
+    assert snapshot.withheld_for == ("istio-system/peer-c",), "log and metric name it (decision D13)"
     mend(world, "a", "c")
 
 
@@ -122,7 +122,7 @@ async def _(world):
 )
 async def expiry_in_a_sync(world):
     east = world.replicas["east"]
-    heard = await until_heard(world, "east", "west")
+    alive_at = await until_heard(world, "east", "west")
     cut(world, "west", "east")
     await world.pass_time(EXPIRY - 20)  # before the missing heartbeats are noticed
     drop(world, "east", "west")
@@ -130,8 +130,8 @@ async def expiry_in_a_sync(world):
     syncing = lambda: east.peer_state("west") is PeerState.SYNCING  # noqa: E731
     await until(world, syncing, 20, "it is dialled again", step=0.001)
     cut(world, "west", "east")  # the peer has received it, and its answer is late
-    assert world.loop.time() < heard + EXPIRY, "the sync begins before the expiry"
-    await world.pass_time(heard + EXPIRY + 5 - world.loop.time())
+    assert world.loop.time() < alive_at + EXPIRY, "the sync begins before the expiry"
+    await world.pass_time(alive_at + EXPIRY + 5 - world.loop.time())
     assert syncing(), "and is not over after it"
     mend(world, "west", "east")
 
@@ -145,7 +145,7 @@ async def answers_that_waited(world):
     world.loop.pause(east.process)
     await world.pass_time(1)
     assert peers.answered("east", "west") > asked, "the answer is there"
-    assert peers.heard("east", "west") <= asked, "and nobody reads it"
+    assert peers.last_alive("east", "west") <= asked, "and nobody reads it"
     cut(world, "west", "east")
     cut(world, "east", "west")
     await world.pass_time(43)
