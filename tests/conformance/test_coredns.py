@@ -19,8 +19,8 @@ DNS = ServicePort(name="dns", port=53, protocol="UDP")
 
 def answers(address, **ports):
     """What it answered for a name with one address: A, SRV, and SRV of each named port."""
-    found = {"A": [address], "AAAA": [], "SRV": list(ports.values())}
-    return found | {f"_{name}._tcp SRV": [number] for name, number in ports.items() if name != "unnamed"}
+    records = {"A": [address], "AAAA": [], "SRV": list(ports.values())}
+    return records | {f"_{name}._tcp SRV": [number] for name, number in ports.items() if name != "unnamed"}
 
 
 @pytest.mark.parametrize(
@@ -51,4 +51,4 @@ def test_coredns_finds_what_it_answers_from(name, ports, fields, answered):
     assert [each["port"] for each in written["ports"]] == answered["SRV"]
     assert {each["protocol"] for each in written["ports"]} == {"TCP"}
     named = {f"_{each['name']}._tcp SRV": [each["port"]] for each in written["ports"] if "name" in each}
-    assert named == {key: found for key, found in answered.items() if key.startswith("_")}
+    assert named == {key: records for key, records in answered.items() if key.startswith("_")}

@@ -140,8 +140,8 @@ async def test_a_foreign_client_looks_up_on_demand(make_client):
         client.send(
             discovery_pb2.DeltaDiscoveryRequest(type_url=ADDRESS, resource_names_subscribe=["n/10.0.0.1"])
         )
-        found = await client.receive()
-        assert ([r.name for r in found.resources], list(found.removed_resources)) == (["w"], ["n/10.0.0.1"])
+        reply = await client.receive()
+        assert ([r.name for r in reply.resources], list(reply.removed_resources)) == (["w"], ["n/10.0.0.1"])
         await client.close()
 
 

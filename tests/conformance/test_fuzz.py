@@ -87,7 +87,7 @@ class Mutator:
         """Return a request: a damaged recording, or random fields. *nonces* are the outstanding ones."""
         if self._random.random() < 0.5:
             return self._damaged()
-        return self._made(nonces)
+        return self._random_request(nonces)
 
     def _damaged(self):
         rng = self._random
@@ -108,7 +108,7 @@ class Mutator:
                     data[at:] = other[rng.randrange(len(other)) :]
         return bytes(data)
 
-    def _made(self, nonces):
+    def _random_request(self, nonces):
         rng = self._random
         words = lambda most: [rng.choice(WORDS) for _ in range(rng.randrange(most))]  # noqa: E731
         request = discovery.DeltaDiscoveryRequest(

@@ -57,37 +57,37 @@ def service_as_istiod_has_it(name):
 
 @pytest.mark.parametrize("name", sorted(name for name in EXPECTED if "service" in EXPECTED[name]))
 def test_a_service_is_what_istiod_makes_of_it(east, name):
-    found = address_json(east.service(name))["service"]
+    actual = address_json(east.service(name))["service"]
     if name == ONLY_WEST:
         # istiod uses west's VIP. A name without a local Service has one of ours for each family.
-        assert [entry["network"] for entry in found["addresses"]] == ["east", "east"]
-        found["addresses"] = []
-    found.setdefault("addresses", [])
-    assert found == service_as_istiod_has_it(name)
+        assert [entry["network"] for entry in actual["addresses"]] == ["east", "east"]
+        actual["addresses"] = []
+    actual.setdefault("addresses", [])
+    assert actual == service_as_istiod_has_it(name)
 
 
 @pytest.mark.parametrize("name", sorted(name for name in EXPECTED if name.startswith(SPLIT)))
 def test_a_coalesced_remote_workload_has_istiods_shape(east, name):
     key = name.removeprefix(SPLIT)
     service, namespace = key.partition("/")[2].split(".")[:2]
-    (workload,) = [found for found in east.workloads_of(key) if found.network == "west"]
+    (workload,) = [each for each in east.workloads_of(key) if each.network == "west"]
     assert workload.uid.startswith(f"autogen.west.{namespace}.{service}.")
     assert workload.name == workload.uid
-    found = address_json(workload)["workload"]
-    found["services"] = local_names(found["services"])
+    actual = address_json(workload)["workload"]
+    actual["services"] = local_names(actual["services"])
     # a locality of its own, which istiod does not have (D27)
-    assert found.pop("locality") == {"region": "us", "zone": "us-1"}
+    assert actual.pop("locality") == {"region": "us", "zone": "us-1"}
     expected = json.loads(json.dumps(EXPECTED[name]["workload"]))
     expected["uid"] = expected["name"] = workload.uid
     expected["capacity"] = CAPACITY.get(service, expected["capacity"])
-    assert found == expected
+    assert actual == expected
 
 
 @pytest.mark.parametrize("name", sorted(name for name in EXPECTED if name.startswith("east//Pod/")))
 def test_a_local_pod_is_unchanged_but_for_its_global_names(east, name):
-    found = address_json(east.addresses[name])["workload"]
-    found["services"] = local_names(found["services"])
-    assert found == EXPECTED[name]["workload"]
+    actual = address_json(east.addresses[name])["workload"]
+    actual["services"] = local_names(actual["services"])
+    assert actual == EXPECTED[name]["workload"]
 
 
 def test_the_gateway_workload_is_istiods_with_the_real_port_and_names_for_metrics(east):

@@ -264,14 +264,14 @@ async def test_on_demand_a_ztunnel_asks_for_what_it_needs():
         await replay(stream, ack_authorization, policies.nonce)
 
         await replay(stream, by_vip)
-        found = await next_of(stream, ADDRESS)
+        response = await next_of(stream, ADDRESS)
         # Istiod repeats the node's own Pod. peerd does not, because the client has it.
-        assert recorded_names(recorded[2]) - names(own) == names(found)
-        service = next(each for each in found.resources if each.name == "nets/s.nets.svc.cluster.local")
+        assert recorded_names(recorded[2]) - names(own) == names(response)
+        service = next(each for each in response.resources if each.name == "nets/s.nets.svc.cluster.local")
         assert service.aliases == ("net1/10.96.15.1",)
         # With istiod this request hangs. The name among the removals ends it (decision D12).
-        assert found.removed == ("net1/10.96.15.1",)
-        await replay(stream, ack, found.nonce)
+        assert response.removed == ("net1/10.96.15.1",)
+        await replay(stream, ack, response.nonce)
 
         for request in (absent, again):
             await replay(stream, request)

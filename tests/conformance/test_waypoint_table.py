@@ -50,5 +50,5 @@ def test_a_row_of_the_table_holds(waypoint, endpoints):
     east.apply([remote_gateway("west", "west", "198.51.100.20")])
     east.pull("west", west)
     client = Client("east", "client", "east")
-    found = answers({"east": east, "west": west}, client, "reviews.shop.mesh.internal", 80)
-    assert words(found) == TABLE[waypoint, endpoints]
+    shares = answers({"east": east, "west": west}, client, "reviews.shop.mesh.internal", 80)
+    assert words(shares) == TABLE[waypoint, endpoints]

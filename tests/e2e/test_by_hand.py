@@ -47,11 +47,11 @@ def peer(look, home, wanted):
     deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
         with contextlib.suppress(json.JSONDecodeError, LookupError):
-            found = json.loads(shell(look, home).stdout)[0]
-            if wanted(found):
-                return found
+            row = json.loads(shell(look, home).stdout)[0]
+            if wanted(row):
+                return row
         time.sleep(0.1)
-    raise AssertionError(found)
+    raise AssertionError(row)
 
 
 def test_two_clusters_by_hand(tmp_path):

@@ -102,9 +102,9 @@ async def test_peerd_may_go_and_come_back(west):
     sent = {url: west.peerd.registry.pushed_bytes[url] for url in (CLUSTER, ENDPOINT)}
     held_by_store = {
         url: sum(
-            len(found.frame)
+            len(resource.frame)
             for name in west.peerd.store.collection(url).names()
-            if (found := west.peerd.store.collection(url).get(name)) is not None
+            if (resource := west.peerd.store.collection(url).get(name)) is not None
         )
         for url in sent
     }

@@ -32,12 +32,12 @@ HOST = "reviews.shop.mesh.internal"
 @pytest.fixture
 async def clusters(tmp_path, certificates):
     """Return east, west and north; none runs yet."""
-    made = [
+    pair = [
         GatewayCluster(name, tmp_path / name, certificates, address_block())
         for name in ("east", "west", "north")
     ]
-    yield made
-    for cluster in made:
+    yield pair
+    for cluster in pair:
         await cluster.close()
 
 
@@ -176,17 +176,17 @@ async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_pat
                 gateway.address, 15443, ssl=context, server_hostname=sni
             )
             async with asyncio.timeout(PATIENCE):
-                said = await reader.read()
+                reply = await reader.read()
             writer.close()
         except (ssl.SSLError, OSError):
             return ""
-        return said.decode()
+        return reply.decode()
 
     sni = "outbound_.80_._.legacy.shop.mesh.internal"
     async with asyncio.timeout(PATIENCE):
-        while not (said := await call(sni)):  # noqa: ASYNC110 (nobody tells when Envoy is configured)
+        while not (reply := await call(sni)):  # noqa: ASYNC110 (nobody tells when Envoy is configured)
             await asyncio.sleep(0.1)
-    assert said == "hello spiffe://cluster.local/ns/web/sa/front"
+    assert reply == "hello spiffe://cluster.local/ns/web/sa/front"
     for other in ("outbound_.81_._.legacy.shop.mesh.internal", "admin", "peerd-xds", "peerd-peers"):
         assert not await call(other)
     assert not await call(sni, "h2"), "a sidecar might pass other TLS on to its application"

@@ -49,15 +49,15 @@ class Clusters:
         """A machine next to them, which has the program *ztunnel*."""
         root = self._root / f"machine-{address}"
         root.mkdir()
-        made = Machine(self._internet, address, ztunnel, root)
-        self._stack.callback(made.close)
-        return made
+        machine = Machine(self._internet, address, ztunnel, root)
+        self._stack.callback(machine.close)
+        return machine
 
     def ends(self, name, cluster, certificates):
         """The workloads of one."""
-        found = Ends(name, cluster, certificates / name)
-        self._stack.callback(found.close)
-        return found
+        ends = Ends(name, cluster, certificates / name)
+        self._stack.callback(ends.close)
+        return ends
 
 
 @pytest.fixture
@@ -81,9 +81,9 @@ README = re.split(r"^\*\*", section("README.md", "Install two clusters"), flags=
 
 def commands(text):
     """All shell blocks of a text, as they are written."""
-    found = "\n".join(words for language, words in BLOCK.findall(text) if language == "bash")
-    assert found
-    return found
+    script = "\n".join(words for language, words in BLOCK.findall(text) if language == "bash")
+    assert script
+    return script
 
 
 def files(text, shell):
@@ -96,20 +96,20 @@ def files(text, shell):
 def in_west(text):
     """What README says of east, for west."""
     swapped = {"east": "west", "west": "east", ADDRESSES["west"]: ADDRESSES["east"]}
-    return re.sub(r"\beast\b|\bwest\b|203\.0\.113\.7", lambda found: swapped[found[0]], text)
+    return re.sub(r"\beast\b|\bwest\b|203\.0\.113\.7", lambda match: swapped[match[0]], text)
 
 
 def is_well(cluster, gateway):
     """Whether all conditions of a Gateway are true."""
-    found = cluster.api.admin.get(kube_object("Gateway", gateway, SYSTEM))
-    conditions = (found or {}).get("status", {}).get("conditions", ())
+    tree = cluster.api.admin.get(kube_object("Gateway", gateway, SYSTEM))
+    conditions = (tree or {}).get("status", {}).get("conditions", ())
     return bool(conditions) and all(each["status"] == "True" for each in conditions)
 
 
 def problem_of(cluster, gateway):
     """What peerd says on a Gateway that is not as it should be."""
-    found = cluster.api.admin.get(kube_object("Gateway", gateway, SYSTEM))
-    conditions = {each["type"]: each["message"] for each in found["status"]["conditions"]}
+    tree = cluster.api.admin.get(kube_object("Gateway", gateway, SYSTEM))
+    conditions = {each["type"]: each["message"] for each in tree["status"]["conditions"]}
     return conditions.get("peering.peerd.io/Problem", "")
 
 
@@ -173,11 +173,11 @@ async def answers(ends, host, expected):
 
 async def test_readme_installs_two_clusters_and_a_gateway_gets_another_address(two_api_servers, clusters):
     """They answer each other. Then a gateway's Service is deleted; the link says that it is outdated."""
-    found = await install_by_readme(two_api_servers, clusters)
-    (east, in_east), (west, there) = found["east"], found["west"]
+    installed = await install_by_readme(two_api_servers, clusters)
+    (east, in_east), (west, there) = installed["east"], installed["west"]
     share = README[-1]
-    made = in_east.directory / "certs"
-    of_east, of_west = clusters.ends("east", east, made), clusters.ends("west", west, made)
+    certs = in_east.directory / "certs"
+    of_east, of_west = clusters.ends("east", east, certs), clusters.ends("west", west, certs)
     of_west.serve("reviews")
     of_east.serve("ratings")
     output = there.run(in_west(commands(share)))
@@ -231,10 +231,10 @@ async def move_node_port(east, in_east, west, there):
 
     def port():
         """The node port of the control plane, if the gateway has one."""
-        found = east.api.admin.get(kube_object("Service", "istio-eastwest", SYSTEM))
-        if found is None or found["spec"]["type"] != "NodePort":
+        service = east.api.admin.get(kube_object("Service", "istio-eastwest", SYSTEM))
+        if service is None or service["spec"]["type"] != "NodePort":
             return ""
-        return next(str(each["nodePort"]) for each in found["spec"]["ports"] if each["port"] == 15012)
+        return next(str(each["nodePort"]) for each in service["spec"]["ports"] if each["port"] == 15012)
 
     in_east.run(f"{helm} --set 'eastwest.dataplaneServiceTypes={{nodeport}}'")
     await asyncio.to_thread(east.until, port, "the gateway has a node port")
@@ -350,8 +350,8 @@ def test_other_values_start_too(api_server, clusters, values):
 
 def replicas(cluster, deployment, count):
     """Whether a Deployment is ready with so many Pods."""
-    found = cluster.api.admin.get(kube_object("Deployment", deployment, SYSTEM))
-    return found["spec"]["replicas"] == count and cluster.ready(deployment)
+    tree = cluster.api.admin.get(kube_object("Deployment", deployment, SYSTEM))
+    return tree["spec"]["replicas"] == count and cluster.ready(deployment)
 
 
 def stand_in(chart):
@@ -366,12 +366,12 @@ def stand_in(chart):
 
 def ours(api):
     """Kind and name of all that peerd or its charts made."""
-    found = set()
+    names = set()
     for path, tree in api.admin.everything():
         if "/events/" in path:
             continue  # they end by themselves
         managers = {each["manager"] for each in tree["metadata"].get("managedFields", ())}
         labels = tree["metadata"].get("labels", {})
         if "peerd" in managers or "peerd" in {labels.get("app.kubernetes.io/part-of"), labels.get("name")}:
-            found.add("/".join(path.split("/")[-2:]))
-    return found
+            names.add("/".join(path.split("/")[-2:]))
+    return names

@@ -69,8 +69,8 @@ async def test_the_pages_commands_connect_a_machine(two_api_servers, clusters, t
     """From nothing to the first call, and back."""
     async with AsyncExitStack() as stack:
         if ZTUNNEL:
-            found = await install_by_readme(two_api_servers, clusters)
-            (east, shell), (west, _) = found["east"], found["west"]
+            installed = await install_by_readme(two_api_servers, clusters)
+            (east, shell), (west, _) = installed["east"], installed["west"]
             in_the_east, in_the_west = (
                 Ambient(Path(ZTUNNEL), each, name) for each, name in ((east, "east"), (west, "west"))
             )

@@ -59,10 +59,10 @@ spec:
 
 async def test_envoy_gateway_reaches_other_clusters(two_api_servers, clusters):
     """Call from outside the mesh. Once the gateway's own cluster has a Pod, it answers."""
-    found = await install_by_readme(two_api_servers, clusters)
-    meshes = [Ambient(ZTUNNEL, found[name][0], name) for name in ("east", "west")]
+    installed = await install_by_readme(two_api_servers, clusters)
+    meshes = [Ambient(ZTUNNEL, installed[name][0], name) for name in ("east", "west")]
     try:
-        await asyncio.to_thread(_call, meshes, found)
+        await asyncio.to_thread(_call, meshes, installed)
     finally:
         for mesh in meshes:
             mesh.close()
@@ -92,8 +92,8 @@ def _install(shell):
     )
 
 
-def _call(meshes, found):
-    (east, in_east), _ = found["east"], found["west"]
+def _call(meshes, installed):
+    (east, in_east), _ = installed["east"], installed["west"]
     in_the_east, in_the_west = meshes
     in_the_west.serve("reviews", **{"solo.io/service-scope": "global"})
     outside = in_the_west.pod("web", "front")

@@ -106,11 +106,11 @@ def table(mode):
     lines = text.partition(f"\n| `{mode}` |")[2].partition("\n\n")[0].splitlines()
     head, _, *rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
     assert head == list(CALLEES)
-    found = {}
+    by_caller = {}
     for callers, *cells in rows:
-        found |= {caller: dict(zip(head, cells, strict=True)) for caller in callers.split(", ")}
-    assert found.keys() == {"ztunnel", "waypoint", "ingress", "sidecar"}
-    return found
+        by_caller |= {caller: dict(zip(head, cells, strict=True)) for caller in callers.split(", ")}
+    assert by_caller.keys() == {"ztunnel", "waypoint", "ingress", "sidecar"}
+    return by_caller
 
 
 def waypoint(name="waypoint", path="/admin"):
@@ -126,8 +126,8 @@ def apply(shell, *manifests):
 def _definitions():
     """Return the directory with the Gateway API's CustomResourceDefinitions."""
     command = ["go", "list", "-m", "-f", "{{.Dir}}", "sigs.k8s.io/gateway-api"]
-    found = subprocess.run(command, cwd=ISTIO, capture_output=True, text=True, check=True)
-    return Path(found.stdout.strip()) / "config/crd/standard"
+    done = subprocess.run(command, cwd=ISTIO, capture_output=True, text=True, check=True)
+    return Path(done.stdout.strip()) / "config/crd/standard"
 
 
 def check(caller, call, expected):
@@ -137,10 +137,10 @@ def check(caller, call, expected):
             name for kind, names in CALLEES.items() for name in names if (expected[kind] == "works") is works
         ]
         with ThreadPoolExecutor(len(NAMES)) as pool:
-            for name, found in zip(
+            for name, answer in zip(
                 names, pool.map(partial(_answer, caller, call, works), names), strict=True
             ):
-                assert (found == f"{name} in west") is works, f"{caller} calls {name}: {found}"
+                assert (answer == f"{name} in west") is works, f"{caller} calls {name}: {answer}"
 
 
 def _answer(caller, call, works, name):
@@ -163,20 +163,20 @@ async def test_who_reaches_whom(two_api_servers, clusters, mode):
     istio = Istio(ISTIO, ISTIO / "out", _definitions(), mode)
     meshes: list[Ambient] = []
     try:
-        found = await install_by_readme(two_api_servers, clusters, istio)
+        installed = await install_by_readme(two_api_servers, clusters, istio)
         control_plane = "peerd" if mode == "split" else "istiod"
-        meshes += [Ambient(ZTUNNEL, found[name][0], name, control_plane) for name in ("east", "west")]
-        await asyncio.to_thread(_call, mode, meshes, found)
+        meshes += [Ambient(ZTUNNEL, installed[name][0], name, control_plane) for name in ("east", "west")]
+        await asyncio.to_thread(_call, mode, meshes, installed)
     finally:
         for mesh in meshes:
             mesh.close()
         istio.close()
 
 
-def _call(mode, meshes, found):
-    (east, in_east), (west, there) = found["east"], found["west"]
+def _call(mode, meshes, installed):
+    (east, in_east), (west, there) = installed["east"], installed["west"]
     in_the_east, in_the_west = meshes
-    said = table(mode)
+    documented = table(mode)
     there.run(
         "helm upgrade peering manifests/charts/peering --namespace istio-system --reuse-values"
         " --set eastwest.sidecars=true"
@@ -207,7 +207,7 @@ def _call(mode, meshes, found):
 
     callers = {"ztunnel": by_name, "ingress": by_ingress, "sidecar": by_sidecar}
     for caller in (*callers, "ztunnel"):  # it must still be so after a while
-        check(caller, callers[caller], said[caller])
+        check(caller, callers[caller], documented[caller])
     reasons = {name: condition(there, name) for name in NAMES}
     reached = "InMesh" if mode == "split" else "Waypoint"
     expected = {"plain": "InMesh", "reviews": reached, "side": "Sidecars", "old": "Sidecars"}
@@ -219,7 +219,7 @@ def _call(mode, meshes, found):
         _until(
             partial(_goes_through_waypoint, in_the_east, by_name, name), f"{name} has the caller's waypoint"
         )
-    check("waypoint", by_name, said["waypoint"])
+    check("waypoint", by_name, documented["waypoint"])
     if mode == "split":
         in_east.run(f"kubectl delete service {' '.join(NAMES)} --namespace shop")
         there.run("kubectl label service side old bare --namespace shop istio.io/use-waypoint=waypoint")

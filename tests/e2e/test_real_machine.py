@@ -64,16 +64,16 @@ class Site:
         self.machines = {}
         for number, name in ((5, "legacy"), (6, "other")):
             ports = (objects.Port("http", 80, 8080),)
-            made = objects.Machine("shop", name, f"203.0.113.{number}", name, "", ports)
-            for kind, tree in objects_of(made, "cluster.local", ("istio-system", "peerd")):
+            vm = objects.Machine("shop", name, f"203.0.113.{number}", name, "", ports)
+            for kind, tree in objects_of(vm, "cluster.local", ("istio-system", "peerd")):
                 if kind.kind in {"Namespace", "WorkloadEntry", "ServiceEntry"}:
                     key = f"{kind.kind} {tree['metadata']['name']}"
                     trees[key] = {"apiVersion": kind.api_version, "kind": kind.kind, **tree}
             (root / name).mkdir()
-            machine = self.machines[name] = Machine(self._internet, made.address, Path(ZTUNNEL), root / name)
+            machine = self.machines[name] = Machine(self._internet, vm.address, Path(ZTUNNEL), root / name)
             stack.callback(machine.close)
             access = Access(f"{CONTROL_PLANE}:15012", (root / "certs/root-cert.pem").read_text(), "")
-            write_folder(machine.root / "etc/ztunnel", files_of(made, OVERVIEW, access))
+            write_folder(machine.root / "etc/ztunnel", files_of(vm, OVERVIEW, access))
             machine.run("systemctl link /etc/ztunnel/*.service /etc/ztunnel/*.timer")
         (root / "objects").mkdir()
         (root / "objects/all.yaml").write_text(yaml.safe_dump_all(trees.values()))
@@ -138,9 +138,9 @@ def test_expired_and_foreign_tokens_are_refused(site):
         ("bank/legacy", 60, "authorization failed"),
     ):
         site.token("legacy", account, seconds)
-        said = site.machines["legacy"].run(_TRY).stdout
-        assert reason in said, said[-3000:]
-        assert "marking server ready" not in said
+        output = site.machines["legacy"].run(_TRY).stdout
+        assert reason in output, output[-3000:]
+        assert "marking server ready" not in output
 
 
 def test_a_renewed_token_goes_on_without_a_dropped_connection(site, tmp_path):

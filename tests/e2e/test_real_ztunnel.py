@@ -27,8 +27,8 @@ async def test_pods_call_each_other_through_real_ztunnels(two_api_servers, clust
 
     Pods also call the name that a ServiceExport adds.
     """
-    found = await install_by_readme(two_api_servers, clusters)
-    (east, _), (west, _) = found["east"], found["west"]
+    installed = await install_by_readme(two_api_servers, clusters)
+    (east, _), (west, _) = installed["east"], installed["west"]
     meshes = [Ambient(Path(ZTUNNEL), east, "east"), Ambient(Path(ZTUNNEL), west, "west")]
     try:
         in_the_east, in_the_west = meshes
@@ -74,8 +74,8 @@ while True:
 
 async def test_a_drained_cluster_keeps_its_open_connections(two_api_servers, clusters, tmp_path):
     """New connections go to the other cluster, and back when that one has no Pod any more."""
-    found = await install_by_readme(two_api_servers, clusters)
-    (east, _), (west, there) = found["east"], found["west"]
+    installed = await install_by_readme(two_api_servers, clusters)
+    (east, _), (west, there) = installed["east"], installed["west"]
     meshes = in_the_east, in_the_west = (
         Ambient(Path(ZTUNNEL), east, "east"),
         Ambient(Path(ZTUNNEL), west, "west"),
@@ -103,9 +103,9 @@ async def test_a_drained_cluster_keeps_its_open_connections(two_api_servers, clu
         (tmp_path / "done").touch()
         ended = await staying
         assert ended.returncode == 0, ended.stderr
-        said = ended.stdout.splitlines()
-        assert set(said) == {"reviews in west"}
-        assert len(said) > 20
+        replies = ended.stdout.splitlines()
+        assert set(replies) == {"reviews in west"}
+        assert len(replies) > 20
 
         east.api.admin.delete({**_POD, "metadata": {"name": own.name, "namespace": "shop"}})
         await answers("reviews in west")

@@ -93,8 +93,8 @@ async def test_an_upgrade_and_a_rollback_lose_no_request(two_api_servers, cluste
     monkeypatch.setattr(
         test_installed, "README", [each.replace("--set clusterId=", works) for each in README]
     )
-    found = await install_by_readme(two_api_servers, clusters)
-    (east, in_east), (west, there) = found["east"], found["west"]
+    installed = await install_by_readme(two_api_servers, clusters)
+    (east, in_east), (west, there) = installed["east"], installed["west"]
     meshes = in_the_east, in_the_west = [
         Ambient(Path(ZTUNNEL), east, "east"),
         Ambient(Path(ZTUNNEL), west, "west"),
@@ -128,9 +128,9 @@ async def test_an_upgrade_and_a_rollback_lose_no_request(two_api_servers, cluste
             await asyncio.to_thread(wait_for_image, cluster, False)
         await asyncio.sleep(10)
         done.touch()
-        for said in await asyncio.gather(*calling):
-            print(said)
-            *failures, count = said.splitlines()
+        for output in await asyncio.gather(*calling):
+            print(output)
+            *failures, count = output.splitlines()
             assert not failures
             assert int(count.split()[0]) > 100
     finally:

@@ -59,9 +59,9 @@ class Mesh:
 
 @pytest.fixture
 async def mesh(tmp_path):
-    found = Mesh(tmp_path)
-    yield found
-    await found.close()
+    clusters = Mesh(tmp_path)
+    yield clusters
+    await clusters.close()
 
 
 @pytest.fixture(scope="module")

@@ -27,8 +27,8 @@ def test_alerts_name_pages_where_the_project_is_published():
     """Without an address, they have the path inside the project."""
     for url, start in (("", "docs/"), ("https://example.com/peerd", "https://example.com/peerd/docs/")):
         values = {"prometheusRule": {"create": True, "docsUrl": url}}
-        made = template("peerd", values, namespace="istio-system")
-        (rule,) = (each for each in made if each["kind"] == "PrometheusRule")
+        rendered = template("peerd", values, namespace="istio-system")
+        (rule,) = (each for each in rendered if each["kind"] == "PrometheusRule")
         links = {each["annotations"]["runbook_url"] for each in rule["spec"]["groups"][0]["rules"]}
         assert f"{start}checks.md#peers" in links
         assert all(link.startswith(start) for link in links)

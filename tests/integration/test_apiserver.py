@@ -24,11 +24,11 @@ def test_an_object_is_created_with_its_status(api_server):
     """The server sets defaults, uid and times."""
     api_server.admin.create(SHOP)
     api_server.admin.create(POD)
-    found = api_server.admin.get(POD)
-    assert found is not None
-    assert found["status"]["podIP"] == "10.0.0.1"
-    assert found["metadata"]["uid"] != "not-taken"
-    assert found["spec"]["restartPolicy"] == "Always"
+    pod = api_server.admin.get(POD)
+    assert pod is not None
+    assert pod["status"]["podIP"] == "10.0.0.1"
+    assert pod["metadata"]["uid"] != "not-taken"
+    assert pod["spec"]["restartPolicy"] == "Always"
 
 
 def test_the_next_test_finds_nothing_of_this_one(api_server):
@@ -93,9 +93,9 @@ def test_binaries_of_envtest_are_taken_where_they_are_named(api_binaries, tmp_pa
     directory = assets(tmp_path / "assets", api_binaries)
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(directory))
     monkeypatch.setenv("PEERD_CRDS", str(api_binaries.crds))
-    found = find()
-    assert found.etcd == (str(directory / "etcd"),)
-    assert found.kube_apiserver == (str(directory / "kube-apiserver"),)
+    binaries = find()
+    assert binaries.etcd == (str(directory / "etcd"),)
+    assert binaries.kube_apiserver == (str(directory / "kube-apiserver"),)
 
 
 @pytest.mark.parametrize("missing", ["etcd", "kube-apiserver"])

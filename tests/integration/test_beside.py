@@ -44,13 +44,13 @@ class East(BesideCluster):
         """Wait until exactly these exist. Names may end in `*`."""
 
         def there():
-            found = self.written()
-            names = {short(key) for key in found}
+            trees = self.written()
+            names = {short(key) for key in trees}
             assert names == wanted, f"there: {sorted(names)}"
-            return found or {"nothing": {}}
+            return trees or {"nothing": {}}
 
-        found: dict[str, dict[str, Any]] = await self.until(there, seconds, f"{sorted(wanted)} written")
-        return found
+        trees: dict[str, dict[str, Any]] = await self.until(there, seconds, f"{sorted(wanted)} written")
+        return trees
 
 
 @pytest.fixture
@@ -100,14 +100,14 @@ async def test_imports_are_written_and_go(clusters):
     for each in (OUR_CLASS, THEIR_CLASS):
         east.api.admin.create(each)
     _, replica = await asyncio.gather(west.start("west-0"), east.start("east-0"))
-    found = await east.until_written({ENTRY, ENDPOINTS})
-    entry = found[ENTRY]["spec"]
+    written = await east.until_written({ENTRY, ENDPOINTS})
+    entry = written[ENTRY]["spec"]
     assert entry["hosts"] == ["reviews.shop.mesh.internal"]
     assert entry["workloadSelector"] == {"labels": {"app": "reviews"}}
     assert entry["subjectAltNames"] == ["spiffe://cluster.local/ns/shop/sa/reviews"]
     assert "addresses" not in entry, "addresses are istiod's to give (D28)"
-    assert "status" not in found[ENTRY]
-    (endpoints,) = (tree["spec"] for key, tree in found.items() if short(key) == ENDPOINTS)
+    assert "status" not in written[ENTRY]
+    (endpoints,) = (tree["spec"] for key, tree in written.items() if short(key) == ENDPOINTS)
     assert (endpoints["network"], endpoints["weight"]) == ("west-net", 3)
     assert "address" not in endpoints
 
@@ -139,8 +139,8 @@ async def test_flags_decide_where_entries_lie(clusters):
     east.istiod.rolled_out()
     east.service("reviews", "20.1", 1, labels=GLOBAL)
     _, replica = await asyncio.gather(west.start("west-0"), east.start("east-0"))
-    found = await east.until_written(AWAY)
-    for tree in found.values():
+    written = await east.until_written(AWAY)
+    for tree in written.values():
         assert "app" not in tree["metadata"]["labels"], "no label that a Service selects (D41)"
         assert "app" not in tree["spec"].get("workloadSelector", {}).get("labels", {})
     problems = await replica.debug("diagnostics")
@@ -208,15 +208,15 @@ def _service(name):
 
 def _accepted(east, manifest):
     """Return the status of condition Accepted."""
-    found = east.api.admin.get(manifest) or {}
-    conditions = found.get("status", {}).get("conditions", ())
+    tree = east.api.admin.get(manifest) or {}
+    conditions = tree.get("status", {}).get("conditions", ())
     return next((each["status"] for each in conditions if each["type"] == "Accepted"), "Unknown")
 
 
 def _conditions(east, service):
-    found = east.api.admin.get(service)
-    assert found is not None
-    return found.get("status", {}).get("conditions", ())
+    tree = east.api.admin.get(service)
+    assert tree is not None
+    return tree.get("status", {}).get("conditions", ())
 
 
 async def _metrics(replica):

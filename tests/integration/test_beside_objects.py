@@ -33,7 +33,7 @@ class Written:
 
     async def bring(self, generated):
         """Write the difference to the earlier objects."""
-        changed = [key for key, found in generated.items() if self._before.get(key) != found]
+        changed = [key for key, obj in generated.items() if self._before.get(key) != obj]
         gone = self._before.keys() - generated.keys()
         self.objects.update(
             [*((key, generated[key]) for key in changed), *((key, None) for key in sorted(gone))]
@@ -51,22 +51,22 @@ class Written:
         """Return the objects of the API server by `<Kind>/<namespace>/<name>`, with the fields that peerd
         sets.
         """
-        found = {}
+        trees = {}
         for kind in RESOURCES:
             for tree in self._server.admin.items(RESOURCES[kind].api_version, kind):
                 meta = tree["metadata"]
                 kept = {part: meta[part] for part in ("namespace", "name", "labels", "annotations")}
-                found[f"{kind}/{meta['namespace']}/{meta['name']}"] = {
+                trees[f"{kind}/{meta['namespace']}/{meta['name']}"] = {
                     "metadata": kept, "spec": tree["spec"]
                 }  # fmt: skip
-        return found
+        return trees
 
 
 @pytest.fixture
 async def transport(api_server):
-    found = await connect(api_server.kubeconfig())
-    yield found
-    await found.close()
+    connection = await connect(api_server.kubeconfig())
+    yield connection
+    await connection.close()
 
 
 def _namespaces(server, generated):

@@ -19,9 +19,9 @@ THEIRS = {"hosts": ["example.com"], "ports": [{"number": 80, "name": "http"}], "
 
 
 def west_with(pods, name="west", app="reviews"):
-    found = Cluster(name, [system(name), service(app, GLOBAL)])
-    found.apply([_pod(app, number) for number in range(pods)])
-    return found
+    west = Cluster(name, [system(name), service(app, GLOBAL)])
+    west.apply([_pod(app, number) for number in range(pods)])
+    return west
 
 
 def _pod(app, number):
@@ -190,11 +190,11 @@ async def test_changed_pods_are_written_at_the_stated_pace(either_api):
     await rig.work(15)
     assert len(rig.api.writes) - before == 1000
     assert rig.now - began <= 25
-    assert _entries(rig) == {found.name for _, found in map(_flat, range(500, 1000))}
+    assert _entries(rig) == {entry.name for _, entry in map(_flat, range(500, 1000))}
 
 
 def _flat(number):
-    found = GeneratedWorkloadEntry(
+    entry = GeneratedWorkloadEntry(
         namespace="shop",
         name=f"autogenflat.west.shop.reviews-{number}.0123456789ab",
         cluster="west",
@@ -203,4 +203,4 @@ def _flat(number):
         labels=(("app", "reviews"),),
         address=f"10.8.{number // 250}.{number % 250 + 1}",
     )
-    return f"WorkloadEntry/shop/{found.name}", found
+    return f"WorkloadEntry/shop/{entry.name}", entry

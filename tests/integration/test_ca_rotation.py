@@ -116,12 +116,12 @@ def _address(ztunnel):
 
 @pytest.fixture
 async def mesh(tmp_path):
-    made = Mesh(tmp_path, new_root())
-    await made.start()
-    yield made
-    for peer, _ in made.peers:
+    clusters = Mesh(tmp_path, new_root())
+    await clusters.start()
+    yield clusters
+    for peer, _ in clusters.peers:
         await peer.stop()
-    await made.close()
+    await clusters.close()
 
 
 async def _connect(mesh):

@@ -102,11 +102,11 @@ def arguments(objects):
     command, *args = container["args"]
     assert command == "serve"
     given = (argument.removeprefix("--").split("=", 1) for argument in args)
-    found = {name.replace("-", "_"): value for name, value in given}
+    options = {name.replace("-", "_"): value for name, value in given}
     # The Pod itself says where it runs, so this stays true if the Deployment moves.
     (place,) = (each for each in container["env"] if each["name"] == "PEERD_SYSTEM_NAMESPACE")
     assert place["valueFrom"] == {"fieldRef": {"fieldPath": "metadata.namespace"}}
-    return found | {"system_namespace": deployment["metadata"]["namespace"]}
+    return options | {"system_namespace": deployment["metadata"]["namespace"]}
 
 
 def test_charts_are_linted_strictly():
@@ -140,10 +140,10 @@ def test_the_api_server_takes_the_other_words_of_a_choice(charts_cluster, name, 
 def test_the_sizing_page_has_the_resources_of_each_size(size):
     objects = template("peerd", with_values({"size": size}), namespace=SYSTEM)
     deployment = next(each for each in objects if each["kind"] == "Deployment")
-    found = deployment["spec"]["template"]["spec"]["containers"][0]["resources"]
-    asked = found["requests"]
+    resources = deployment["spec"]["template"]["spec"]["containers"][0]["resources"]
+    asked = resources["requests"]
     row = next(line for line in SIZING.read_text().splitlines() if line.startswith(f"| `{size}` |"))
-    assert row.endswith(f"| {asked['cpu']} | {asked['memory']} | {found['limits']['memory']} |")
+    assert row.endswith(f"| {asked['cpu']} | {asked['memory']} | {resources['limits']['memory']} |")
 
 
 def _closed(schema, path=()):
@@ -216,15 +216,15 @@ def test_what_is_made_is_what_the_modes_are():
     "name", ["mode", "clusterId", "network", "trustDomain", "clusterDomain", "revision", "settings"]
 )
 def test_the_control_plane_takes_its_arguments(name):
-    made = template("peerd", with_values({name: OTHER[name]}), namespace=SYSTEM)
-    given = arguments(made)
+    rendered = template("peerd", with_values({name: OTHER[name]}), namespace=SYSTEM)
+    given = arguments(rendered)
     assert set(given) <= {setting.field for setting in SETTINGS}
     config = resolve(given, {}, None)
     assert config.source == "kube"
     expected = OTHER["settings"] if name == "settings" else {_option(name): OTHER[name]}
     for option, value in expected.items():
-        found = getattr(config, option.replace("-", "_"))
-        assert found == (tuple(value) if isinstance(value, list) else value)
+        actual = getattr(config, option.replace("-", "_"))
+        assert actual == (tuple(value) if isinstance(value, list) else value)
 
 
 def _option(value_name):
@@ -259,7 +259,7 @@ def test_settings_are_the_options_that_have_no_value_of_their_own():
 
 
 @pytest.mark.parametrize(
-    ("chart", "values", "said"),
+    ("chart", "values", "message"),
     [
         ("peerd", {"mode": "besides"}, "mode"),
         ("peerd", {"clusterID": "east"}, "clusterID"),
@@ -270,9 +270,9 @@ def test_settings_are_the_options_that_have_no_value_of_their_own():
         ("peering", {"remote": {"items": [{"nodePort": 1}]}}, "nodePort"),
     ],
 )
-def test_wrong_values_are_refused_by_name(chart, values, said):
+def test_wrong_values_are_refused_by_name(chart, values, message):
     """helm names the misspelt or missing value."""
-    with pytest.raises(HelmError, match=said):
+    with pytest.raises(HelmError, match=message):
         template(chart, values, namespace=SYSTEM)
 
 
@@ -318,13 +318,13 @@ def test_the_control_plane_starts_where_system_priorities_need_a_quota(new_api_s
     flags = [f"--admission-control-config-file={admission}"]
     admin = new_api_server(flags=flags, with_crds=False).admin
     admin.create(kube_object("Namespace", SYSTEM))
-    made = by_name(template("peerd", {}, namespace=SYSTEM))
-    template_ = made["Deployment", "peerd"]["spec"]["template"]
+    objects = by_name(template("peerd", {}, namespace=SYSTEM))
+    template_ = objects["Deployment", "peerd"]["spec"]["template"]
     metadata = {**template_["metadata"], "name": "peerd-1", "namespace": SYSTEM}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template_["spec"]}
     with pytest.raises(ApiFailure, match="system-cluster-critical"):
         admin.create(pod)
-    quota = admin.create(made["ResourceQuota", "peerd"])
+    quota = admin.create(objects["ResourceQuota", "peerd"])
     # as the controller of quotas does
     admin.set_status(quota, {"hard": quota["spec"]["hard"], "used": {"pods": "0"}})
     admin.create(pod)

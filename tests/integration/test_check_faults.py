@@ -26,28 +26,28 @@ async def pair(module_api_servers, tmp_path_factory):
         await pair.close()
 
 
-@pytest.mark.parametrize("fault", FAULTS, ids=[fault.made.__name__ for fault in FAULTS])
+@pytest.mark.parametrize("fault", FAULTS, ids=[fault.inject.__name__ for fault in FAULTS])
 async def test_each_fault_is_named_with_its_object_and_fix(pair, fault):
     """A warning is no error."""
 
     def named(report):
         return fault.named_in(report) and (fault.level is Level.ERROR or not report.count(Level.ERROR))
 
-    async with fault.made(pair):
+    async with fault.inject(pair):
         await pair.until(named, dial=fault.check in {"control", "data"})
 
 
 async def test_faults_of_several_objects_are_all_named(pair):
     async with AsyncExitStack() as stack:
         for fault in TOGETHER:
-            await stack.enter_async_context(fault.made(pair))
+            await stack.enter_async_context(fault.inject(pair))
         await pair.until(lambda report: all(fault.named_in(report) for fault in TOGETHER), dial=False)
 
 
 async def test_a_working_pair_is_fine(pair):
     """This also holds after all faults were undone."""
-    found = await pair.until_fine()
-    assert found.count(Level.UNKNOWN) == 0, "\n".join(report.text(found, symbols=False, short=True))
+    checked = await pair.until_fine()
+    assert checked.count(Level.UNKNOWN) == 0, "\n".join(report.text(checked, symbols=False, short=True))
 
 
 async def run(pair, *arguments):
@@ -74,7 +74,7 @@ async def test_the_command_says_the_same_by_its_exit_code(pair, tmp_path):
     assert "serving_peers" in written["2-west/logs/west-0.txt"]
     assert "Not included" not in written["README.md"]
     assert not [name for name, text in written.items() if "PRIVATE KEY" in text or "eyJ" in text]
-    async with FAULTS[0].made(pair):
+    async with FAULTS[0].inject(pair):
         code, output = await run(pair, "--contexts", "east,west", "-o", "json", "--only", "control")
         (east, west) = json.loads(output)["categories"]
         assert (code, east["checks"][0]["result"], west["checks"][0]["result"]) == (1, "error", "success")
@@ -90,8 +90,8 @@ async def test_the_command_says_the_same_by_its_exit_code(pair, tmp_path):
 @pytest.mark.parametrize("variant", [host_names, flat_network])
 async def test_other_valid_links_are_fine(pair, variant):
     async with variant(pair):
-        found = await pair.until_fine()
-        assert found.count(Level.UNKNOWN) == 0
+        checked = await pair.until_fine()
+        assert checked.count(Level.UNKNOWN) == 0
 
 
 async def test_a_user_with_few_rights_gets_no_errors(pair):
@@ -109,5 +109,5 @@ async def test_one_cluster_can_be_checked_before_it_is_linked(pair):
 
 async def test_faults_that_peerd_notices_at_its_start(pair):
     """This is the last test of this file, because the pair does not work after it."""
-    async with AFTER_RESTART[0].made(pair):
-        await pair.until(lambda found: all(fault.named_in(found) for fault in AFTER_RESTART), dial=False)
+    async with AFTER_RESTART[0].inject(pair):
+        await pair.until(lambda checked: all(fault.named_in(checked) for fault in AFTER_RESTART), dial=False)

@@ -29,8 +29,8 @@ async def kubelet(api_server, tmp_path, certificates):
         (f"istio-system/peerd-{number}", 15014): int(replica.bound["--http-addr"].rpartition(":")[2])
         for number, replica in enumerate(replicas)
     }
-    async with Kubelet(api_server, ports) as found:
-        yield found
+    async with Kubelet(api_server, ports) as server:
+        yield server
     for replica in replicas:
         await replica.close()
 

@@ -48,8 +48,8 @@ ALL = [(page, words) for page in PAGES for words in commands(page)]
 
 def of(program):
     """Return the commands of one program, each once."""
-    found = {shlex.join(words): (page, words) for page, words in ALL if words[0] == program}
-    return [pytest.param(words, id=f"{page}: {' '.join(words[1:4])}") for page, words in found.values()]
+    unique = {shlex.join(words): (page, words) for page, words in ALL if words[0] == program}
+    return [pytest.param(words, id=f"{page}: {' '.join(words[1:4])}") for page, words in unique.values()]
 
 
 @pytest.fixture(scope="module")
@@ -98,10 +98,10 @@ def test_readme_looks_at_the_link_that_it_makes(home):
     """The chart makes that Gateway with the values on the page."""
     (install,) = [words for words in commands("README.md") if words[:3] == ["helm", "install", "peering"]]
     values = yaml.safe_load((home / install[-1]).read_text())
-    made = by_name(template("peering", values, namespace=SYSTEM))
+    objects = by_name(template("peering", values, namespace=SYSTEM))
     described = [words[3] for words in commands("README.md") if words[2:3] == [_GATEWAYS]]
     assert described
-    assert all(("Gateway", name) in made for name in described)
+    assert all(("Gateway", name) in objects for name in described)
 
 
 @pytest.mark.parametrize("words", of("kubectl"))
@@ -148,14 +148,14 @@ _MENTIONED = re.compile(r"`(peerd [a-z][^`]*)`")
 def test_every_peerd_command_that_is_mentioned_exists(page):
     """This includes commands in running text, with their flags."""
     text = (ROOT / page).read_text("utf-8")
-    said = [shlex.split(each.replace("\n", " ").replace("…", "")) for each in _MENTIONED.findall(text)]
-    for words in [*said, *(words for words in commands(page) if words[0] == "peerd")]:
+    mentioned = [shlex.split(each.replace("\n", " ").replace("…", "")) for each in _MENTIONED.findall(text)]
+    for words in [*mentioned, *(words for words in commands(page) if words[0] == "peerd")]:
         command: click.Command = main
         rest = words[1:]
         while isinstance(command, click.Group) and rest and not rest[0].startswith("-"):
-            found = command.get_command(click.Context(command), rest[0])
-            assert found is not None, f"{page}: {shlex.join(words)}"
-            command, rest = found, rest[1:]
+            subcommand = command.get_command(click.Context(command), rest[0])
+            assert subcommand is not None, f"{page}: {shlex.join(words)}"
+            command, rest = subcommand, rest[1:]
         known = {option for each in command.params for option in each.opts} | {"--help"}
         for flag in (word.partition("=")[0] for word in rest if word.startswith("--")):
             assert flag in known, f"{page}: {shlex.join(words)}: no {flag}"

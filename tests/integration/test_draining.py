@@ -28,15 +28,15 @@ spec:
 @pytest.fixture
 async def clusters(tmp_path, certificates):
     """Return east, which calls `reviews`. West and north have twenty Pods each."""
-    found = {
+    by_name = {
         name: Cluster(name, tmp_path / name, certificates, port)
         for name, port in zip(("east", "west", "north"), unused_ports(3), strict=True)
     }
     for name in ("west", "north"):
-        found[name].service("reviews", 20)
-        found["east"].link(name, found[name].peer_port)
-    yield found
-    for cluster in found.values():
+        by_name[name].service("reviews", 20)
+        by_name["east"].link(name, by_name[name].peer_port)
+    yield by_name
+    for cluster in by_name.values():
         await cluster.close()
 
 
@@ -59,8 +59,8 @@ async def test_an_annotation_takes_traffic_away_from_a_cluster_and_gives_it_back
 
     async def until(share, what):
         def reached():
-            found = connections(client) if client.remote(f"shop/{HOST}") else Counter()
-            return bool(found["north"]) and abs(found["west"] / found.total() - share) < 0.015
+            counts = connections(client) if client.remote(f"shop/{HOST}") else Counter()
+            return bool(counts["north"]) and abs(counts["west"] / counts.total() - share) < 0.015
 
         await client.until(reached, PATIENCE, what)
 

@@ -29,13 +29,13 @@ CONNECT = [(":method", "CONNECT"), (":authority", NAME)]
 async def gateway(tmp_path):
     """Return a gateway with a Pod behind one name, and nothing behind another."""
     block = address_block()
-    found = StaticEnvoy(tmp_path, {NAME: [f"{block}.10"], DEAD: [f"{block}.11"]})
+    envoy = StaticEnvoy(tmp_path, {NAME: [f"{block}.10"], DEAD: [f"{block}.11"]})
     pod = await asyncio.start_server(lambda _reader, writer: writer.close(), f"{block}.10", 15008)
-    await found.start()
+    await envoy.start()
     try:
-        yield found
+        yield envoy
     finally:
-        await found.stop()
+        await envoy.stop()
         pod.close()
 
 

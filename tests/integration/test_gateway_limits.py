@@ -33,18 +33,18 @@ def lower(monkeypatch, module, name, value):
 async def running(directory, pods=1):
     """Return a gateway in front of a Pod."""
     block = address_block()
-    found = StaticEnvoy(directory, {NAME: [f"{block}.{number}" for number in range(10, 10 + pods)]})
+    envoy = StaticEnvoy(directory, {NAME: [f"{block}.{number}" for number in range(10, 10 + pods)]})
     receivers = [
-        Receiver((f"{block}.{number}", 15008), material(found.ca, REVIEWS), (NAME,), lambda request: request)
+        Receiver((f"{block}.{number}", 15008), material(envoy.ca, REVIEWS), (NAME,), lambda request: request)
         for number in range(10, 10 + pods)
     ]
     for receiver in receivers:
         await receiver.start()
-    await found.start()
+    await envoy.start()
     try:
-        yield found
+        yield envoy
     finally:
-        await found.stop()
+        await envoy.stop()
         for receiver in receivers:
             await receiver.stop()
 

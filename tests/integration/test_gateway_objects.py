@@ -33,43 +33,43 @@ def rights(api, where):
 async def cluster(api_server, mesh):
     """A cluster whose peerd runs gateways."""
     flags = ("--gateway-image=peerd:test", "--envoy-image=envoy:test", "--trust-domain=cluster.local")
-    found = await mesh.add("east", api_server, flags=(*flags, f"--gateway-namespaces={EDGE}"))
+    east = await mesh.add("east", api_server, flags=(*flags, f"--gateway-namespaces={EDGE}"))
     rights(api_server, EDGE)
-    await found.start("east-0")
-    return found
+    await east.start("east-0")
+    return east
 
 
 async def test_a_gateway_becomes_its_objects(cluster):
     """They are those of the recorded file, as the API server returned them."""
     story = GatewayStory(cluster)
-    await story.made(a_gateway("istio-eastwest"))
+    await story.create(a_gateway("istio-eastwest"))
     expected = {each["kind"]: each for each in yaml.safe_load_all((GOLDEN / "defaults.yaml").read_text())}
     for kind, tree in expected.items():
-        found = story.object(kind, "istio-eastwest")
-        assert found is not None
+        actual = story.object(kind, "istio-eastwest")
+        assert actual is not None
         tree["metadata"]["ownerReferences"][0]["uid"] = story.uid("istio-eastwest")
-        assert missing(tree, {"kind": kind, **found}) == []
+        assert missing(tree, {"kind": kind, **actual}) == []
 
 
-def missing(wanted, found, at=""):
-    """Return what *found* lacks of *wanted*. Additions of the API server do not matter."""
+def missing(wanted, actual, at=""):
+    """Return what *actual* lacks of *wanted*. Additions of the API server do not matter."""
     if isinstance(wanted, dict):
         return [
             each
             for key, value in wanted.items()
             for each in (
-                missing(value, found[key], f"{at}.{key}") if key in (found or {}) else [f"{at}.{key}"]
+                missing(value, actual[key], f"{at}.{key}") if key in (actual or {}) else [f"{at}.{key}"]
             )
         ]
     if isinstance(wanted, list):
-        if len(wanted) != len(found):
-            return [f"{at}: {len(found)} of {len(wanted)}"]
+        if len(wanted) != len(actual):
+            return [f"{at}: {len(actual)} of {len(wanted)}"]
         return [
             each
-            for number, pair in enumerate(zip(wanted, found, strict=True))
+            for number, pair in enumerate(zip(wanted, actual, strict=True))
             for each in missing(*pair, f"{at}[{number}]")
         ]
-    return [] if wanted == found else [f"{at}: {found!r}, not {wanted!r}"]
+    return [] if wanted == actual else [f"{at}: {actual!r}, not {wanted!r}"]
 
 
 async def test_changes_follow_and_an_edit_is_undone(cluster):
@@ -77,7 +77,9 @@ async def test_changes_follow_and_an_edit_is_undone(cluster):
     undone.
     """
     story = GatewayStory(cluster)
-    await story.made(a_gateway("istio-eastwest", parameters="edge"), {"service": "spec: {type: ClusterIP}\n"})
+    await story.create(
+        a_gateway("istio-eastwest", parameters="edge"), {"service": "spec: {type: ClusterIP}\n"}
+    )
     await story.until(
         lambda: story.object("Service", "istio-eastwest")["spec"]["type"] == "ClusterIP", "its type"
     )
@@ -110,7 +112,7 @@ async def test_changes_follow_and_an_edit_is_undone(cluster):
 async def test_roots_of_other_trust_domains_reach_the_gateway(cluster, tmp_path):
     """They go from the mesh configuration into the Deployment, and are removed again."""
     story = GatewayStory(cluster)
-    await story.made(a_gateway("istio-eastwest"))
+    await story.create(a_gateway("istio-eastwest"))
     theirs = ca_create.root_files(ca_create.make_root("other", time.time()))["root-cert.pem"].decode()
     mesh = kube_object(
         "ConfigMap",
@@ -123,13 +125,13 @@ async def test_roots_of_other_trust_domains_reach_the_gateway(cluster, tmp_path)
 
     def handed():
         deployment = story.object("Deployment", "istio-eastwest")
-        found = [
+        bundles = [
             json.loads(each["value"])
             for container in deployment["spec"]["template"]["spec"]["containers"]
             for each in container.get("env", ())
             if each["name"] == "PEERD_GATEWAY_TRUST_JSON"
         ]
-        return found[0] if found else None
+        return bundles[0] if bundles else None
 
     assert handed() is None
     cluster.api.admin.create(mesh)
@@ -141,7 +143,9 @@ async def test_roots_of_other_trust_domains_reach_the_gateway(cluster, tmp_path)
 async def test_bad_parameters_change_nothing_and_are_told(cluster):
     """The Gateway has the message. The running Deployment stays."""
     story = GatewayStory(cluster)
-    await story.made(a_gateway("istio-eastwest", parameters="edge"), {"deployment": "spec: {replicas: 3}\n"})
+    await story.create(
+        a_gateway("istio-eastwest", parameters="edge"), {"deployment": "spec: {replicas: 3}\n"}
+    )
     await story.until(lambda: story.object("Deployment", "istio-eastwest")["spec"]["replicas"] == 3, "three")
     story.parameters("edge", {"deployment": "spec: [", "service": "spec: {type: NodePort}\n"})
     await story.until(lambda: ("Accepted", "False") in story.conditions("istio-eastwest"), "not accepted")
@@ -160,8 +164,8 @@ async def test_bad_parameters_change_nothing_and_are_told(cluster):
 async def test_two_gateways_do_not_mix_and_each_goes_with_its_own(cluster):
     """This also holds if a Gateway is deleted while peerd does not run."""
     story = GatewayStory(cluster)
-    await story.made(a_gateway("one"))
-    await story.made(a_gateway("two"))
+    await story.create(a_gateway("one"))
+    await story.create(a_gateway("two"))
     story.delete("one")
     await story.until(lambda: not story.objects("one"), "the end of one")
     assert {each["kind"] for each in story.objects("two")} == KINDS - {"HorizontalPodAutoscaler"}
@@ -181,8 +185,8 @@ async def test_what_is_not_ours_is_left_alone(cluster):
     story = GatewayStory(cluster)
     cluster.api.admin.create(a_gateway("istio-eastwest"))
     await story.until(lambda: story.object("Service", "istio-eastwest"), "the Service")
-    found = story.object("Deployment", "istio-eastwest")
-    assert found["metadata"]["labels"] == {"app": "theirs"}
+    stored = story.object("Deployment", "istio-eastwest")
+    assert stored["metadata"]["labels"] == {"app": "theirs"}
     story.delete("istio-eastwest")
     await story.until(lambda: not story.object("Service", "istio-eastwest"), "the end of the Service")
     assert story.object("Deployment", "istio-eastwest") is not None
@@ -205,8 +209,8 @@ async def test_gateways_are_run_where_peerd_is_told_to(cluster):
     admin.create(lying_in(EDGE))
 
     def accepted(where):
-        found = admin.get(lying_in(where))
-        conditions = (found or {}).get("status", {}).get("conditions", ())
+        gateway = admin.get(lying_in(where))
+        conditions = (gateway or {}).get("status", {}).get("conditions", ())
         return next(
             (each for each in conditions if each["type"] == "Accepted" and each["reason"] != "Pending"), None
         )

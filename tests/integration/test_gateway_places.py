@@ -58,23 +58,23 @@ class West(GatewayCluster):
         """Return who answers a dozen requests in a row."""
         caller = Caller(replica.hbone, self.front, GATEWAY_IDENTITY, "east-net")
         try:
-            found = [await caller.request(host, REVIEWS, b"hello") for _ in range(12)]
+            replies = [await caller.request(host, REVIEWS, b"hello") for _ in range(12)]
         finally:
             await caller.close()
-        return {int(each.split()[1].rpartition(b".")[2]) for each in found}
+        return {int(each.split()[1].rpartition(b".")[2]) for each in replies}
 
     async def until(self, replica, wanted):
         """Wait until exactly these answer."""
-        found: set[int] = set()
+        reached: set[int] = set()
         try:
             async with asyncio.timeout(PATIENCE):
-                while found != wanted:
+                while reached != wanted:
                     try:
-                        found = await self.answers(replica)
+                        reached = await self.answers(replica)
                     except (HboneError, OSError):
                         await asyncio.sleep(0.05)
         except TimeoutError:
-            raise AssertionError(f"answered by {found}, not {wanted}") from None
+            raise AssertionError(f"answered by {reached}, not {wanted}") from None
 
 
 @pytest.fixture

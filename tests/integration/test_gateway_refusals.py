@@ -38,9 +38,9 @@ async def refused(west, authority_, material=None):
     """Return the status with which CONNECT is refused."""
     caller = Caller(west.replicas[0].hbone, material or west.front, GATEWAY_IDENTITY, "east-net")
     try:
-        with pytest.raises(RefusedError) as found:
+        with pytest.raises(RefusedError) as refusal:
             await caller.request(authority_, REVIEWS, b"hello")
-        return found.value.status
+        return refusal.value.status
     finally:
         await caller.close()
 
@@ -122,8 +122,8 @@ async def test_plain_http_and_no_certificate_are_refused_by_tls(west):
     writer.close()
     with contextlib.suppress(OSError):
         await writer.wait_closed()
-    found = await gateway.until_logged(route="tls")
-    assert "HTTPS_PROXY_REQUEST" in str(found[0]["reason"])
+    entries = await gateway.until_logged(route="tls")
+    assert "HTTPS_PROXY_REQUEST" in str(entries[0]["reason"])
 
     context = ssl.create_default_context(cadata=west.bundle().roots_pem.decode())
     context.check_hostname = False
@@ -136,8 +136,8 @@ async def test_plain_http_and_no_certificate_are_refused_by_tls(west):
     writer.close()
     with contextlib.suppress(OSError):
         await writer.wait_closed()
-    found = await gateway.until_logged(2, route="tls")
-    assert "PEER_DID_NOT_RETURN_A_CERTIFICATE" in str(found[1]["reason"])
+    entries = await gateway.until_logged(2, route="tls")
+    assert "PEER_DID_NOT_RETURN_A_CERTIFICATE" in str(entries[1]["reason"])
 
 
 async def test_an_authority_of_another_form_is_malformed(west):
@@ -173,10 +173,10 @@ async def test_what_is_not_exported_is_unknown(west):
     )
     for name in names:
         assert await refused(west, name) == 503, name
-    found = await west.replicas[0].until_logged(
+    entries = await west.replicas[0].until_logged(
         len(names), route="exported", code=503, flags="NC", reason="cluster_not_found"
     )
-    assert [entry["dst.service"] for entry in found] == list(names)
+    assert [entry["dst.service"] for entry in entries] == list(names)
     # Both names lead to the exported service, even if another cluster took over the local name (D25).
     for name in (f"{HOST}:80", "reviews.shop.svc.cluster.local:80"):
         assert await answered(west, name) == f"west {west.block}.10 hello".encode()

@@ -61,11 +61,11 @@ async def test_edits_and_deletions_are_undone_and_told(east):
             now = generated(east.api).get(KEY, {})
             return now.get("spec") == before["spec"] and addresses(east) == recorded
 
-        def said():
+        def has_event():
             assert edited in str(messages(east, REVERTED)), messages(east, REVERTED)
 
         await east.until(as_before, 20, f"{edited} as it was")
-        await east.until(lambda: said() is None, 20, f"an Event that names {edited}")
+        await east.until(lambda: has_event() is None, 20, f"an Event that names {edited}")
 
     admin.patch(OURS, {"spec": {"hosts": ["evil.example.com"]}})
     await undone("spec.hosts")
@@ -120,5 +120,5 @@ async def test_entries_of_a_backup_keep_their_addresses(east):
     client = await east.client(east.replicas["east-0"])
     served = f"shop/{other[0]['host']}"
     await east.until(lambda: served in client.services, 20, "the global name")
-    found = {ip_text(each.address) for each in client.services[served].addresses}
-    assert found == {*_OTHER.values()} == {each["value"] for each in addresses(east)}
+    ips = {ip_text(each.address) for each in client.services[served].addresses}
+    assert ips == {*_OTHER.values()} == {each["value"] for each in addresses(east)}

@@ -54,10 +54,10 @@ def interrupt(api, *, before=lambda _number, _method: None, after=lambda _number
     return original
 
 
-async def start(api, *found):
+async def start(api, *generated):
     """Start a process that knows all objects."""
     process = Process(api)
-    process.kept.update(puts(*found))
+    process.kept.update(puts(*generated))
     process.kept.start(NOBODY)
     await process.settle()
     return process
@@ -143,6 +143,6 @@ async def test_process_dies_after_each_write(either_api, at, lost):
     assert written > at  # writes are parallel, so another one may be on its way
     either_api.request = original
     wanted = dict(pair for step in HISTORY for pair in step)  # the final state, all at once
-    again = await start(either_api, *(found for found in wanted.values() if found is not None))
+    again = await start(either_api, *(obj for obj in wanted.values() if obj is not None))
     await again.settle(5)
     check(either_api)

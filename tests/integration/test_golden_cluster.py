@@ -43,14 +43,14 @@ def test_objects_are_made_oldest_first_with_new_uids(api_server, tmp_path):
     file.write_text(yaml.safe_dump_all(trees))
     golden_cluster.load(api_server, file)
 
-    found = {tree["metadata"]["name"]: api_server.admin.get(tree) for tree in trees if tree["kind"] == "Pod"}
-    old, twin, young = (found[name] or {} for name in ("old", "twin", "young"))
+    pods = {tree["metadata"]["name"]: api_server.admin.get(tree) for tree in trees if tree["kind"] == "Pod"}
+    old, twin, young = (pods[name] or {} for name in ("old", "twin", "young"))
 
-    def made(tree):
+    def created_at(tree):
         return datetime.fromisoformat(tree["metadata"]["creationTimestamp"])
 
-    assert made(old) == made(twin)
-    assert (made(young) - made(old)).total_seconds() >= 1
+    assert created_at(old) == created_at(twin)
+    assert (created_at(young) - created_at(old)).total_seconds() >= 1
     # A new Pod has a status of the API server. This one was written separately.
     assert old["status"]["podIP"] == "10.0.0.1"
     assert old["metadata"]["uid"] != "0000-Pod-old"

@@ -48,20 +48,20 @@ def releases(api_server, tmp_path):
 
 def _objects(api):
     """Return all objects, without helm's own records and those of the API server."""
-    found = {}
+    by_path = {}
     passing = ("/secrets/sh.helm.release", "/leases/", "/ipaddresses/", "/events/")
     for path, tree in api.admin.everything():
         meta = {key: value for key, value in tree["metadata"].items() if key in {"labels", "annotations"}}
         if not any(part in path for part in passing):
-            found[path] = (meta, tree.get("spec"), tree.get("data"), tree.get("rules"))
-    return found
+            by_path[path] = (meta, tree.get("spec"), tree.get("data"), tree.get("rules"))
+    return by_path
 
 
 def _arguments(api, name="peerd"):
     where = kube_object("Deployment", name, SYSTEM)
-    found = api.admin.get(where)
-    assert found is not None
-    arguments: list[str] = found["spec"]["template"]["spec"]["containers"][0]["args"]
+    deployment = api.admin.get(where)
+    assert deployment is not None
+    arguments: list[str] = deployment["spec"]["template"]["spec"]["containers"][0]["args"]
     return arguments
 
 
@@ -69,7 +69,7 @@ def test_a_release_goes_through_all_modes_and_leaves_nothing(api_server, release
     """It is changed with each way to keep values, gets a revision, and is rolled back."""
     before = _objects(api_server)
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east", "size": "medium"})
-    first, said = _objects(api_server).keys(), _arguments(api_server)
+    first, arguments = _objects(api_server).keys(), _arguments(api_server)
     releases.upgrade({"mode": "both"}, "--reuse-values")
     releases.upgrade({"mode": "beside", "replicas": 1}, "--reset-then-reuse-values")
     assert {"--mode=beside", "--cluster-id=east"} <= set(_arguments(api_server)), "what was given counts"
@@ -77,7 +77,7 @@ def test_a_release_goes_through_all_modes_and_leaves_nothing(api_server, release
     assert "--revision=canary" in _arguments(api_server, "peerd-canary")
     releases.run("rollback", "peerd", "1")
     assert _objects(api_server).keys() == first
-    assert _arguments(api_server) == said
+    assert _arguments(api_server) == arguments
     releases.run("uninstall", "peerd", "--no-hooks")
     assert _objects(api_server) == before
 
@@ -88,10 +88,10 @@ def test_an_istiods_class_is_neither_taken_nor_deleted(api_server, releases):
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east"})
     releases.upgrade({"size": "large"}, "--reuse-values")
     releases.run("uninstall", "peerd", "--no-hooks")
-    found = api_server.admin.get(THEIR_CLASS)
-    assert found is not None
-    assert found["metadata"]["uid"] == theirs["metadata"]["uid"]
-    assert "labels" not in found["metadata"]
+    gateway_class = api_server.admin.get(THEIR_CLASS)
+    assert gateway_class is not None
+    assert gateway_class["metadata"]["uid"] == theirs["metadata"]["uid"]
+    assert "labels" not in gateway_class["metadata"]
 
 
 def test_a_second_release_is_refused_by_name(api_server, releases):
@@ -114,10 +114,10 @@ def test_values_may_be_combined(charts_cluster, seed):
     drawn = random.Random(seed)
     changes = {name: value for name, value in OTHER.items() if drawn.random() < 0.5}
     changes["mode"] = drawn.choice(["standalone", "beside", "both"])
-    made = template("peerd", with_values(changes), namespace=SYSTEM)
-    named = [(each["kind"], each["metadata"].get("namespace"), each["metadata"]["name"]) for each in made]
+    rendered = template("peerd", with_values(changes), namespace=SYSTEM)
+    named = [(each["kind"], each["metadata"].get("namespace"), each["metadata"]["name"]) for each in rendered]
     assert len(set(named)) == len(named)
-    dry_run(charts_cluster, made)
+    dry_run(charts_cluster, rendered)
 
 
 @pytest.mark.parametrize("mode", ["standalone", "beside", "both"])
@@ -126,9 +126,9 @@ def test_every_pod_may_run_where_pods_are_restricted(api_server, mode):
     tight = {"pod-security.kubernetes.io/enforce": "restricted"}
     space = kube_object("Namespace", "tight", labels=tight)
     api_server.admin.create(space)
-    made = [*template("peerd", with_values({"mode": mode}), namespace=SYSTEM), *_gateway()]
+    rendered = [*template("peerd", with_values({"mode": mode}), namespace=SYSTEM), *_gateway()]
     kinds = set()
-    for each in made:
+    for each in rendered:
         if each["kind"] in {"Deployment", "Job"}:
             inner = each["spec"]["template"]
             kinds.add(each["metadata"]["name"])

@@ -114,12 +114,12 @@ def as_nobody(command, **options):
 
 def test_the_image_runs_as_nobody_what_was_installed():
     """User, entry point and paths of the Dockerfile are those that these tests use."""
-    found = instructions()
-    assert ("USER", f"{NOBODY}:{NOBODY}") in found
-    assert ("COPY", "--from=build /opt/peerd /opt/peerd") in found
-    entry = json.loads(dict(found)["ENTRYPOINT"])
+    steps = instructions()
+    assert ("USER", f"{NOBODY}:{NOBODY}") in steps
+    assert ("COPY", "--from=build /opt/peerd /opt/peerd") in steps
+    entry = json.loads(dict(steps)["ENTRYPOINT"])
     assert entry == ["peerd"]
-    assert "PATH=/opt/peerd/bin:$PATH" in dict(found)["ENV"]
+    assert "PATH=/opt/peerd/bin:$PATH" in dict(steps)["ENV"]
 
 
 def test_the_image_holds_pinned_run_time_dependencies_only(image):
@@ -130,8 +130,8 @@ def test_the_image_holds_pinned_run_time_dependencies_only(image):
         if "==" in line
     )
     code = "import importlib.metadata as m; print([(d.name, d.version) for d in m.distributions()])"
-    found = subprocess.run([image / "bin/python", "-c", code], capture_output=True, check=True, text=True)
-    held = {name.lower().replace("_", "-"): version for name, version in eval(found.stdout)}
+    done = subprocess.run([image / "bin/python", "-c", code], capture_output=True, check=True, text=True)
+    held = {name.lower().replace("_", "-"): version for name, version in eval(done.stdout)}
     held.pop("peerd")
     assert held == {name: pinned[name] for name in held}
     assert not {"pytest", "mypy", "ruff", "hypothesis", "grpcio-tools", "pip", "setuptools"} & set(held)
@@ -155,8 +155,8 @@ def test_peerd_serves_from_a_read_only_tree(image, volume):
     try:
         address = None
         for line in process.stdout:
-            if found := re.search(r'"http_addr": ?"([^"]+)"', line):
-                address = found[1]
+            if match := re.search(r'"http_addr": ?"([^"]+)"', line):
+                address = match[1]
                 break
         assert address, "it ended before it listened"
         end = time.monotonic() + _PATIENCE

@@ -33,8 +33,8 @@ SETUPS = [
 
 
 def planned(mode, fields):
-    found, _ = read_description(write_yaml([DESCRIPTION | fields]).encode(), mode)
-    return {each.name: each for each in releases(found)}
+    description, _ = read_description(write_yaml([DESCRIPTION | fields]).encode(), mode)
+    return {each.name: each for each in releases(description)}
 
 
 def rendered(release, chart):
@@ -72,25 +72,25 @@ def test_ztunnels_find_peerd(mode, fields):
 def test_istios_own_charts_agree(mode, fields):
     """What they make has the same names, addresses and versions everywhere."""
     plan = planned(mode, fields)
-    made: dict[tuple[str, str], Any] = {}
+    trees: dict[tuple[str, str], Any] = {}
     for release in plan.values():
         if release.chart in FOLDERS:
-            made |= rendered(release, Path(ISTIO) / "manifests/charts" / FOLDERS[release.chart])
-    ztunnel = container(made["DaemonSet", "ztunnel"])
+            trees |= rendered(release, Path(ISTIO) / "manifests/charts" / FOLDERS[release.chart])
+    ztunnel = container(trees["DaemonSet", "ztunnel"])
     assert tuple(ztunnel["args"]) == ambient.ARGUMENTS
     variables = {each["name"]: each["value"] for each in ztunnel["env"] if "value" in each}
     address = plan["ztunnel"].values["xdsAddress"]
     assert variables == ambient.environment("east", "east-net", address), "or tests with ztunnel prove less"
-    settings = made["ConfigMap", "istio-cni-config"]["data"]
+    settings = trees["ConfigMap", "istio-cni-config"]["data"]
     assert (settings["AMBIENT_ENABLED"], settings["AMBIENT_DNS_CAPTURE"]) == ("true", "true")
-    workloads = [each for (kind, _), each in made.items() if kind in {"DaemonSet", "Deployment"}]
+    workloads = [each for (kind, _), each in trees.items() if kind in {"DaemonSet", "Deployment"}]
     assert all(":1.30.2" in container(each)["image"] for each in workloads)
-    validated = ("ValidatingWebhookConfiguration", "istiod-default-validator") in made
+    validated = ("ValidatingWebhookConfiguration", "istiod-default-validator") in trees
     assert validated == (mode != "standalone")
     if mode != "standalone":
         service = "-".join(filter(None, ("istiod", fields.get("revision"))))
-        assert ("Service", service) in made
-        istiod = {each["name"]: each.get("value") for each in container(made["Deployment", service])["env"]}
+        assert ("Service", service) in trees
+        istiod = {each["name"]: each.get("value") for each in container(trees["Deployment", service])["env"]}
         assert istiod["CLUSTER_ID"] == "east"
         assert istiod["CA_TRUSTED_NODE_ACCOUNTS"] == f"{plan['ztunnel'].namespace}/ztunnel"
         assert istiod["AMBIENT_ENABLE_MULTI_NETWORK"] == ("true" if mode == "split" else "false")

@@ -27,9 +27,9 @@ SYSTEM = "istio-system"
 @pytest.fixture
 async def transport(api_server):
     await asyncio.to_thread(api_server.admin.create, namespace(SYSTEM))
-    made = await connect(api_server.kubeconfig())
-    yield made
-    await made.close()
+    connection = await connect(api_server.kubeconfig())
+    yield connection
+    await connection.close()
 
 
 def a_pod(name):
@@ -51,13 +51,13 @@ def ca_of(transport):
 
 async def test_a_bound_token_names_its_pod_and_dies_with_it(api_server, transport):
     """A signature alone does not say that the Pod is gone."""
-    made = await asyncio.to_thread(api_server.admin.create, a_pod("ztunnel-1"))
+    pod = await asyncio.to_thread(api_server.admin.create, a_pod("ztunnel-1"))
     token = await asyncio.to_thread(
-        lambda: api_server.token(SYSTEM, "ztunnel", audiences=["istio-ca"], pod=made)
+        lambda: api_server.token(SYSTEM, "ztunnel", audiences=["istio-ca"], pod=pod)
     )
     verifier = TokenReviewVerifier(transport, ("istio-ca",), SystemClock())
     assert await verifier.verify(token) == VerifiedToken(
-        SYSTEM, "ztunnel", "ztunnel-1", made["metadata"]["uid"]
+        SYSTEM, "ztunnel", "ztunnel-1", pod["metadata"]["uid"]
     )
     await asyncio.to_thread(api_server.admin.delete, a_pod("ztunnel-1"))
 

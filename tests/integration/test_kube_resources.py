@@ -5,20 +5,20 @@ import pytest
 from peerd.kube import resources
 from peerd.kube.resources import Resource
 
-TABLE = {name: found for name, found in vars(resources).items() if isinstance(found, Resource)}
+TABLE = {name: each for name, each in vars(resources).items() if isinstance(each, Resource)}
 
 
 @pytest.mark.parametrize("name", TABLE)
 def test_a_resource_is_served_as_the_table_has_it(api_server, name):
     """This compares group, version, plural, kind, and whether it has namespaces."""
-    found = TABLE[name]
-    root = found.path().rpartition("/")[0]
+    resource = TABLE[name]
+    root = resource.path().rpartition("/")[0]
     served = {each["name"]: each for each in api_server.admin.request("GET", root)["resources"]}
-    assert (served[found.plural]["kind"], served[found.plural]["namespaced"]) == (
-        found.kind,
-        found.namespaced,
+    assert (served[resource.plural]["kind"], served[resource.plural]["namespaced"]) == (
+        resource.kind,
+        resource.namespaced,
     )
 
 
 def test_no_two_rows_are_one_resource():
-    assert len({(found.group, found.plural) for found in TABLE.values()}) == len(TABLE)
+    assert len({(each.group, each.plural) for each in TABLE.values()}) == len(TABLE)

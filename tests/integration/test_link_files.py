@@ -13,11 +13,11 @@ OF_THE_CHART = ("app.kubernetes.io/", "helm.sh/")
 
 def rendered(values, namespace="istio-system"):
     """Return the Gateway of the chart, without the chart's labels and empty annotations."""
-    (made,) = template("peering", values, namespace=namespace)
-    metadata = made["metadata"]
+    (gateway,) = template("peering", values, namespace=namespace)
+    metadata = gateway["metadata"]
     metadata["labels"] = {k: v for k, v in metadata["labels"].items() if not k.startswith(OF_THE_CHART)}
     metadata["annotations"] = {k: v for k, v in metadata["annotations"].items() if v}
-    return made
+    return gateway
 
 
 @pytest.mark.parametrize(
@@ -33,15 +33,15 @@ def rendered(values, namespace="istio-system"):
 )
 @pytest.mark.parametrize("pin", [False, True])
 def test_values_give_the_same_link(changed, here, pin):
-    made = remote_gateway(
+    link = remote_gateway(
         "istio-remote-peer-west", "istio-system", card(**changed), overview(**here), pin=pin
     )
-    assert rendered({"remote": {"create": True, "items": [item(made)]}}) == made
+    assert rendered({"remote": {"create": True, "items": [item(link)]}}) == link
 
 
 @pytest.mark.parametrize("service_type", ["loadbalancer", "nodeport"])
 def test_chart_makes_the_same_gateway_as_expose(service_type):
-    made = east_west_gateway(
+    gateway = east_west_gateway(
         "istio-eastwest",
         "istio-system",
         cluster="east",
@@ -58,8 +58,8 @@ def test_chart_makes_the_same_gateway_as_expose(service_type):
     }
     objects = template("peering", {"eastwest": values}, namespace="istio-system")
     chart = next(each for each in objects if each["kind"] == "Gateway")
-    assert chart["spec"]["listeners"] == made["spec"]["listeners"]
-    assert chart["spec"]["gatewayClassName"] == made["spec"]["gatewayClassName"]
-    assert made["metadata"]["labels"].items() <= chart["metadata"]["labels"].items()
-    assert chart["metadata"]["annotations"] == made["metadata"]["annotations"]
-    assert _needed_changes(chart, made) == ()
+    assert chart["spec"]["listeners"] == gateway["spec"]["listeners"]
+    assert chart["spec"]["gatewayClassName"] == gateway["spec"]["gatewayClassName"]
+    assert gateway["metadata"]["labels"].items() <= chart["metadata"]["labels"].items()
+    assert chart["metadata"]["annotations"] == gateway["metadata"]["annotations"]
+    assert _needed_changes(chart, gateway) == ()

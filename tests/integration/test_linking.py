@@ -41,13 +41,13 @@ def synced(gateway):
 
 @pytest.fixture
 async def clusters(two_api_servers, mesh):
-    found = await mesh.pair(two_api_servers, flags=("--linking=automatic",))
-    for cluster in found:
+    pair = await mesh.pair(two_api_servers, flags=("--linking=automatic",))
+    for cluster in pair:
         for part in ("role", "rolebinding"):
             manifest = rbac.BASE.parent / "linking" / f"{part}.yaml"
             cluster.api.admin.apply(yaml.safe_load(manifest.read_text()))
         own_gateway(cluster)
-    return found
+    return pair
 
 
 async def test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves(clusters):
@@ -59,10 +59,8 @@ async def test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves(cluster
     card = west.link(east)
     await west.start("west-0")
 
-    made = await east.until(
-        lambda: synced(found := remote(east, NAME.format("west"))) and found, 30, "a link"
-    )
-    metadata, spec = made["metadata"], made["spec"]
+    link = await east.until(lambda: synced(tree := remote(east, NAME.format("west"))) and tree, 30, "a link")
+    metadata, spec = link["metadata"], link["spec"]
     assert metadata["labels"] == {
         "peerd.io/generated": "true",
         "topology.istio.io/cluster": "west",
@@ -76,9 +74,9 @@ async def test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves(cluster
         ("cross-network", 15008),
         ("xds-tls", west.peer_port),
     ]
-    found = west.api.admin.get(card)
-    assert found is not None
-    assert found["metadata"]["generation"] == 1, "nobody changed the link that people wrote"
+    stored = west.api.admin.get(card)
+    assert stored is not None
+    assert stored["metadata"]["generation"] == 1, "nobody changed the link that people wrote"
     assert remote(west, NAME.format("east")) is None, "and it needs no second one"
 
     await west.replicas["west-0"].stop()

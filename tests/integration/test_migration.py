@@ -57,16 +57,16 @@ class Moving(BesideCluster):
             for tree in self.api.admin.items(version, kind)
         ]
         records = istiod(objects, self.flags, cluster="east").values()
-        found: dict[str, list[tuple[str, int]]] = {}
+        endpoints: dict[str, list[tuple[str, int]]] = {}
         for service in records:
             if isinstance(service, Service):
-                found[service.hostname] = sorted(
+                endpoints[service.hostname] = sorted(
                     (each.network, each.capacity or 1)
                     for each in records
                     if isinstance(each, Workload)
                     and any(entry.service == service.resource_name for entry in each.services)
                 )
-        return found
+        return endpoints
 
     async def until_written(self, *wanted):
         """Wait until exactly these objects exist."""
@@ -123,8 +123,8 @@ async def test_from_standalone_to_beside_and_back(clusters):
 
     await east.mode("beside")  # 2: all ztunnels have moved
     await east.until_istiod_tells(HOST, EAST, WEST)
-    found = await east.until_written(ENTRY, ENDPOINTS)
-    assert found[ENTRY]["metadata"]["uid"] == uid, "the very same object"
+    written = await east.until_written(ENTRY, ENDPOINTS)
+    assert written[ENTRY]["metadata"]["uid"] == uid, "the very same object"
     assert east.addresses() == vips, "which istiod reads from its status"
 
     await east.mode("both")  # and back

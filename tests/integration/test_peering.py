@@ -31,14 +31,14 @@ def root():
 @pytest.fixture
 async def cluster(root):
     """Makes clusters under one root, and stops them after the test."""
-    made: list[PeeringCluster] = []
+    clusters: list[PeeringCluster] = []
 
     def make(name, authority=None, **options):
-        made.append(PeeringCluster(name, authority or Authority(name, root), **options))
-        return made[-1]
+        clusters.append(PeeringCluster(name, authority or Authority(name, root), **options))
+        return clusters[-1]
 
     yield make
-    for each in made:
+    for each in clusters:
         await each.stop()
 
 

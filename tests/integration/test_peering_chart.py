@@ -115,8 +115,8 @@ def test_a_field_of_a_remote_changes_what_is_made(charts_cluster, name):
 
 def test_the_documented_values_of_gateways_and_peers_work(charts_cluster):
     """The API server accepts the Gateways."""
-    made = template("peering", yaml.safe_load(DOCUMENTED), namespace="istio-eastwest")
-    objects = by_name(made)
+    rendered = template("peering", yaml.safe_load(DOCUMENTED), namespace="istio-eastwest")
+    objects = by_name(rendered)
     own = objects["Gateway", "istio-eastwest"]
     assert own["metadata"]["labels"]["topology.istio.io/network"] == "network1"
     assert own["metadata"]["annotations"] == {"peering.solo.io/data-plane-service-type": "nodeport"}
@@ -135,7 +135,7 @@ def test_the_documented_values_of_gateways_and_peers_work(charts_cluster):
     assert {each["name"]: each["port"] for each in west["spec"]["listeners"]}["xds-tls"] == 31012
     third = objects["Gateway", "istio-remote-peer-cluster3"]
     assert third["spec"]["addresses"] == [{"type": "Hostname", "value": "eastwest.cluster3.example.com"}]
-    dry_run(charts_cluster, made)
+    dry_run(charts_cluster, rendered)
 
 
 def test_nothing_is_made_of_the_default_values_of_peering():

@@ -72,10 +72,10 @@ async def link():
     proxy = FaultProxy(west.address)
     await proxy.start()
     key = east.link(proxy.address, cluster="west", network="west-net")
-    made = Link(east, west, proxy, key, clock)
-    await made.until(PeerState.LIVE)
-    await east.until(lambda: made.freshness is Freshness.FRESH)
-    yield made
+    linked = Link(east, west, proxy, key, clock)
+    await linked.until(PeerState.LIVE)
+    await east.until(lambda: linked.freshness is Freshness.FRESH)
+    yield linked
     await east.stop()
     await proxy.stop()
     await west.stop()

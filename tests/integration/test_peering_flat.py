@@ -24,9 +24,9 @@ def root():
 
 def flat(name, authority, **fields):
     """Return a cluster on the common network."""
-    made = PeeringCluster(name, authority, **fields)
-    made.info = renamed(made.info, network="flat")
-    return made
+    cluster = PeeringCluster(name, authority, **fields)
+    cluster.info = renamed(cluster.info, network="flat")
+    return cluster
 
 
 def pod(number, *services, **fields):

@@ -158,8 +158,8 @@ async def test_what_a_peer_sends_after_its_end_is_dropped_and_the_end_is_no_erro
     """A status of OK is a normal end, whatever follows. test_http2_strangers.py checks what the peer
     receives.
     """
-    async with east_with_healthy_peer() as (root, east, west), hostile(root, speaks_after_its_end) as found:
-        key = east.link(found[0])
+    async with east_with_healthy_peer() as (root, east, west), hostile(root, speaks_after_its_end) as peer:
+        key = east.link(peer[0])
         await east.until(lambda: east.row(key).attempts >= 3)
         assert east.row(key).status.last_error == ""
         assert not east.imports.get(key)

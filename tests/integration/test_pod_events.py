@@ -65,13 +65,13 @@ async def test_a_pod_as_protobuf_is_the_pod_as_json(api_server: ApiServer) -> No
     for pod in (PLAIN, RICH):
         api_server.admin.create(pod)
     api_server.admin.delete(RICH)  # its finalizer keeps it, with a deletionTimestamp
-    transport, found = await connect(api_server.kubeconfig()), []
+    transport, decoded = await connect(api_server.kubeconfig()), []
     async with aclosing(transport.stream("/api/v1/pods", query=LIST)) as events:
         async for messages in events:
-            found += map(read_pod_event, messages)
-            if found[-1].ends_list:
+            decoded += map(read_pod_event, messages)
+            if decoded[-1].ends_list:
                 break
-    *pods, last = found
+    *pods, last = decoded
     assert last.type == "BOOKMARK"
     assert last.head.version
     assert len(pods) == 2

@@ -95,8 +95,8 @@ async def test_a_peer_that_has_moved_is_dialled_where_it_says_that_it_is(pair, m
         row = await east.until_peer("west", lambda row, port=port: row.remote.port == port)
         addresses = (("127.0.0.1", west.peer_port), ("127.0.0.1", nobody))
         remote = msgspec.structs.replace(row.remote, announced=addresses)
-        found = await dials._control(remote, dials._tls)
-        assert [each["failed"] for each in found] == answers
+        attempts = await dials._control(remote, dials._tls)
+        assert [each["failed"] for each in attempts] == answers
 
 
 async def test_a_name_that_does_not_resolve_and_a_wrong_request_are_told(pair):

@@ -42,8 +42,8 @@ class Pair:
     """East and west, each with a process, and a client of east."""
 
     def __init__(self, root, *, small_disk=False):
-        made = ca_create.make_root("test", time.time())
-        ca_create.write_new(root / "certs", ca_create.root_files(made))
+        root_ca = ca_create.make_root("test", time.time())
+        ca_create.write_new(root / "certs", ca_create.root_files(root_ca))
         ports = iter(unused_ports(10))
         kinds = ("xds", "peer", "http", "plaintext", "gateway")
         self.east, self.west = (
@@ -51,7 +51,7 @@ class Pair:
                 name,
                 root,
                 dict(zip(kinds, ports, strict=False)),
-                made,
+                root_ca,
                 on_small_disk(root / name / "state") if small_disk and name == "east" else [],
             )
             for name in ("east", "west")
@@ -69,8 +69,8 @@ class Pair:
         )
 
     @staticmethod
-    def _cluster(name, root, ports, made, command):
-        ca_create.write_new(root / "certs" / name, ca_create.make_cluster_ca(made, name, time.time()))
+    def _cluster(name, root, ports, root_ca, command):
+        ca_create.write_new(root / "certs" / name, ca_create.make_cluster_ca(root_ca, name, time.time()))
         (root / name / "manifests").mkdir(parents=True)
         kind = Cluster if command else Peerd
         return kind(name, root / name, root / "certs" / name, ports, command)
@@ -153,7 +153,7 @@ async def test_a_killed_peer_takes_nothing_with_it(pair):
 async def test_our_own_kill_takes_nothing_from_clients_even_with_the_peer_away(pair):
     """The client connects again and gets no removal, because imports were kept (D13, D22)."""
     kept = pair.east.root / "state" / "imports"
-    await said(pair.east, "imports", lambda: b"shop/web" in kept.read_bytes())
+    await wait_for(pair.east, "imports", lambda: b"shop/web" in kept.read_bytes())
     await killed(pair.west)
     await killed(pair.east)
     await pair.east.start()
@@ -198,7 +198,7 @@ async def test_a_full_disk_costs_nothing_but_what_a_restart_would_know(tmp_path,
     try:
         await pair.live()
         state = Path(f"/proc/{east.pid}/root{east.root}/state")
-        await said(east, "imports", lambda: b"shop/web" in (state / "imports").read_bytes())
+        await wait_for(east, "imports", lambda: b"shop/web" in (state / "imports").read_bytes())
         fill(state / "filler")
         objects = west.manifests / "objects.yaml"
         # Their summary takes more than the last block of the journal's file.
@@ -209,12 +209,12 @@ async def test_a_full_disk_costs_nothing_but_what_a_restart_would_know(tmp_path,
         await pair.client.until(
             lambda: identity in identities(pair), 60, "what changed while the disk was full"
         )
-        await said(east, "the full disk", lambda: "imports_not_kept" in east.log.read_text())
+        await wait_for(east, "the full disk", lambda: "imports_not_kept" in east.log.read_text())
         pair.nothing_was_removed()
         assert identity.encode() not in (state / "imports").read_bytes()
         (state / "filler").unlink()
-        await said(east, "the room", lambda: identity.encode() in (state / "imports").read_bytes())
-        await said(east, "that it says so", lambda: "imports_kept_again" in east.log.read_text())
+        await wait_for(east, "the room", lambda: identity.encode() in (state / "imports").read_bytes())
+        await wait_for(east, "that it says so", lambda: "imports_kept_again" in east.log.read_text())
         log = east.log.read_text()
         assert (log.count("imports_not_kept"), log.count("imports_kept_again")) == (1, 1)
         assert "No space left on device" in log
@@ -239,7 +239,7 @@ def identities(pair):
     return pair.client.services[NAME].subject_alt_names
 
 
-async def said(cluster, what, happened):
+async def wait_for(cluster, what, happened):
     """Wait for something that only files show."""
     try:
         async with asyncio.timeout(60):

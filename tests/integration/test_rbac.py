@@ -66,7 +66,7 @@ async def gateways(cluster):
     """A gateway is created, scaled and deleted."""
     story = GatewayStory(cluster)
     scaled = {"horizontalPodAutoscaler": "spec: {maxReplicas: 3}\n"}
-    await story.made(a_gateway("istio-eastwest", parameters="edge"), scaled)
+    await story.create(a_gateway("istio-eastwest", parameters="edge"), scaled)
     await story.until(lambda: story.object("HorizontalPodAutoscaler", "istio-eastwest"), "an autoscaler")
     story.delete("istio-eastwest")
     await story.until(lambda: not story.objects("istio-eastwest"), "the end of its objects")
@@ -104,10 +104,10 @@ async def exported(east, west):
     east.api.admin.create(namespace("shop"))
     west.api.admin.create(export)
     for admin, manifest in both:
-        found = await east.until(lambda: admin.get(manifest), 30, "a ServiceImport")  # noqa: B023
-        assert found["spec"]["type"] == "ClusterSetIP"
-        assert found["spec"]["ips"][0].startswith("240.")
-        assert found["spec"]["ports"] == [
+        service_import = await east.until(lambda: admin.get(manifest), 30, "a ServiceImport")  # noqa: B023
+        assert service_import["spec"]["type"] == "ClusterSetIP"
+        assert service_import["spec"]["ips"][0].startswith("240.")
+        assert service_import["spec"]["ports"] == [
             {"name": "http", "port": 80, "protocol": "TCP", "appProtocol": "http"}
         ]
         ready = ("Ready", "True")
@@ -133,8 +133,8 @@ async def statuses_and_events(east, replica):
     admin.create(kube_object("AuthorizationPolicy", "odd", "later", spec=spec))
 
     def count():
-        found = [each for each in admin.items("v1", "Event", "later") if each["reason"].startswith("Not")]
-        return max((each["count"] for each in found), default=0)
+        events = [each for each in admin.items("v1", "Event", "later") if each["reason"].startswith("Not")]
+        return max((each["count"] for each in events), default=0)
 
     await east.until(lambda: count() == 1, 20, "an Event about a policy")
     await replica.stop()

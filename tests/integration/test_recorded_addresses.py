@@ -42,11 +42,11 @@ async def test_all_replicas_serve_what_one_recorded(east):
 
     theirs = east.api.admin.create(THEIRS)
     served = await _served(east, clients, "shop/db.example.org")
-    found = east.api.admin.get(theirs)
-    assert found is not None
-    assert served == _recorded(found, "db.example.org")
+    stored = east.api.admin.get(theirs)
+    assert stored is not None
+    assert served == _recorded(stored, "db.example.org")
     assert any(each.startswith("240.240.") for each in served), "istiod's own pool"
-    assert found["spec"] == theirs["spec"], "what its owner wrote stays"
+    assert stored["spec"] == theirs["spec"], "what its owner wrote stays"
 
 
 async def test_addresses_outlive_every_replica(east):
@@ -84,15 +84,15 @@ async def _served(east, clients, name):
     """Return the addresses of a name that both clients have."""
 
     def both():
-        found = [
+        ips = [
             sorted(ip_text(each.address) for each in client.services[name].addresses)
             for client in clients
             if name in client.services
         ]
-        assert len(found) == 2
-        assert found[0]
-        assert found[0] == found[1]
-        return found[0]
+        assert len(ips) == 2
+        assert ips[0]
+        assert ips[0] == ips[1]
+        return ips[0]
 
     served: list[str] = await east.until(both, 30, f"{name} at both replicas")
     return served

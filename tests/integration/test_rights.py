@@ -29,15 +29,15 @@ def role_without(verb, resource):
 
 
 def federated(cluster, service):
-    found = cluster.api.admin.get(service)
-    assert found is not None
-    return any(each["type"] == FEDERATED for each in (found.get("status") or {}).get("conditions", ()))
+    tree = cluster.api.admin.get(service)
+    assert tree is not None
+    return any(each["type"] == FEDERATED for each in (tree.get("status") or {}).get("conditions", ()))
 
 
 async def lacking(cluster):
     """Return the reported problems of the system Namespace."""
-    found = await cluster.replicas["east-0"].debug("diagnostics")
-    return [each for each in found if each["object"] == "Namespace/istio-system"]
+    problems = await cluster.replicas["east-0"].debug("diagnostics")
+    return [each for each in problems if each["object"] == "Namespace/istio-system"]
 
 
 async def test_a_right_that_is_taken_away_is_named_and_holds_nothing_else_up(east):

@@ -55,10 +55,10 @@ class Mesh:
         ca_create.write_new(directory / "certs", ca_create.root_files(root))
         self.clusters: dict[str, Cluster] = {}
         for name, port in zip(("east", "west", "north"), unused_ports(3), strict=True):
-            made = directory / "certs" / name
-            ca_create.write_new(made, ca_create.make_cluster_ca(root, name, time.time()))
+            ca_directory = directory / "certs" / name
+            ca_create.write_new(ca_directory, ca_create.make_cluster_ca(root, name, time.time()))
             if name != "north":
-                shutil.copytree(made, directory / "secrets" / name)
+                shutil.copytree(ca_directory, directory / "secrets" / name)
             certificates = directory / ("certs" if name == "north" else "secrets")
             self.clusters[name] = Cluster(name, directory / name, certificates, port)
         self.workloads: dict[str, Workload] = {}
@@ -121,9 +121,9 @@ class Mesh:
             wanted = [pem.read_certificates((files / each).read_bytes()) for each in CA_FILES]
             async with asyncio.timeout(60):
                 while True:
-                    found = await workload.renew()
-                    _, *above = pem.read_certificates(found.chain.encode())
-                    if [tuple(above), pem.read_certificates(found.roots.encode())] == wanted:
+                    issued = await workload.renew()
+                    _, *above = pem.read_certificates(issued.chain.encode())
+                    if [tuple(above), pem.read_certificates(issued.roots.encode())] == wanted:
                         break
                     await asyncio.sleep(0.1)
         self.lifetime = 0.0
@@ -140,16 +140,16 @@ CA_FILES = ("ca-cert.pem", "root-cert.pem")
 
 @pytest.fixture
 async def three(tmp_path, monkeypatch):
-    made = Mesh(tmp_path)
-    monkeypatch.setattr(Holders, "lifetime", lambda _self, _now: made.lifetime)
+    clusters = Mesh(tmp_path)
+    monkeypatch.setattr(Holders, "lifetime", lambda _self, _now: clusters.lifetime)
     async with AsyncExitStack() as stack:
-        for cluster in made.clusters.values():
+        for cluster in clusters.clusters.values():
             stack.push_async_callback(cluster.close)
-        await made.start()
-        url = await stack.enter_async_context(api_servers(made.clusters))
+        await clusters.start()
+        url = await stack.enter_async_context(api_servers(clusters.clusters))
         contexts = {name: ({"server": f"{url}/{name}"}, {"token": "unused"}) for name in ("east", "west")}
         kubeconfig.write(tmp_path / "kubeconfig", contexts)
-        yield made
+        yield clusters
 
 
 def api_servers(clusters):
@@ -159,8 +159,8 @@ def api_servers(clusters):
     """
 
     async def pods(request):
-        made = peerd_pod(f"{request.match_info['cluster']}-0", "node")
-        return web.json_response({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": [made]})
+        pod = peerd_pod(f"{request.match_info['cluster']}-0", "node")
+        return web.json_response({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": [pod]})
 
     async def forward(request):
         cluster = clusters[request.match_info["cluster"]]

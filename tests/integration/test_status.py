@@ -54,8 +54,8 @@ async def test_what_others_say_stays_and_what_they_edit_is_undone(east):
     await east.until(
         lambda: conditions(east, broken).get("Accepted") == ("False", "Invalid"), 30, "what is wrong with it"
     )
-    found = east.api.admin.get(broken)["status"]["conditions"]
-    assert "spec.addresses" in next(each["message"] for each in found if each["type"] == "Accepted")
+    listed = east.api.admin.get(broken)["status"]["conditions"]
+    assert "spec.addresses" in next(each["message"] for each in listed if each["type"] == "Accepted")
     assert conditions(east, broken).get(PROBLEM) == ("True", "NotServed")
 
     other = {

@@ -56,23 +56,23 @@ class Pair:
             await client.until(partial(happened, client), 30.0, what)
 
     def conditions(self, tree):
-        found = self.east.api.admin.get(tree) or {}
-        return {each["type"]: each for each in found.get("status", {}).get("conditions", ())}
+        stored = self.east.api.admin.get(tree) or {}
+        return {each["type"]: each for each in stored.get("status", {}).get("conditions", ())}
 
     async def says(self, tree, kind, *, status="", text="", seconds=30.0):
         """Wait until a condition of an object in east has this status and text; return it."""
 
         def right():
-            found = self.conditions(tree).get(kind, {})
-            said = f"{found.get('status')} {found.get('reason')}: {found.get('message')}"
-            assert found.get("status") == (status or found.get("status")), said
-            assert text in f"{found.get('reason')} {found.get('message')}", said
-            return found or None
+            condition = self.conditions(tree).get(kind, {})
+            summary = f"{condition.get('status')} {condition.get('reason')}: {condition.get('message')}"
+            assert condition.get("status") == (status or condition.get("status")), summary
+            assert text in f"{condition.get('reason')} {condition.get('message')}", summary
+            return condition or None
 
-        found: Tree = await self.east.until(
+        condition: Tree = await self.east.until(
             right, seconds, f"{tree['metadata']['name']}: {kind} {status} {text}"
         )
-        return found
+        return condition
 
     def events(self, tree):
         """Return type and reason of each Event about an object in east."""
@@ -86,17 +86,17 @@ class Pair:
 
     def entry(self, service):
         """Return the ServiceEntry that records a global name in east."""
-        for found in self.east.api.admin.items("networking.istio.io/v1", "ServiceEntry"):
-            if found["metadata"]["name"] == f"autogen.shop.{service}":
-                return found
+        for tree in self.east.api.admin.items("networking.istio.io/v1", "ServiceEntry"):
+            if tree["metadata"]["name"] == f"autogen.shop.{service}":
+                return tree
         return None
 
     def writer(self):
         """Return the replica of east that holds the Lease."""
         (lease,) = self.east.api.admin.items("coordination.k8s.io/v1", "Lease", SYSTEM)
         holder = lease["spec"]["holderIdentity"]
-        (found,) = [each for each in self.east.replicas.values() if each.name in holder]
-        return found
+        (replica,) = [each for each in self.east.replicas.values() if each.name in holder]
+        return replica
 
 
 @pytest.fixture
@@ -111,7 +111,7 @@ QUIET_SECONDS = 6.0
 """Each replica probes the peer's gateway itself, so one may learn something seconds after the other."""
 
 
-def heard(client):
+def updates(client):
     """Return how many messages had content."""
     return sum(1 for message in client.messages if message.resources or message.removed)
 
@@ -146,8 +146,8 @@ async def test_a_service_is_shared_kept_and_written_about_whoever_dies(pair):
         "gloo.solo.io/PeeringSucceeded",
         "gloo.solo.io/PeerDataPlaneProgrammed",
     ):
-        found = await pair.says(pair.gateway, condition, status="True")
-        assert found["observedGeneration"] == pair.gateway["metadata"]["generation"]
+        reported = await pair.says(pair.gateway, condition, status="True")
+        assert reported["observedGeneration"] == pair.gateway["metadata"]["generation"]
     wanted = {("Normal", f"Peer{each}") for each in ("Connected", "Synced", "GatewayReached")}
     await east.until(lambda: wanted <= set(pair.events(pair.gateway)), 10, "Events about the Gateway")
 
@@ -205,11 +205,11 @@ def links_lost(cluster):
     """Return links that replicas lost after the sync: replicas of one cluster do not displace each other
     (D16).
     """
-    found = []
+    lines = []
     for replica in cluster.replicas.values():
         _, _, after = replica.log.read_text("utf-8").partition('"peer_synced"')
-        found += [line for line in after.splitlines() if '"peer_disconnected"' in line]
-    return found
+        lines += [line for line in after.splitlines() if '"peer_disconnected"' in line]
+    return lines
 
 
 async def a_writer_is_replaced(pair):
@@ -217,7 +217,7 @@ async def a_writer_is_replaced(pair):
     dead = pair.writer()
     survivor = next(each for each in pair.east.replicas.values() if each is not dead)
     await pair.east.until(lambda: settled(pair), 20, "both replicas to have told the same")
-    before = {name: heard(client) for name, client in pair.watchers.items()}
+    before = {name: updates(client) for name, client in pair.watchers.items()}
     held = {name: what_it_holds(client) for name, client in pair.watchers.items()}
     await dead.kill()
     killed = time.monotonic()
@@ -232,7 +232,7 @@ async def a_writer_is_replaced(pair):
     assert time.monotonic() - killed <= TAKEOVER_SECONDS
     assert pair.writer() is survivor
     assert {name: what_it_holds(client) for name, client in pair.watchers.items()} == held
-    assert {name: heard(client) for name, client in pair.watchers.items()} == before
+    assert {name: updates(client) for name, client in pair.watchers.items()} == before
 
 
 async def a_dead_peer_is_kept_and_named(pair, ours):

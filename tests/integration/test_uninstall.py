@@ -37,13 +37,13 @@ def control_plane(name, replicas):
 
 def everything(server):
     """All objects but Events, without what every write changes."""
-    found = {}
+    by_path = {}
     for path, tree in server.admin.everything():
         if tree.get("kind") == "Event" or "/events/" in path or "/leases/apiserver-" in path:
             continue
         tree["metadata"] = {key: value for key, value in tree["metadata"].items() if key not in _NOISE}
-        found[path] = tree
-    return found
+        by_path[path] = tree
+    return by_path
 
 
 @pytest.fixture
@@ -139,20 +139,20 @@ def peerd_keeps(server):
     )
     for where in (SYSTEM, "shop"):
         for name in KEPT[1:]:
-            found = kube_object("ConfigMap", name, where, data={"root-cert.pem": "x"})
-            server.admin.apply(found, manager=FIELD_MANAGER)
+            config_map = kube_object("ConfigMap", name, where, data={"root-cert.pem": "x"})
+            server.admin.apply(config_map, manager=FIELD_MANAGER)
 
 
 def hook_account(server, *, purge):
     """A kubeconfig with the rights of the chart's hook, and no more."""
     values = {"uninstall": {"purge": purge}}
-    made = template("peerd", values, "--show-only", "templates/uninstall.yaml", namespace=SYSTEM)
-    assert [each["kind"] for each in made] == ["ServiceAccount", "ClusterRole", "ClusterRoleBinding", "Job"]
-    for each in made[:3]:
+    trees = template("peerd", values, "--show-only", "templates/uninstall.yaml", namespace=SYSTEM)
+    assert [each["kind"] for each in trees] == ["ServiceAccount", "ClusterRole", "ClusterRoleBinding", "Job"]
+    for each in trees[:3]:
         server.admin.create(each)
-    token = server.token(SYSTEM, made[0]["metadata"]["name"])
-    arguments = made[3]["spec"]["template"]["spec"]["containers"][0]["args"]
-    return made[:3], server.kubeconfig(token, name="uninstall"), arguments
+    token = server.token(SYSTEM, trees[0]["metadata"]["name"])
+    arguments = trees[3]["spec"]["template"]["spec"]["containers"][0]["args"]
+    return trees[:3], server.kubeconfig(token, name="uninstall"), arguments
 
 
 async def peerd_uninstall(kubeconfig, arguments, extra=()):
@@ -170,11 +170,11 @@ async def test_an_uninstall_leaves_the_cluster_as_it_was(cluster, purge):
     peerd_writes(cluster)
     hook, kubeconfig, arguments = hook_account(cluster, purge=purge)
     mark = cluster.audit.mark()
-    code, said = await peerd_uninstall(kubeconfig, arguments)
-    assert code == 0, said
-    assert "deleted ServiceEntry/shop/autogen.shop.gone" in said
-    assert "cleared Gateway/istio-system/peer (status)" in said
-    assert "cleared ServiceEntry/shop/theirs (status)" in said
+    code, output = await peerd_uninstall(kubeconfig, arguments)
+    assert code == 0, output
+    assert "deleted ServiceEntry/shop/autogen.shop.gone" in output
+    assert "cleared Gateway/istio-system/peer (status)" in output
+    assert "cleared ServiceEntry/shop/theirs (status)" in output
     user = f"system:serviceaccount:{SYSTEM}:{hook[0]['metadata']['name']}"
     requests = cluster.audit.requests(user, since=mark)
     assert rbac.refused(requests) == []
@@ -185,8 +185,8 @@ async def test_an_uninstall_leaves_the_cluster_as_it_was(cluster, purge):
     for each in hook:
         cluster.admin.delete(each)
     assert everything(cluster) == (before if purge else kept)
-    again, said = await peerd_uninstall(cluster.kubeconfig(), arguments)
-    assert (again, said) == (0, ""), "a second time there is nothing left to do"
+    again, output = await peerd_uninstall(cluster.kubeconfig(), arguments)
+    assert (again, output) == (0, ""), "a second time there is nothing left to do"
 
 
 def _kept(tree):
@@ -201,14 +201,14 @@ async def test_the_control_plane_is_stopped_first(cluster):
     containers = {"containers": [{"name": "peerd", "image": "peerd"}]}
     pod = cluster.admin.create(kube_object("Pod", "peerd-1", SYSTEM, labels=labels, spec=containers))
     _, kubeconfig, arguments = hook_account(cluster, purge=False)
-    code, said = await peerd_uninstall(kubeconfig, arguments, ["--patience=1"])
+    code, output = await peerd_uninstall(kubeconfig, arguments, ["--patience=1"])
     assert code == 2
-    assert "Pods of Deployment/istio-system/peerd still run" in said
+    assert "Pods of Deployment/istio-system/peerd still run" in output
     assert cluster.admin.get(entry("autogen.shop.cart")) is not None
     assert cluster.admin.get(control_plane("peerd", 0))["spec"]["replicas"] == 0
     cluster.admin.delete(pod)
-    code, said = await peerd_uninstall(kubeconfig, arguments)
-    assert code == 0, said
+    code, output = await peerd_uninstall(kubeconfig, arguments)
+    assert code == 0, output
     assert cluster.admin.get(entry("autogen.shop.cart")) is None
 
 
@@ -218,13 +218,13 @@ async def test_another_peerd_of_the_cluster_keeps_what_is_generated(cluster):
     cluster.admin.create(control_plane("peerd", 1))
     cluster.admin.create(control_plane("peerd-canary", 1))
     _, kubeconfig, _ = hook_account(cluster, purge=False)
-    transport, said = await connect(kubeconfig), []
+    transport, lines = await connect(kubeconfig), []
     with pytest.raises(StillRunningError, match="Deployment/istio-system/peerd is another peerd"):
-        await Uninstall(KubeClient(transport), SYSTEM, said.append).run(
+        await Uninstall(KubeClient(transport), SYSTEM, lines.append).run(
             "peerd-canary", purge=False, patience=1
         )
     await transport.close()
-    assert said == []
+    assert lines == []
     assert cluster.admin.get(entry("autogen.shop.cart")) is not None
 
 
@@ -232,16 +232,16 @@ async def test_who_is_not_allowed_is_told_what(cluster):
     """A missing right is one line that names it, and exit code 2."""
     cluster.admin.create(kube_object("ServiceAccount", "nobody", SYSTEM))
     kubeconfig = cluster.kubeconfig(cluster.token(SYSTEM, "nobody"), name="nobody")
-    code, said = await peerd_uninstall(kubeconfig, ["uninstall"])
+    code, output = await peerd_uninstall(kubeconfig, ["uninstall"])
     assert code == 2
-    assert said.count("\n") == 1
-    assert "cannot list resource" in said
+    assert output.count("\n") == 1
+    assert "cannot list resource" in output
 
 
 def test_the_hook_runs_the_command_as_it_is():
     """The Job's arguments are options that the command has."""
-    made = template("peerd", {"uninstall": {"purge": True}}, namespace=SYSTEM)
-    job = next(yaml.safe_load(yaml.safe_dump(each)) for each in made if each["kind"] == "Job")
+    rendered = template("peerd", {"uninstall": {"purge": True}}, namespace=SYSTEM)
+    job = next(yaml.safe_load(yaml.safe_dump(each)) for each in rendered if each["kind"] == "Job")
     from peerd.cli.uninstall import uninstall
 
     arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]
@@ -254,12 +254,12 @@ def test_the_hook_runs_the_command_as_it_is():
 async def clusters(two_api_servers, mesh):
     """Two linked clusters with a global service in each, not started."""
     files = {"ca-crl.pem": revocations(mesh.issuer)}
-    made = await mesh.pair(two_api_servers, flags=("--gateway-image=peerd:test",), ca_files=files)
-    for number, cluster in enumerate(made, start=1):
+    pair = await mesh.pair(two_api_servers, flags=("--gateway-image=peerd:test",), ca_files=files)
+    for number, cluster in enumerate(pair, start=1):
         cluster.service(f"{cluster.name}-only", f"7.{number}", 1, labels={"solo.io/service-scope": "global"})
-    for each, other in (made, reversed(made)):
+    for each, other in (pair, reversed(pair)):
         each.link(other)
-    return made
+    return pair
 
 
 @pytest.mark.parametrize("purge", [False, True])
@@ -276,26 +276,26 @@ async def test_after_real_clusters_were_linked_everything_is_as_before(clusters,
     def written():
         """What is there now and was not, by kind; of what was there already, what is said of it."""
         now = everything(east.api)
-        made = {tree["metadata"]["name"] for path, tree in now.items() if path not in before}
-        said = {tree["metadata"]["name"] for path, tree in now.items() if before.get(path, tree) != tree}
+        created = {tree["metadata"]["name"] for path, tree in now.items() if path not in before}
+        changed = {tree["metadata"]["name"] for path, tree in now.items() if before.get(path, tree) != tree}
         gateway = admin.get(east.gateway(west)).get("status") or {}
         linked = [each["type"] for each in gateway.get("conditions", ()) if each["status"] == "True"]
-        assert made >= {
+        assert created >= {
             "autogen.shop.west-only",
             "istio-eastwest",
             "istio-ca-root-cert",
             "istio-ca-crl",
             "peerd",
         }
-        assert said >= {"outside", "peer-west", "istio-eastwest", "east-only"}
+        assert changed >= {"outside", "peer-west", "istio-eastwest", "east-only"}
         assert "gloo.solo.io/PeeringSucceeded" in linked
         return True
 
     await east.until(written, 30, "east has written something of every kind")
     for replica in east.replicas.values():
         await replica.stop()
-    code, said = await peerd_uninstall(east.api.kubeconfig(), ["uninstall"], ["--purge"] if purge else [])
-    assert code == 0, said
+    code, output = await peerd_uninstall(east.api.kubeconfig(), ["uninstall"], ["--purge"] if purge else [])
+    assert code == 0, output
     after = everything(east.api)
     kept = {path for path, tree in after.items() if _kept(tree)}
     names = {tree["metadata"]["name"] for path, tree in after.items() if path in kept}

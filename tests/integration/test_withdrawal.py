@@ -60,8 +60,8 @@ class Cluster:
         info = PeerInfo(key.name, f"{key.name}-net", "cluster.local", f"lineage-of-{key.name}")
         self.importer.put(key, PEER_INFO, [_put(encode_peer_info(info))])
         self.importer.heartbeat(key, time.time())
-        made = [_put(encode_federated_service(each)) for each in services]
-        assert self.importer.put(key, FEDERATED_SERVICE, made) == {}
+        puts = [_put(encode_federated_service(each)) for each in services]
+        assert self.importer.put(key, FEDERATED_SERVICE, puts) == {}
         self.importer.mark_synced(key)
         await self.quiet()
 
@@ -84,8 +84,8 @@ async def until(holds):
             await asyncio.sleep(0)
 
 
-def _put(made):
-    return Put(made.name, made.version, decode_frame(made.frame).payload)
+def _put(resource):
+    return Put(resource.name, resource.version, decode_frame(resource.frame).payload)
 
 
 def gateway(key):

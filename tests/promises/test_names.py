@@ -17,11 +17,11 @@ RELEASED = json.loads((Path(__file__).parent / "released.json").read_text())
 
 
 def command(path):
-    found: Any = main
+    current: Any = main
     for word in path.split()[1:]:
-        found = found.get_command(click.Context(found), word)
-        assert found is not None, f"{path} is no command any more"
-    return found
+        current = current.get_command(click.Context(current), word)
+        assert current is not None, f"{path} is no command any more"
+    return current
 
 
 @pytest.mark.parametrize("path", RELEASED["commands"])

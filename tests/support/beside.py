@@ -24,7 +24,7 @@ UNSAFE = IstiodFlags(False, "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES is not fal
 
 def manifests(generated):
     """Return the manifests of generated objects, by `<Kind>/<namespace>/<name>`."""
-    return {key: manifest(made) for key, made in sorted(generated.items())}
+    return {key: manifest(obj) for key, obj in sorted(generated.items())}
 
 
 def objects(generated):
@@ -54,14 +54,14 @@ def sent_by_istiod(local, generated, cluster, flags=None, domain="cluster.local"
 class Seen(Cluster):
     """Return a cluster as its ztunnels see it through istiod, for tests/support/paths.py."""
 
-    def __init__(self, cluster, told):
+    def __init__(self, cluster, served):
         self.info = cluster.info
         self.network = cluster.network
         # Istiod assigns entries to its own cluster, but the oracle must know the real one.
         owners = {
-            f"/WorkloadEntry/{found.namespace}/{found.name}": found.cluster
-            for found in cluster.generated.values()
-            if isinstance(found, GeneratedWorkloadEntry)
+            f"/WorkloadEntry/{entry.namespace}/{entry.name}": entry.cluster
+            for entry in cluster.generated.values()
+            if isinstance(entry, GeneratedWorkloadEntry)
         }
         self.addresses = {
             name: msgspec.structs.replace(
@@ -69,7 +69,7 @@ class Seen(Cluster):
             )
             if isinstance(record, Workload)
             else record
-            for name, record in told.items()
+            for name, record in served.items()
         }
 
 
@@ -79,9 +79,9 @@ def shape(records, *, cluster):
     Generated names, addresses of services, and the cluster of an entry are left out, because istiod has its
     own.
     """
-    found = list(records)
-    services = [record for record in found if isinstance(record, Service)]
-    workloads = [record for record in found if isinstance(record, Workload)]
+    all_records = list(records)
+    services = [record for record in all_records if isinstance(record, Service)]
+    workloads = [record for record in all_records if isinstance(record, Workload)]
     return {
         **{service.hostname: _service(service, workloads, cluster) for service in services},
         "ways": sorted(

@@ -34,8 +34,8 @@ class Link:
 
     def announce(self, now):
         """Pass the exports of derivation through the rules of the exporter, and return what east imports."""
-        told = self._steady.put(sorted(self._west.exports.items()), now) + self._steady.due(now)
-        self._east.apply([ImportChange(self.key, name, found) for name, found in told])
+        announced = self._steady.put(sorted(self._west.exports.items()), now) + self._steady.due(now)
+        self._east.apply([ImportChange(self.key, name, summary) for name, summary in announced])
 
     def unlink(self):
         withdrawn = [ImportChange(self.key, name, None) for name in self._west.exports]
@@ -69,7 +69,7 @@ class Rig:
     async def work(self, seconds=0):
         """Write what follows from the present derivation, while some seconds pass."""
         now = self.east.generated
-        changed = [(key, found) for key, found in now.items() if self._before.get(key) != found]
+        changed = [(key, obj) for key, obj in now.items() if self._before.get(key) != obj]
         self._kept.update([*changed, *((key, None) for key in self._before if key not in now)])
         self._before = dict(now)
         await self._writer.work()

@@ -30,7 +30,7 @@ def nobody_answers(cluster: str) -> None:
     from peerd.gateway import envoy_clusters
 
     real = envoy_clusters.encode_endpoints
-    envoy_clusters.encode_endpoints = lambda found: real(msgspec.structs.replace(found, places=()))
+    envoy_clusters.encode_endpoints = lambda endpoints: real(msgspec.structs.replace(endpoints, places=()))
 
 
 def wrong_ca(cluster: str) -> None:

@@ -10,7 +10,7 @@ ROOT, ISSUER = "a" * 64, "b" * 64
 
 
 def card(cluster="west", **changed):
-    made = Card(
+    default = Card(
         cluster=cluster,
         network=f"{cluster}-net",
         trust_domain="cluster.local",
@@ -25,7 +25,7 @@ def card(cluster="west", **changed):
         ),
         certificates=CertificatesCard(ISSUER, (ROOT,)),
     )
-    return msgspec.structs.replace(made, **changed)
+    return msgspec.structs.replace(default, **changed)
 
 
 def gateway(**changed):
@@ -33,7 +33,7 @@ def gateway(**changed):
 
 
 def overview(cluster="east", **changed):
-    made = Overview(
+    default = Overview(
         cluster=cluster,
         network=f"{cluster}-net",
         trust_domain="cluster.local",
@@ -47,4 +47,4 @@ def overview(cluster="east", **changed):
             ("istio-system",), ("istio-system", "istio-eastwest"), ("istio-system", "istio-eastwest")
         ),
     )
-    return msgspec.structs.replace(made, **changed)
+    return msgspec.structs.replace(default, **changed)

@@ -105,7 +105,7 @@ def openssl_verify(chain, now, *, purpose, strict=True):
 def revocations(issuer, *serials):
     """Make a revocation list with these serial numbers. The first one was revoked last."""
     now = dt.datetime.now(dt.UTC)
-    made = (
+    crl = (
         x509.CertificateRevocationListBuilder()
         .issuer_name(issuer.certificate.subject)
         .last_update(now)
@@ -113,5 +113,5 @@ def revocations(issuer, *serials):
     )
     for age, serial in enumerate(serials):
         entry = x509.RevokedCertificateBuilder().serial_number(serial)
-        made = made.add_revoked_certificate(entry.revocation_date(now - dt.timedelta(hours=age)).build())
-    return made.sign(issuer.key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+        crl = crl.add_revoked_certificate(entry.revocation_date(now - dt.timedelta(hours=age)).build())
+    return crl.sign(issuer.key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)

@@ -23,7 +23,7 @@ Making = Callable[[CheckedPair], AbstractAsyncContextManager[None]]
 class Fault(NamedTuple):
     """A fault, and the finding that must report it."""
 
-    made: Making
+    inject: Making
     check: str
     object: str
     fix: str

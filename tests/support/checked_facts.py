@@ -151,7 +151,7 @@ def replica(cluster, *others, name="peerd-0", **pages):
 
 def cluster(name, *others, replicas=(), **objects):
     """Return a healthy cluster with links to *others*. In names of objects, `_` stands for a blank or `-`."""
-    found = {
+    defaults = {
         "gateways": (east_west(name), *(link(other, other) for other in others)),
         "peerd pods": (pod("peerd-0"),),
         "istiod pods": (),
@@ -174,7 +174,7 @@ def cluster(name, *others, replicas=(), **objects):
         ),
     }
     given = {key.replace("istio_cni", "istio-cni").replace("_", " "): each for key, each in objects.items()}
-    return ClusterFacts(name, NOW, found | given, replicas=replicas or (replica(name, *others),))
+    return ClusterFacts(name, NOW, defaults | given, replicas=replicas or (replica(name, *others),))
 
 
 def mesh(*clusters, precheck=False):

@@ -88,9 +88,9 @@ class Cluster(Seen):
         self.apply([view, *withdrawals(key, before, now), *imports(key, now)])
 
     def service(self, name):
-        found = self.addresses[name]
-        assert isinstance(found, Service)
-        return found
+        record = self.addresses[name]
+        assert isinstance(record, Service)
+        return record
 
     def workloads_of(self, service):
         """Return the Workloads of the Service with that resource name, by uid."""
@@ -133,8 +133,8 @@ def withdrawals(key, before, now=({}, {})):
 
 def put(kind, tree):
     """Return the change for a new or changed object, from its manifest (`metadata` needs a name)."""
-    made = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
-    return ObjectChange(kind, made.key, made)
+    obj = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
+    return ObjectChange(kind, obj.key, obj)
 
 
 def gone(kind, namespace, name):

@@ -13,15 +13,15 @@ def derive(text, *more, settings=None):
 
 
 def workload(seen, name):
-    found = [r for r in seen.parts["addresses"].values() if isinstance(r, Workload) and r.name == name]
-    assert len(found) == 1, [record.uid for record in found]
-    return found[0]
+    matching = [r for r in seen.parts["addresses"].values() if isinstance(r, Workload) and r.name == name]
+    assert len(matching) == 1, [record.uid for record in matching]
+    return matching[0]
 
 
 def service(seen, name):
-    found = seen.parts["addresses"][name]
-    assert isinstance(found, Service)
-    return found
+    record = seen.parts["addresses"][name]
+    assert isinstance(record, Service)
+    return record
 
 
 def diagnostics(seen):

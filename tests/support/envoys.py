@@ -148,13 +148,13 @@ class StaticEnvoy:
         tree = json.loads(path.read_text())
         del tree["dynamic_resources"]
         listener = GatewayListener(f"istio-system/{ACCOUNT}", ListenerKind.HBONE, f"{self.block}.1", 15008)
-        made = _as_tree(Listener(), decode_frame(encode_listener(listener).frame).payload)
-        manager = made["filter_chains"][0]["filters"][0]["typed_config"]
+        listener_tree = _as_tree(Listener(), decode_frame(encode_listener(listener).frame).payload)
+        manager = listener_tree["filter_chains"][0]["filters"][0]["typed_config"]
         del manager["rds"]
         manager["route_config"] = _as_tree(
             RouteConfiguration(), decode_frame(encode_route(self.revoked).frame).payload
         )
-        tree["static_resources"]["listeners"].append(made)
+        tree["static_resources"]["listeners"].append(listener_tree)
         for authority_, addresses in self._clusters.items():
             places = self._places or (
                 GatewayPlace(

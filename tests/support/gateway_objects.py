@@ -48,7 +48,7 @@ class GatewayStory:
         self._cluster = cluster
         self._admin = cluster.api.admin
 
-    async def made(self, gateway: Tree, parameters: Mapping[str, str] | None = None) -> None:
+    async def create(self, gateway: Tree, parameters: Mapping[str, str] | None = None) -> None:
         """Create a Gateway with its ConfigMap, and wait for all objects that run it."""
         name = gateway["metadata"]["name"]
         if parameters is not None:
@@ -70,9 +70,9 @@ class GatewayStory:
 
     def gateway(self, name: str) -> Tree:
         """Return the present Gateway."""
-        found = self._admin.get(a_gateway(name))
-        assert found is not None
-        return found
+        tree = self._admin.get(a_gateway(name))
+        assert tree is not None
+        return tree
 
     def uid(self, name: str) -> str:
         """Return its uid."""

@@ -19,7 +19,7 @@ NOBODY = frozenset()
 
 
 def entry(name="reviews", sans=("spiffe://cluster.local/ns/shop/sa/reviews",), **more):
-    found = GeneratedServiceEntry(
+    default = GeneratedServiceEntry(
         namespace="shop",
         name=f"autogen.shop.{name}",
         service=f"shop/{name}",
@@ -28,7 +28,7 @@ def entry(name="reviews", sans=("spiffe://cluster.local/ns/shop/sa/reviews",), *
         selector=(("app", name),),
         subject_alt_names=tuple(sans),
     )
-    return msgspec.structs.replace(found, **more)
+    return msgspec.structs.replace(default, **more)
 
 
 def endpoints(gateway=WEST, name="reviews", weight=2):
@@ -44,13 +44,13 @@ def endpoints(gateway=WEST, name="reviews", weight=2):
     )
 
 
-def key_of(found):
-    kind = type(found).__name__.removeprefix("Generated")
-    return f"{kind}/{found.namespace}/{found.name}"
+def key_of(generated):
+    kind = type(generated).__name__.removeprefix("Generated")
+    return f"{kind}/{generated.namespace}/{generated.name}"
 
 
-def puts(*found):
-    return [(key_of(each), each) for each in found]
+def puts(*generated):
+    return [(key_of(each), each) for each in generated]
 
 
 class Process:

@@ -57,10 +57,10 @@ class Recipe:
             return target
         target.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=target.parent, prefix="building-") as scratch:
-            made = Path(scratch) / "made"
-            made.mkdir()
-            self.make(made)
-            made.rename(target)
+            output = Path(scratch) / "made"
+            output.mkdir()
+            self.make(output)
+            output.rename(target)
         return target
 
     def go(self, *arguments: str) -> str:

@@ -23,7 +23,7 @@ def cases():
 def changes(text):
     """Read the objects of a YAML file, as the directory source does (decision D7)."""
     manifest = parse("input.yaml", text, 0.0)
-    return [ObjectChange(kind, key, found) for (kind, key), found in manifest.objects.items()]
+    return [ObjectChange(kind, key, obj) for (kind, key), obj in manifest.objects.items()]
 
 
 def input_of(case):

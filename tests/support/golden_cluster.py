@@ -28,10 +28,10 @@ def load(server: ApiServer, file: Path) -> None:
     _make_missing_namespaces(server, trees)
     uids = dict.fromkeys((tree["metadata"]["uid"] for tree in trees), "")
     for _, rank in itertools.groupby(sorted(trees, key=_age), key=_age):
-        made = _create_together(server, _dependencies_first(rank), uids)
-        for tree, found in made:
+        created = _create_together(server, _dependencies_first(rank), uids)
+        for tree, stored in created:
             if tree.get("status"):
-                server.admin.set_status(found, tree["status"])
+                server.admin.set_status(stored, tree["status"])
             if tree["metadata"].get("deletionTimestamp"):
                 server.admin.request("DELETE", server.admin.path(tree), {"gracePeriodSeconds": _GRACE})
 
@@ -46,7 +46,7 @@ def _dependencies_first(trees: Iterator[Tree]) -> list[Tree]:
 
 
 def _make_missing_namespaces(server: ApiServer, trees: list[Tree]) -> None:
-    there = {found["metadata"]["name"] for found in server.admin.items("v1", "Namespace")}
+    there = {each["metadata"]["name"] for each in server.admin.items("v1", "Namespace")}
     there |= {tree["metadata"]["name"] for tree in trees if tree["kind"] == "Namespace"}
     wanted = {tree["metadata"].get("namespace") for tree in trees} | {_SYSTEM}
     for namespace in wanted - there - {None}:
@@ -57,10 +57,10 @@ def _create_together(server: ApiServer, trees: list[Tree], uids: dict[str, str])
     """Create all objects in one second of the server's clock, later than all earlier ones."""
     for _ in range(_ATTEMPTS):
         _until_next_second()
-        made = [(tree, _create(server, tree, uids)) for tree in trees]
-        fresh = [(tree, found) for tree, found in made if tree["metadata"]["name"] != "default"]
-        if len({_age(found) for _, found in fresh}) <= 1:
-            return made
+        created = [(tree, _create(server, tree, uids)) for tree in trees]
+        fresh = [(tree, stored) for tree, stored in created if tree["metadata"]["name"] != "default"]
+        if len({_age(stored) for _, stored in fresh}) <= 1:
+            return created
         for tree, _ in reversed(fresh):
             server.admin.delete(tree)
     raise TimeoutError(f"{len(trees)} objects could not be created within one second")
@@ -76,9 +76,9 @@ def _create(server: ApiServer, tree: Tree, uids: dict[str, str]) -> Tree:
     wanted = _with_uids({**tree, "metadata": metadata, "status": None}, uids)
     if tree["kind"] == "Namespace" and server.admin.get(tree) is not None:
         return server.admin.patch(tree, {"metadata": {"labels": tree["metadata"].get("labels", {})}})
-    found = server.admin.create(wanted)
-    uids[tree["metadata"]["uid"]] = found["metadata"]["uid"]
-    return found
+    stored = server.admin.create(wanted)
+    uids[tree["metadata"]["uid"]] = stored["metadata"]["uid"]
+    return stored
 
 
 def _with_uids(value: Any, uids: dict[str, str]) -> Any:

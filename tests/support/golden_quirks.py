@@ -37,9 +37,9 @@ def expected_addresses(case, *, from_directory=True):
     """Return istiod's addresses with the deviations, and the versions of unchanged ones, by name."""
     addresses = {}
     versions = {}
-    for name, found in golden.expected_of(case)["addresses"].items():
-        versions[name] = found.pop("version")
-        addresses[name] = found
+    for name, recorded in golden.expected_of(case)["addresses"].items():
+        versions[name] = recorded.pop("version")
+        addresses[name] = recorded
     quirks = QUIRKS | DIRECTORY_QUIRKS if from_directory else QUIRKS
     for (quirk_case, name), fields in quirks.items():
         if quirk_case == case:
@@ -52,7 +52,7 @@ def expected_addresses(case, *, from_directory=True):
             address["workload"]["workload_name"] = address["workload"]["service_account"]
             versions.pop(name, None)
     return {
-        name: golden.normalised(workload_pb2.Address, found) for name, found in addresses.items()
+        name: golden.normalised(workload_pb2.Address, address) for name, address in addresses.items()
     }, versions
 
 

@@ -100,8 +100,8 @@ def summaries(*services: FederatedService) -> list[Resource]:
 
 def with_version(resource: Resource, version: str) -> bytes:
     """Return its frame, with the version that the peer gave it."""
-    found = decode_frame(resource.frame)
-    return frame(found.name, version, any_header(found.type_url), found.payload)
+    decoded = decode_frame(resource.frame)
+    return frame(decoded.name, version, any_header(decoded.type_url), decoded.payload)
 
 
 def exporting(*services: FederatedService, info: PeerInfo = INFO) -> Behaviour:

@@ -28,8 +28,8 @@ class Element:
     def find(self, **attributes):
         """Return the only element inside with these attributes."""
         wanted = {name.rstrip("_").replace("_", "-"): value for name, value in attributes.items()}
-        (found,) = [each for each in self.all() if wanted.items() <= each.attributes.items()]
-        return found
+        (element,) = [each for each in self.all() if wanted.items() <= each.attributes.items()]
+        return element
 
     @property
     def text(self):
@@ -53,10 +53,10 @@ class _Reader(HTMLParser):
     def handle_starttag(self, tag, attrs):
         names = [name for name, _ in attrs]
         assert len(names) == len(set(names)), f"<{tag}> has an attribute twice"
-        found = Element(tag, attrs)
-        self.open[-1].content.append(found)
+        element = Element(tag, attrs)
+        self.open[-1].content.append(element)
         if tag not in _EMPTY:
-            self.open.append(found)
+            self.open.append(element)
 
     def handle_startendtag(self, tag, attrs):
         self.open[-1].content.append(Element(tag, attrs))

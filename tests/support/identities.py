@@ -41,10 +41,10 @@ def not_yet_valid(bundle):
 def two_names(bundle):
     key, now = pem.new_key(), time.time()
     names = [x509_builder.uri_san(PEERD), x509_builder.uri_san("spiffe://cluster.local/ns/shop/sa/reviews")]
-    made = x509_builder.sign_leaf(
+    leaf = x509_builder.sign_leaf(
         bundle.issuer, key.public_key(), names, x509_builder.utc(now), x509_builder.utc(now + DAY)
     )
-    chain = pem.write_certificates(made) + bundle.intermediates_pem
+    chain = pem.write_certificates(leaf) + bundle.intermediates_pem
     return TlsMaterial(chain, pem.write_key(key), bundle.roots_pem)
 
 

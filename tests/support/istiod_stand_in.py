@@ -60,16 +60,16 @@ class Istiod:
 
     def rolled_out(self) -> None:
         """Say that every Pod has the present template."""
-        found = self._api.admin.get(deployment({}))
-        assert found is not None
+        tree = self._api.admin.get(deployment({}))
+        assert tree is not None
         status = {
-            "observedGeneration": found["metadata"]["generation"],
+            "observedGeneration": tree["metadata"]["generation"],
             "replicas": 1,
             "updatedReplicas": 1,
             "readyReplicas": 1,
             "availableReplicas": 1,
         }
-        self._api.admin.set_status(found, status)
+        self._api.admin.set_status(tree, status)
 
     def accept(self, gateway: dict[str, Any]) -> None:
         """Write the status of an istio-remote Gateway with its own addresses."""
@@ -101,5 +101,5 @@ def deployment(flags: dict[str, str]) -> dict[str, Any]:
     """Return the Deployment that istiod's chart makes, as far as peerd reads it."""
     env = [{"name": name, "value": value} for name, value in flags.items()]
     container = {"name": "discovery", "image": "pilot", "env": env}
-    made: dict[str, Any] = kube_objects.deployment("istiod", container, replicas=1)
-    return made
+    tree: dict[str, Any] = kube_objects.deployment("istiod", container, replicas=1)
+    return tree

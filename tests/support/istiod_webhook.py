@@ -39,8 +39,8 @@ def _service_entry(spec):
             yield f"workload selector {key}={value} is not valid"
     if selector is not None and not selector.get("labels"):
         yield "workload selector without labels selects everything"  # the webhook only warns
-    told = all(port.get("protocol", "").lower() in _TELL_HOSTS for port in ports)
-    if spec.get("resolution", "NONE") != "NONE" and len(hosts) > 1 and not told:
+    tells_hosts = all(port.get("protocol", "").lower() in _TELL_HOSTS for port in ports)
+    if spec.get("resolution", "NONE") != "NONE" and len(hosts) > 1 and not tells_hosts:
         yield "multiple hosts provided with non-HTTP, non-TLS ports"
 
 

@@ -185,10 +185,10 @@ class KubeCluster:
         admin = self.api.admin
         if admin.get(namespace("shop")) is None:
             admin.create(namespace("shop"))
-        made = admin.create(service(name, labels, ports=(HTTP,), clusterIP=f"10.96.{ip}"))
+        stored = admin.create(service(name, labels, ports=(HTTP,), clusterIP=f"10.96.{ip}"))
         for number in range(1, pods + 1):
             admin.create(pod(f"{name}-{number}", name, f"10.244.{ip.rpartition('.')[2]}.{number}"))
-        return made
+        return stored
 
     # -- processes ---------------------------------------------------------------------------------------
 

@@ -24,8 +24,8 @@ def kube_object(kind, name, namespace="", *, labels=None, annotations=None, crea
 
 
 def condition(kind, status="True", *, reason="", message="", since="2026-01-01T00:00:00Z"):
-    made = {"type": kind, "status": status, "reason": reason or kind.rpartition("/")[2], "message": message}
-    return {**made, "lastTransitionTime": since}
+    fields = {"type": kind, "status": status, "reason": reason or kind.rpartition("/")[2], "message": message}
+    return {**fields, "lastTransitionTime": since}
 
 
 def namespace(name, labels=None):

@@ -48,14 +48,14 @@ def certificate(days, trust_domain="cluster.local", lived=400, key="ab12"):
 
 
 class Names:
-    def __init__(self, *found):
-        self.found = {f"{each.namespace}/{each.host}": each for each in found}
+    def __init__(self, *served):
+        self.by_key = {f"{each.namespace}/{each.host}": each for each in served}
 
     def keys(self):
-        return sorted(self.found)
+        return sorted(self.by_key)
 
     def get(self, key):
-        return self.found.get(key)
+        return self.by_key.get(key)
 
 
 HEALTHY = Snapshot(

@@ -21,18 +21,18 @@ def answers(clusters, client, destination, port):
         targets = Ztunnel(home.addresses.values()).request(client, destination, port)
     except RefusedError as error:
         return {f"error: {error}": Fraction(1)}
-    found = defaultdict(Fraction)
+    shares = defaultdict(Fraction)
     for target in targets:
         for answer, share in _end(clusters, client, target).items():
-            found[answer] += target.share * share
-    return dict(found)
+            shares[answer] += target.share * share
+    return dict(shares)
 
 
-def words(found):
+def words(shares):
     """Return a text such as `east 1/4, west 3/4`. A single answer has no share."""
-    if len(found) == 1:
-        return next(iter(found))
-    return ", ".join(f"{answer} {share}" for answer, share in sorted(found.items()))
+    if len(shares) == 1:
+        return next(iter(shares))
+    return ", ".join(f"{answer} {share}" for answer, share in sorted(shares.items()))
 
 
 def _end(clusters, client, target):
@@ -45,9 +45,9 @@ def _end(clusters, client, target):
             return {f"{client.cluster}{by}": Fraction(1)}
         return {_direct(clusters, client, target): Fraction(1)}
     far = clusters[workload.cluster_id]
-    told, there = clusters[client.cluster].info, far.info
-    if told is not None and there is not None and told.trust_domain != there.trust_domain:
-        refused = f"error: ztunnels of {workload.cluster_id} refuse trust domain {told.trust_domain}"
+    here, there = clusters[client.cluster].info, far.info
+    if here is not None and there is not None and here.trust_domain != there.trust_domain:
+        refused = f"error: ztunnels of {workload.cluster_id} refuse trust domain {here.trust_domain}"
         return {refused: Fraction(1)}
     host, _, port = target.authority.rpartition(":")
     return _behind_gateway(workload.cluster_id, far, host, int(port), target)
@@ -56,9 +56,9 @@ def _end(clusters, client, target):
 def _direct(clusters, client, target):
     """Return how a Pod of another cluster on the same network answers a caller (wire-contract §3.4)."""
     name = target.workload.cluster_id
-    told, there = clusters[client.cluster].info, clusters[name].info
-    if told is not None and there is not None and told.trust_domain != there.trust_domain:
-        return f"error: ztunnels of {name} refuse trust domain {told.trust_domain}"
+    here, there = clusters[client.cluster].info, clusters[name].info
+    if here is not None and there is not None and here.trust_domain != there.trust_domain:
+        return f"error: ztunnels of {name} refuse trust domain {here.trust_domain}"
     known = Ztunnel(clusters[name].addresses.values())
     asked = known.named(Client(client.network, "istio-system", name), target.authority.rpartition(":")[0])
     if asked is not None and asked.waypoint is not None:
@@ -86,19 +86,19 @@ def _behind_gateway(name, far, host, port, target):
         by = " by waypoint"
     if not members:
         return {f"error: {name} has no healthy endpoint of {host}": Fraction(1)}
-    found = defaultdict(Fraction)
+    shares = defaultdict(Fraction)
     for member in members:
         if identity_of(member) in target.identities:
             answer = f"{name}{by} {_account(member)}" if by else name
         else:
             answer = f"error: {identity_of(member)} is not among the identities of {host}"
-        found[answer] += Fraction(1, len(members))
-    return dict(found)
+        shares[answer] += Fraction(1, len(members))
+    return dict(shares)
 
 
 def _local(far, service, port):
     """Return healthy endpoints in the gateway's network, which it calls on 15008; *port* 0 means any port."""
-    found = []
+    members = []
     for member in far.workloads_of(service.resource_name):
         (entry,) = [entry for entry in member.services if entry.service == service.resource_name]
         if (
@@ -106,10 +106,10 @@ def _local(far, service, port):
             and (member.tunnel_protocol is TunnelProtocol.HBONE or _listens_itself(entry))
             and not member.sidecar
             and member.status is WorkloadStatus.HEALTHY
-            and (not port or any(found.service_port == port for found in entry.ports))
+            and (not port or any(each.service_port == port for each in entry.ports))
         ):
-            found.append(member)
-    return found
+            members.append(member)
+    return members
 
 
 def _listens_itself(entry):

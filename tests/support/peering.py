@@ -57,7 +57,7 @@ def service(
     name: str, healthy: int = 1, *, namespace: str = "shop", network: str = "net", **fields: object
 ) -> FederatedService:
     """Return a summary as derivation makes it, with other *fields*."""
-    made = FederatedService(
+    default = FederatedService(
         name=name,
         namespace=namespace,
         global_host=f"{name}.{namespace}.mesh.internal",
@@ -67,7 +67,7 @@ def service(
         capacity=(Capacity(network, Locality("r", "z", ""), healthy),) if healthy else (),
         created="2026-01-01T00:00:00Z",
     )
-    return msgspec.structs.replace(made, **fields)  # type: ignore[arg-type]
+    return msgspec.structs.replace(default, **fields)  # type: ignore[arg-type]
 
 
 def workload(
@@ -75,7 +75,7 @@ def workload(
 ) -> Workload:
     """Return a Pod of *cluster* as derivation exports it; *services* default to `reviews`."""
     name = f"pod-{number}"
-    made = Workload(
+    default = Workload(
         uid=f"{cluster}//Pod/{namespace}/{name}",
         name=name,
         namespace=namespace,
@@ -89,7 +89,7 @@ def workload(
             for each in services or ("reviews",)
         ),
     )
-    return msgspec.structs.replace(made, **fields)  # type: ignore[arg-type]
+    return msgspec.structs.replace(default, **fields)  # type: ignore[arg-type]
 
 
 class PeeringCluster:
@@ -233,8 +233,8 @@ class PeeringCluster:
                     self.imports.setdefault(peer, {})[name] = imported
                 case ImportedWorkloadChange(peer, uid, None):
                     self.workloads.get(peer, {}).pop(uid, None)
-                case ImportedWorkloadChange(peer, uid, found):
-                    self.workloads.setdefault(peer, {})[uid] = found
+                case ImportedWorkloadChange(peer, uid, record):
+                    self.workloads.setdefault(peer, {})[uid] = record
                 case PeerChange(peer, view):
                     self.views[peer] = view
         self.moved.set()

@@ -27,10 +27,10 @@ class Recording:
         for instance, page in pages.items():
             for line in page.splitlines():
                 if line and not line.startswith("#"):
-                    found = _LINE.fullmatch(line)
-                    assert found is not None, line
-                    labels = ",".join(filter(None, (found["labels"], f'instance="{instance}"')))
-                    self._samples.setdefault(f"{found['name']}{{{labels}}}", {})[self._count] = found["value"]
+                    match = _LINE.fullmatch(line)
+                    assert match is not None, line
+                    labels = ",".join(filter(None, (match["labels"], f'instance="{instance}"')))
+                    self._samples.setdefault(f"{match['name']}{{{labels}}}", {})[self._count] = match["value"]
         self._count += 1
 
     @property
@@ -41,22 +41,22 @@ class Recording:
     def series(self) -> list[dict[str, str]]:
         """Return `input_series` for promtool, which continue for two hours."""
         last = self._count - 1
-        found = []
+        inputs = []
         for name, samples in self._samples.items():
             values = [samples.get(number, "_") for number in range(self._count)]
             if last in samples:
                 values.append(f"{samples[last]}x{2 * 3600 // SCRAPED_EVERY}")
-            found.append({"series": name, "values": " ".join(values)})
-        return found
+            inputs.append({"series": name, "values": " ".join(values)})
+        return inputs
 
 
 def board(*, ztunnel: bool = False) -> list[str]:
     """Return the expressions of our dashboard as Grafana sends them, for peerd or for ztunnels."""
     panels = json.loads(BOARD.read_text())["panels"]
-    found = [target["expr"] for panel in panels for target in panel.get("targets", ())]
+    queries = [target["expr"] for panel in panels for target in panel.get("targets", ())]
     for name, value in (("$__rate_interval", "1m"), ("$cluster", ".*"), ("$peer", ".*")):
-        found = [each.replace(name, value) for each in found]
-    return [each for each in found if ("istio_tcp" in each) is ztunnel]
+        queries = [each.replace(name, value) for each in queries]
+    return [each for each in queries if ("istio_tcp" in each) is ztunnel]
 
 
 def check_traffic(

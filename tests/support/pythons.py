@@ -19,13 +19,13 @@ def pythons() -> dict[str, Path]:
     """Return interpreters from 3.11 on by version, one of each, from the path and from pyenv."""
     pyenv = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv")) / "versions"
     on_path = [shutil.which(f"python3.{minor}") for minor in range(11, 30)]
-    found: dict[str, Path] = {}
+    by_version: dict[str, Path] = {}
     for each in (*filter(None, on_path), *sorted(map(str, pyenv.glob("3.*/bin/python3")))):
         asked = subprocess.run([each, "-c", _ASK], capture_output=True, text=True, check=False)
         version = asked.stdout.strip()
         if asked.returncode == 0 and int(version.partition(".")[2]) >= 11:
-            found.setdefault(version, Path(each))
-    return found
+            by_version.setdefault(version, Path(each))
+    return by_version
 
 
 def installed(python: Path, version: str, packages: list[str], place: Path) -> Path:
@@ -48,19 +48,19 @@ def _dependencies(python: Path, version: str) -> Path:
         return kept
     _CACHE.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=_CACHE) as scratch:
-        made = Path(scratch) / "made"
+        target = Path(scratch) / "made"
         constraint = ["--constraint", str(ROOT / "requirements.txt")]
         subprocess.run([python, "-m", "venv", "--without-pip", f"{scratch}/venv"], check=True)
-        _pip(Path(scratch) / "venv/bin/python", *constraint, "--target", str(made), "setuptools", *needed())
+        _pip(Path(scratch) / "venv/bin/python", *constraint, "--target", str(target), "setuptools", *needed())
         if not kept.exists():
-            made.rename(kept)
+            target.rename(kept)
     return kept
 
 
 def needed() -> list[str]:
     """Return the requirements in pyproject.toml."""
-    found: list[str] = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
-    return found
+    dependencies: list[str] = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+    return dependencies
 
 
 def _pip(python: Path, *arguments: str) -> None:

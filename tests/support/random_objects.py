@@ -239,5 +239,5 @@ TREES = {
 
 def change(kind, tree):
     """Return the change for an object, from its JSON tree."""
-    found = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
-    return ObjectChange(kind, found.key, found)
+    obj = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
+    return ObjectChange(kind, obj.key, obj)

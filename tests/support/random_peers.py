@@ -71,7 +71,7 @@ def _import(peer, service, *, gone=False):
 
 imports = st.builds(_import, _PEERS, _federated(), gone=_SELDOM)
 takeovers = st.builds(
-    lambda space, name, found: TakeoverChange(f"{space}/{name}", found),
+    lambda space, name, takeover: TakeoverChange(f"{space}/{name}", takeover),
     spaces,
     names,
     one_of(None, Takeover(), Takeover(by_rule=True)),
@@ -102,7 +102,7 @@ def _endpoint(draw, peer, cluster, host):
 _HOSTS = st.builds(lambda name, space, domain: f"{name}.{space}.{domain}", names, spaces, one_of(*DOMAINS))
 _endpoints = st.tuples(_PEERS, _CLUSTERS, _HOSTS).flatmap(lambda of: _endpoint(*of))
 endpoints = st.one_of(
-    _endpoints, _endpoints, _endpoints.map(lambda found: ImportedWorkloadChange(found.peer, found.uid, None))
+    _endpoints, _endpoints, _endpoints.map(lambda each: ImportedWorkloadChange(each.peer, each.uid, None))
 )
 
 
@@ -185,11 +185,11 @@ def linked(draw, name):
     """Return a consistent peer: Gateway, PeerInfo, services of its own domain, and their endpoints."""
     key, info = ObjectKey(ROOT, name), draw(_info())
     services = draw(st.lists(_federated(info.segment_domain, info.network), min_size=1, max_size=3))
-    found = [
+    changes = [
         draw(_way(name, info.network)),
         PeerChange(key, PeerView(key, info, draw(_FRESHNESS))),
         *(_import(key, service) for service in services),
     ]
     if info.network == "net1":
-        found += [draw(_endpoint(key, info.cluster, service.global_host)) for service in services]
-    return found
+        changes += [draw(_endpoint(key, info.cluster, service.global_host)) for service in services]
+    return changes

@@ -112,7 +112,7 @@ _peering = st.one_of(
 _events = st.one_of(_puts, _puts, _peering, _peering, _allocations, _istiods, _KINDS.flatmap(_delete))
 # A linked cluster with a few names of its own, with or without a segment; the rest of the history meets it.
 _grounds = st.builds(
-    lambda system, own, first, second, found: [*_ALLOCATED, system, *own, *first, *second, *found],
+    lambda system, own, first, second, services: [*_ALLOCATED, system, *own, *first, *second, *services],
     _systems,
     st.lists(_segments, max_size=2),
     random_peers.linked("n1"),

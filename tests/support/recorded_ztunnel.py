@@ -74,8 +74,8 @@ async def discover(channel: GrpcChannel, ready: asyncio.Event) -> None:
 
 async def pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Connect a redirected connection to where it was going, as ztunnel does outside of the mesh."""
-    found = writer.get_extra_info("socket").getsockopt(socket.SOL_IP, 80, 16)  # SO_ORIGINAL_DST
-    address = socket.inet_ntoa(found[4:8]), int.from_bytes(found[2:4], "big")
+    original = writer.get_extra_info("socket").getsockopt(socket.SOL_IP, 80, 16)  # SO_ORIGINAL_DST
+    address = socket.inet_ntoa(original[4:8]), int.from_bytes(original[2:4], "big")
     ours = socket.socket()
     ours.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, int(os.environ["PACKET_MARK"]))
     ours.setblocking(False)

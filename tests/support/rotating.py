@@ -60,12 +60,12 @@ class Workload:
     async def renew(self) -> Identity:
         """Get a new certificate, and the roots that come with it."""
         await asyncio.to_thread(self._mount)
-        found = await request(self._applicant, _ask)
-        roots = found.roots.encode()
+        issued = await request(self._applicant, _ask)
+        roots = issued.roots.encode()
         self._material = TlsMaterial(
-            found.chain.encode(), found.key.encode(), roots, {ACCOUNT.trust_domain: roots}
+            issued.chain.encode(), issued.key.encode(), roots, {ACCOUNT.trust_domain: roots}
         )
-        return found
+        return issued
 
     def _mount(self) -> None:
         Path(self._applicant.roots_file).write_bytes(self._roots())
@@ -109,8 +109,8 @@ class Workload:
             await channel.close()
 
     async def _answer(self, stream: Stream) -> None:
-        said = await stream.receive()
-        await stream.send((said or b"") + b" from " + self.cluster.encode())
+        message = await stream.receive()
+        await stream.send((message or b"") + b" from " + self.cluster.encode())
 
 
 def _ask(applicant: Applicant) -> GrpcChannel:

@@ -50,10 +50,10 @@ class Link:
     """An istio-remote Gateway of one cluster that leads to another, and its imports."""
 
     def __init__(self, text):
-        found = _LINK.fullmatch(text)
-        if found is None:
+        match = _LINK.fullmatch(text)
+        if match is None:
             raise ValueError(f"{text!r} is no link; write `east -> west`")
-        self.home, self.to, name = found.groups()
+        self.home, self.to, name = match.groups()
         self.key = ObjectKey(SYSTEM, name or self.to)
         self.freshness = Freshness.FRESH
         self.cut = False
@@ -99,7 +99,7 @@ class Scenario:
         before = {}
         for step in self.play():
             views = {name: view(cluster) for name, cluster in self.clusters.items()}
-            changed = {name: found for name, found in views.items() if before.get(name) != found}
+            changed = {name: each for name, each in views.items() if before.get(name) != each}
             before = views
             yield step["step"], self.wrong(step.get("ask") or {}, self.clusters), changed
 
@@ -113,8 +113,8 @@ class Scenario:
     def afresh(self):
         """Return the same clusters, made from their present objects in the opposite order."""
         fresh = {
-            name: Cluster(name, [*reversed(found.values())], **self._settings[name])
-            for name, found in self._objects.items()
+            name: Cluster(name, [*reversed(changes.values())], **self._settings[name])
+            for name, changes in self._objects.items()
         }
         for link in reversed(self.links.values()):
             peer_view = PeerChange(link.key, PeerView(link.key, link.info, link.freshness))
@@ -124,7 +124,7 @@ class Scenario:
 
     def _remembered(self, name):
         """Return what survives a restart, except objects and imports."""
-        return [TakeoverChange(service, found) for service, found in self.clusters[name].takeovers.items()]
+        return [TakeoverChange(service, each) for service, each in self.clusters[name].takeovers.items()]
 
     # -- what happens ------------------------------------------------------------------------------------
 
@@ -183,12 +183,12 @@ class Scenario:
 
     def wrong(self, ask, clusters):
         """Return the questions with a wrong answer; *clusters* are as ztunnels see them."""
-        found = []
+        mismatches = []
         for question, expected in ask.items():
             answer = self._answer(question, clusters)
             if answer != expected:
-                found.append(f"{question}: {answer}, not {expected}")
-        return found
+                mismatches.append(f"{question}: {answer}, not {expected}")
+        return mismatches
 
     def _answer(self, question, clusters):
         parsed = _QUESTION.fullmatch(question)
@@ -207,11 +207,11 @@ class Scenario:
     # -- shorthands --------------------------------------------------------------------------------------
 
     def _all(self, cluster, entries):
-        found = []
+        changes = []
         for entry in entries:
             text, body = next(iter(entry.items())) if isinstance(entry, dict) else (entry, {})
-            found += self._entry(cluster, text, body)
-        return found
+            changes += self._entry(cluster, text, body)
+        return changes
 
     def _entry(self, cluster, text, body):
         kind, _, place = text.partition(" ")
@@ -257,11 +257,11 @@ class Scenario:
         at = self._places.setdefault(text, len(self._places) + 1)
         index, ips = list(self._settings).index(cluster), body.get("ips")
         node = body.get("node", place.replace("/", "-"))
-        found = []
+        puts = []
         if place:
             region, _, zone = place.partition("/")
             labels = {"topology.kubernetes.io/region": region, "topology.kubernetes.io/zone": zone}
-            found.append(put("Node", {"metadata": {"name": node, "labels": labels}}))
+            puts.append(put("Node", {"metadata": {"name": node, "labels": labels}}))
         for number in range(count):
             tree = {
                 "metadata": {
@@ -281,8 +281,8 @@ class Scenario:
                     "conditions": [{"type": "Ready", "status": str(number < ready)}],
                 },
             }
-            found.append(put("Pod", tree))
-        return found + [gone("Pod", namespace, f"{app}{suffix}-{number}") for number in range(count, before)]
+            puts.append(put("Pod", tree))
+        return puts + [gone("Pod", namespace, f"{app}{suffix}-{number}") for number in range(count, before)]
 
     def _waypoint(self, cluster, place, body):
         namespace, _, name = place.partition("/")

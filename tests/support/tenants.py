@@ -134,11 +134,11 @@ def derived(changes):
         given = []
         for host, pool in commit.wanted_hosts:
             if pool is not None and host not in known:
-                found = choose_allocation(host, pool, taken)
-                assert found is not None
+                allocation = choose_allocation(host, pool, taken)
+                assert allocation is not None
                 known.add(host)
-                taken |= {found.ipv4, found.ipv6}
-                given.append(AllocationChange(host, found))
+                taken |= {allocation.ipv4, allocation.ipv6}
+                given.append(AllocationChange(host, allocation))
     return seen
 
 
@@ -146,7 +146,7 @@ def seen_by_clients(seen, namespaces=OTHERS):
     """Return where requests of each namespace go, by namespace and target."""
     records = [each for each in seen.parts["addresses"].values() if isinstance(each, Workload | Service)]
     ztunnel = Ztunnel(records)
-    found = {}
+    answers = {}
     vips = [
         service.addresses
         for service in records
@@ -156,10 +156,10 @@ def seen_by_clients(seen, namespaces=OTHERS):
     for where in namespaces:
         client = Client(network="east", namespace=where, cluster="east", node="n1")
         for host in HOSTS:
-            found[where, host] = ztunnel.resolve(client, host)
+            answers[where, host] = ztunnel.resolve(client, host)
         for destination in (*HOSTS, *ADDRESSES, *own):
-            found[where, f"{destination}:80"] = _answer(ztunnel, client, destination)
-    return found
+            answers[where, f"{destination}:80"] = _answer(ztunnel, client, destination)
+    return answers
 
 
 def _text(address):
@@ -175,46 +175,46 @@ def _answer(ztunnel, client, destination):
         return str(refused)
 
 
-def _target(found):
+def _target(target):
     """Return what a caller sees of the answering workload, without its other services."""
     return (
-        found.workload.uid,
-        found.share,
-        found.path,
-        found.port,
-        found.authority,
-        found.identities,
-        found.outer,
-        found.waypoint,
-        found.problem,
-        found.workload.authorization_policies,
+        target.workload.uid,
+        target.share,
+        target.path,
+        target.port,
+        target.authority,
+        target.identities,
+        target.outer,
+        target.waypoint,
+        target.problem,
+        target.workload.authorization_policies,
     )
 
 
 def seen_by_peers(seen):
     """Return what other clusters and gateways receive, except the tenant's own names."""
-    found = {"info": seen.info}
+    visible = {"info": seen.info}
     for part in ("exports", "peers", "gateways", "gateway_listeners", "takeovers", "ways"):
-        found[part] = {
+        visible[part] = {
             key: each for key, each in seen.parts[part].items() if not str(key).startswith(f"{TENANT}/")
         }
-    found["clusters"] = {
+    visible["clusters"] = {
         name: each
         for name, each in seen.parts["gateway_clusters"].items()
         if not each.endpoints.startswith(f"{TENANT}/")
     }
-    found["endpoints"] = {
+    visible["endpoints"] = {
         name: each
         for name, each in seen.parts["gateway_endpoints"].items()
         if not name.startswith(f"{TENANT}/")
     }
-    return found
+    return visible
 
 
 def policies(seen):
     """Return the policies of others, and which of these apply to each of their workloads."""
-    found = {name: each for name, each in seen.parts["policies"].items() if not name.startswith(f"{TENANT}/")}
+    rules = {name: each for name, each in seen.parts["policies"].items() if not name.startswith(f"{TENANT}/")}
     for name, each in seen.parts["addresses"].items():
         if isinstance(each, Workload) and each.namespace != TENANT:
-            found[f"of {name}"] = each.authorization_policies
-    return found
+            rules[f"of {name}"] = each.authorization_policies
+    return rules

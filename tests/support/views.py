@@ -18,19 +18,19 @@ def view(cluster):
     services = [record for record in cluster.addresses.values() if isinstance(record, Service)]
     workloads = [record for record in cluster.addresses.values() if isinstance(record, Workload)]
     ways = [record for record in workloads if record.uid.startswith("NetworkGateway/")]
-    told = {}
-    for found in sorted(cluster.diagnostics.values(), key=lambda found: (found.object, found.message)):
-        told.setdefault(found.object, []).append(found.message)
+    messages = {}
+    for problem in sorted(cluster.diagnostics.values(), key=lambda each: (each.object, each.message)):
+        messages.setdefault(problem.object, []).append(problem.message)
     return {
         name: part
         for name, part in {
             "services": {
-                found.resource_name: _service(cluster, found)
-                for found in sorted(services, key=lambda found: found.resource_name)
+                service.resource_name: _service(cluster, service)
+                for service in sorted(services, key=lambda each: each.resource_name)
             },
-            "ways": sorted(f"{found.uid} is {identity_of(found)}" for found in ways),
-            "exports": {name: _export(found) for name, found in sorted(cluster.exports.items())},
-            "told": told,
+            "ways": sorted(f"{way.uid} is {identity_of(way)}" for way in ways),
+            "exports": {name: _export(export) for name, export in sorted(cluster.exports.items())},
+            "told": messages,
         }.items()
         if part
     }
@@ -39,13 +39,13 @@ def view(cluster):
 def _service(cluster, service):
     waypoints = [f"{_gateway(entry.destination)} {entry.weight}" for entry in service.weighted_waypoints]
     parts = {
-        "addresses": ", ".join(ip_text(found.address) for found in service.addresses),
+        "addresses": ", ".join(ip_text(each.address) for each in service.addresses),
         "ports": ", ".join(map(_port, service.ports)),
         "prefers": _prefers(service.load_balancing),
         "waypoint": ", ".join(waypoints) or (_gateway(service.waypoint) if service.waypoint else ""),
         "identities": list(service.subject_alt_names),
         "endpoints": [
-            _endpoint(cluster, service, found) for found in cluster.workloads_of(service.resource_name)
+            _endpoint(cluster, service, workload) for workload in cluster.workloads_of(service.resource_name)
         ],
     }
     return {name: part for name, part in parts.items() if part}
@@ -82,19 +82,19 @@ def _endpoint(cluster, service, workload):
     return ", ".join(filter(None, parts))
 
 
-def _export(found):
+def _export(export):
     capacity = [
         " ".join(filter(None, (str(part.healthy), "in", part.network, _place(part.locality))))
-        for part in found.capacity
+        for part in export.capacity
     ]
     parts = {
-        "names": ", ".join((found.global_host, *found.aliases)),
-        "scope": f"{found.scope}{' and takeover' if found.takeover else ''}",
-        "distribution": found.distribution,
-        "ports": ", ".join(str(port.number) for port in found.ports),
+        "names": ", ".join((export.global_host, *export.aliases)),
+        "scope": f"{export.scope}{' and takeover' if export.takeover else ''}",
+        "distribution": export.distribution,
+        "ports": ", ".join(str(port.number) for port in export.ports),
         "capacity": "; ".join(capacity),
-        "waypoint": found.waypoint,
-        "identities": list(found.identities),
+        "waypoint": export.waypoint,
+        "identities": list(export.identities),
     }
     return {name: part for name, part in parts.items() if part}
 
@@ -107,5 +107,5 @@ def _gateway(gateway):
     match gateway.destination:
         case NamespacedHostname(namespace, hostname):
             return f"{namespace}/{hostname}:{gateway.hbone_mtls_port}"
-        case found:
-            return f"{ip_text(found.address)}:{gateway.hbone_mtls_port}"
+        case place:
+            return f"{ip_text(place.address)}:{gateway.hbone_mtls_port}"

@@ -24,9 +24,9 @@ class Inputs:
         self._held: dict[tuple[str, object], Change] = {}
 
     def note(self, changes):
-        for found in changes:
+        for change in changes:
             name: tuple[str, object]
-            match found:
+            match change:
                 case ObjectChange(kind, key, record):
                     name, gone = (kind, key), record is None
                 case ImportChange(peer, host, service):
@@ -45,7 +45,7 @@ class Inputs:
                     name, gone = ("istiod", ""), False
             self._held.pop(name, None)
             if not gone:
-                self._held[name] = found
+                self._held[name] = change
 
     def puts(self):
         """Return a batch that makes this from nothing."""
@@ -53,15 +53,15 @@ class Inputs:
 
     def deletes(self):
         """Return a batch that deletes everything that can be deleted."""
-        return [gone for found in self._held.values() if (gone := _gone(found)) is not None]
+        return [gone for change in self._held.values() if (gone := _gone(change)) is not None]
 
     def lasting(self):
         """Return inputs that can only be replaced: the flags of istiod."""
-        return [found for found in self._held.values() if _gone(found) is None]
+        return [change for change in self._held.values() if _gone(change) is None]
 
 
-def _gone(found):
-    match found:
+def _gone(change):
+    match change:
         case ObjectChange(kind, key, _):
             return ObjectChange(kind, key, None)
         case ImportChange(peer, host, _):

@@ -26,10 +26,10 @@ def condition(status_, type_="Accepted", reason="Known"):
     return {"type": type_, "status": status_, "reason": reason, "message": "", "observedGeneration": 1}
 
 
-def conditions(*found):
+def conditions(*listed):
     return {
         "metadata": {"namespace": "istio-eastwest", "name": "west"},
-        "status": {"conditions": list(found)},
+        "status": {"conditions": list(listed)},
     }
 
 
@@ -83,8 +83,8 @@ class WriterRig:
         await self.clock.advance(max(0.0, end - self.clock.monotonic()))
 
     def spec(self, name="autogen.shop.web"):
-        found = self.api.get("serviceentries", "shop", name)
-        return None if found is None else found["spec"]
+        tree = self.api.get("serviceentries", "shop", name)
+        return None if tree is None else tree["spec"]
 
     @property
     def reported(self):

@@ -91,11 +91,11 @@ class Ztunnel:
         """Return the service of a host name, as for DNS and inbound requests. Wildcards come after exact
         names.
         """
-        exact = [found for found in self._services.values() if found.hostname == hostname]
+        exact = [each for each in self._services.values() if each.hostname == hostname]
         wild = [
-            found
-            for found in self._services.values()
-            if found.hostname.startswith("*.") and hostname.endswith(found.hostname[1:])
+            service
+            for service in self._services.values()
+            if service.hostname.startswith("*.") and hostname.endswith(service.hostname[1:])
         ]
         return _ranked(client, exact) or _ranked(client, wild)
 
@@ -105,7 +105,7 @@ class Ztunnel:
         if service is None:
             return ()
         if service.addresses:
-            return tuple(found.address for found in service.addresses if found.network == client.network)
+            return tuple(each.address for each in service.addresses if each.network == client.network)
         if not hostname.endswith(f".svc.{self._domain}"):
             return ()
         members = self._healthy(service)
@@ -116,13 +116,13 @@ class Ztunnel:
         exact = []
         blocks = []
         for service in self._services.values():
-            for found in service.addresses:
-                if found.network != client.network or len(found.address) != len(address):
+            for place in service.addresses:
+                if place.network != client.network or len(place.address) != len(address):
                     continue
-                if found.length is None and found.address == address:
+                if place.length is None and place.address == address:
                     exact.append(service)
-                elif found.length is not None and _within(address, found.address, found.length):
-                    blocks.append((found.length, service))
+                elif place.length is not None and _within(address, place.address, place.length):
+                    blocks.append((place.length, service))
         if exact:
             return _ranked(client, exact)
         own = [entry for entry in blocks if entry[1].namespace == client.namespace] or blocks
@@ -133,17 +133,17 @@ class Ztunnel:
         """Return the workload of an address: Pods before others, HBONE before plain text, never on the host's
         network.
         """
-        found = [
+        matching = [
             workload
             for workload in self._workloads.values()
             if workload.network == network
             and address in workload.addresses
             and workload.network_mode is not NetworkMode.HOST_NETWORK
         ]
-        found.sort(
+        matching.sort(
             key=lambda w: ("//Pod/" not in w.uid, w.tunnel_protocol is not TunnelProtocol.HBONE, w.uid)
         )
-        return found[0] if found else None
+        return matching[0] if matching else None
 
     # -- the choice (§3.3, §3.4) -------------------------------------------------------------------------
 
@@ -155,10 +155,10 @@ class Ztunnel:
         """
         address = parse_ip(destination)
         if address is None:
-            found = self.resolve(client, destination)
-            if not found:
+            addresses = self.resolve(client, destination)
+            if not addresses:
                 raise RefusedError("the name does not resolve")
-            address = found[0]
+            address = addresses[0]
         service = self.behind(client, address)
         if service is not None:
             return self._to_service(client, service, port)
@@ -230,7 +230,7 @@ class Ztunnel:
         balancing = service.load_balancing
         everybody = balancing is not None and balancing.health_policy is HealthPolicy.ALLOW_ALL
         members = sorted(self._members[service.resource_name], key=lambda workload: workload.uid)
-        return [found for found in members if everybody or found.status is WorkloadStatus.HEALTHY]
+        return [member for member in members if everybody or member.status is WorkloadStatus.HEALTHY]
 
     def gateway(self, client, gateway):
         """Return the workload at the address of a waypoint or of a network's gateway."""
@@ -239,8 +239,8 @@ class Ztunnel:
                 service = self.behind(client, address) if network == client.network else None
                 return service or self.at(network, address)
             case NamespacedHostname(namespace, hostname):
-                found = self._services.get(f"{namespace}/{hostname}")
-                return found or next(
+                named = self._services.get(f"{namespace}/{hostname}")
+                return named or next(
                     (
                         workload
                         for workload in self._workloads.values()
@@ -276,11 +276,11 @@ class Ztunnel:
         return tuple(sorted({*gateway.subject_alt_names, *members})), ""
 
 
-def _ranked(client, found):
+def _ranked(client, services):
     """Choose one of several services: visible, in the client's own namespace, canonical, the first."""
     visible = [
         service
-        for service in found
+        for service in services
         if service.visibility is Visibility.PUBLIC or service.namespace == client.namespace
     ]
     visible.sort(key=lambda s: (s.namespace != client.namespace, not s.canonical, s.resource_name))
@@ -307,12 +307,12 @@ def _entry(service, workload, port):
     """Return the endpoint's own target for a port of the service."""
     for entry in workload.services:
         if entry.service == service.resource_name:
-            return next((found for found in entry.ports if found.service_port == port), None)
+            return next((each for each in entry.ports if each.service_port == port), None)
     return None
 
 
 def _listens(service, workload, port, *, waypoint):
-    known = next((found for found in service.ports if found.service_port == port), None)
+    known = next((each for each in service.ports if each.service_port == port), None)
     if waypoint:
         return known is not None or workload.application_tunnel is not None
     if known is None:
@@ -326,19 +326,19 @@ def _port(service, workload, port):
     own = _entry(service, workload, port)
     if own is not None and own.target_port:
         return own.target_port
-    return next((found.target_port for found in service.ports if found.service_port == port), port)
+    return next((each.target_port for each in service.ports if each.service_port == port), port)
 
 
-def _best(client, balancing, found):
+def _best(client, balancing, pool):
     preferences = () if balancing is None else balancing.routing_preference
     mode = Mode.UNSPECIFIED if balancing is None else balancing.mode
     if mode is Mode.STRICT:
-        return [workload for workload in found if _leading(client, workload, preferences) == len(preferences)]
-    if mode is not Mode.FAILOVER or not found:
-        return found
-    ranks = [_rank(client, workload, preferences) for workload in found]
+        return [workload for workload in pool if _leading(client, workload, preferences) == len(preferences)]
+    if mode is not Mode.FAILOVER or not pool:
+        return pool
+    ranks = [_rank(client, workload, preferences) for workload in pool]
     best = max(ranks)
-    return [workload for workload, rank in zip(found, ranks, strict=True) if rank == best]
+    return [workload for workload, rank in zip(pool, ranks, strict=True) if rank == best]
 
 
 def _rank(client, workload, preferences):

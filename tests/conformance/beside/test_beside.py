@@ -35,9 +35,9 @@ def _differences(standalone, beside):
     """Return the differences, each as `<host>: <field>`."""
     for name, cluster in standalone.clusters.items():
         expected = shape(cluster.addresses.values(), cluster=name)
-        found = shape(beside.received(name).values(), cluster=name)
-        for host in sorted(expected.keys() | found.keys()):
-            mine, theirs = expected.get(host), found.get(host)
+        actual = shape(beside.received(name).values(), cluster=name)
+        for host in sorted(expected.keys() | actual.keys()):
+            mine, theirs = expected.get(host), actual.get(host)
             if not isinstance(mine, dict) or not isinstance(theirs, dict):
                 if mine != theirs:
                     yield host
@@ -49,8 +49,8 @@ def _differences(standalone, beside):
 def _exports(cluster):
     """Return exports without the capacity behind waypoints, which accept no calls from other clusters."""
     return {
-        name: msgspec.structs.replace(found, capacity=()) if found.waypoint else found
-        for name, found in cluster.exports.items()
+        name: msgspec.structs.replace(export, capacity=()) if export.waypoint else export
+        for name, export in cluster.exports.items()
     }
 
 
@@ -75,7 +75,7 @@ def test_istiod_serves_what_standalone_peerd_would(name):
 def refused(beside):
     """Return what the webhook of istiod would say about each object that it refuses."""
     trees = [item for cluster in beside.clusters.values() for item in manifests(cluster.generated).items()]
-    return {key: said for key, tree in trees if (said := refusals(key.partition("/")[0], tree))}
+    return {key: reasons for key, tree in trees if (reasons := refusals(key.partition("/")[0], tree))}
 
 
 @pytest.mark.parametrize("name", REVIEWED)
@@ -147,7 +147,7 @@ def test_wrong_flags_would_be_noticed():
 
 def _ordinary(records, objects):
     """Return the cluster's own Services and their endpoints."""
-    own = {found.key for found in objects if isinstance(found, KubeService)}
+    own = {obj.key for obj in objects if isinstance(obj, KubeService)}
     services = {
         record.resource_name: record
         for record in records.values()

@@ -72,15 +72,15 @@ def listeners(block):
             "listeners": [{"name": "mesh", "port": 15008, "protocol": "HBONE"}],
         },
     }
-    made = Cluster("listeners", [put("Gateway", own)]).gateway_listeners
+    named = Cluster("listeners", [put("Gateway", own)]).gateway_listeners
     route = encode_route()
-    return {(ROUTE, route.name): route} | {(LISTENER, name): encode_listener(made[name]) for name in made}
+    return {(ROUTE, route.name): route} | {(LISTENER, name): encode_listener(named[name]) for name in named}
 
 
 def names(cluster):
     """Return what can be called through a cluster's gateways."""
-    made = {(CLUSTER, name): encode_cluster(each) for name, each in cluster.gateway_clusters.items()}
-    return made | {
+    clusters = {(CLUSTER, name): encode_cluster(each) for name, each in cluster.gateway_clusters.items()}
+    return clusters | {
         (ENDPOINT, name): encode_endpoints(each) for name, each in cluster.gateway_endpoints.items()
     }
 
@@ -154,18 +154,18 @@ def as_envoy(kind, payload):
 
 def unknown(message):
     """Return fields that the type of a message does not know, also in the messages inside it."""
-    found = [f"{message.DESCRIPTOR.full_name}: {each.field_number}" for each in UnknownFieldSet(message)]
+    fields = [f"{message.DESCRIPTOR.full_name}: {each.field_number}" for each in UnknownFieldSet(message)]
     if isinstance(message, any_pb2.Any):
         kind = message_factory.GetMessageClass(
             descriptor_pool.Default().FindMessageTypeByName(message.TypeName())
         )
-        return found + unknown(kind.FromString(message.value))
+        return fields + unknown(kind.FromString(message.value))
     for field, value in message.ListFields():
         if field.message_type is None or field.message_type.GetOptions().map_entry:
             continue
         for each in value if field.is_repeated else (value,):
-            found += unknown(each)
-    return found
+            fields += unknown(each)
+    return fields
 
 
 def test_an_unknown_envoy_field_is_noticed():

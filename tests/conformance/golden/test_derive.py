@@ -20,22 +20,22 @@ def test_there_are_cases():
 
 @pytest.mark.parametrize("case", CASES)
 def test_addresses_are_istiods(case):
-    found = {name: golden.address_json(record) for name, record in golden.derive(case).addresses if record}
-    assert found == expected_addresses(case)[0]
+    actual = {name: golden.address_json(record) for name, record in golden.derive(case).addresses if record}
+    assert actual == expected_addresses(case)[0]
 
 
 @pytest.mark.parametrize("case", CASES)
 def test_versions_are_istiods(case):
     """A mesh that moves from istiod to peerd resends nothing, because versions are equal."""
-    found = {name: encode_address(record).version for name, record in golden.derive(case).addresses if record}
+    ours = {name: encode_address(record).version for name, record in golden.derive(case).addresses if record}
     versions = expected_addresses(case)[1]
-    assert {name: found[name] for name in versions} == versions
+    assert {name: ours[name] for name in versions} == versions
 
 
 @pytest.mark.parametrize("case", CASES)
 def test_policies_are_istiods(case):
-    found = {name: golden.policy_json(record) for name, record in golden.derive(case).policies if record}
-    assert found == expected_policies(case)
+    actual = {name: golden.policy_json(record) for name, record in golden.derive(case).policies if record}
+    assert actual == expected_policies(case)
 
 
 @pytest.mark.parametrize("case", CASES)

@@ -100,7 +100,7 @@ def put(tree, path, new):
 
 def mistakes(policy):
     """Return the policy with each mistake, and the name of the mistake."""
-    places = [(path, found) for path, found in mappings(policy) if path[:1] != ("metadata",)]
+    places = [(path, mapping) for path, mapping in mappings(policy) if path[:1] != ("metadata",)]
     for path, holder in places:
         if not path:
             continue
@@ -151,7 +151,7 @@ CASES = [
 
 @pytest.mark.parametrize(("case", "policy"), CASES)
 def test_no_mistake_lets_in_more(case, policy):
-    around = [found for found in golden.input_of(case) if found.kind in {"Pod", "Namespace"}]
+    around = [change for change in golden.input_of(case) if change.kind in {"Pod", "Namespace"}]
     others = golden.changes(OPEN.encode() % {b"namespace": policy["metadata"]["namespace"].encode()})
     known = {}
 
@@ -163,5 +163,5 @@ def test_no_mistake_lets_in_more(case, policy):
 
     right = judged(policy)
     for mistake, tree in mistakes(policy):
-        for allowed, found in zip(right, judged(tree), strict=True):
-            assert found <= allowed, (mistake, written(tree.get("spec", tree)))
+        for allowed, still_allowed in zip(right, judged(tree), strict=True):
+            assert still_allowed <= allowed, (mistake, written(tree.get("spec", tree)))

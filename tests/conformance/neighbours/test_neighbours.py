@@ -52,7 +52,7 @@ def cluster(name, file, generate):
 @pytest.fixture(scope="module")
 def modes():
     """Return, by folder, east, which imports west's exports, and west."""
-    made = {}
+    pairs = {}
     for folder, mode, gateway in (
         ("split", Generate.SPLIT, "peer-west"),
         ("sidecars", Generate.SPLIT, "istio-remote-peer-west"),
@@ -60,8 +60,8 @@ def modes():
     ):
         east, west = (cluster(name, f"{folder}/{name}.yaml", mode) for name in ("east", "west"))
         east.pull(gateway, west)
-        made[folder] = east, west
-    return made
+        pairs[folder] = east, west
+    return pairs
 
 
 @pytest.mark.parametrize("folder", ["split", "sidecars", "beside"])
@@ -84,9 +84,9 @@ def endpoints(folder):
 def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
     """They reach endpoints in ambient mode without a waypoint. Other Services have a warning with the fix."""
     recorded = endpoints("beside")
-    reached = {host for host, found in recorded.pop("ztunnel").items() if found}
+    reached = {host for host, endpoints in recorded.pop("ztunnel").items() if endpoints}
     assert reached == {"plain.shop.mesh.internal"}
-    assert all(not found for hosts in recorded.values() for found in hosts.values())
+    assert all(not endpoints for hosts in recorded.values() for endpoints in hosts.values())
     fixes = {each.object: each.fix for each in modes["beside"][1].diagnostics.values()}
     assert fixes["Service/shop/reviews"] == "run peerd with --mode=split, or remove the label"
     assert fixes["Service/shop/bare"] == "add their Pods to the mesh (istio.io/dataplane-mode=ambient)"
@@ -97,13 +97,13 @@ def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
     """The recorded waypoints got half each for `reviews`. One got all calls for sidecars and a plain Pod."""
     west = cluster("west", "canary.yaml", Generate.SPLIT)
     waypoint, canary, plain = "10.244.2.10", "10.244.2.12", "10.244.2.8"
-    found = {}
+    weights = {}
     for name in ("plain", "reviews", "side", "old", "bare"):
         endpoints = west.gateway_clusters[f"{name}.shop.mesh.internal:80"].endpoints
         (place,) = west.gateway_endpoints[endpoints].places
-        found[name] = {str(ip_address(each.address)): each.weight for each in place.endpoints}
+        weights[name] = {str(ip_address(each.address)): each.weight for each in place.endpoints}
     behind = {name: {waypoint: 1} for name in ("side", "old", "bare")}
-    assert found == {"plain": {plain: 1}, "reviews": {waypoint: 1, canary: 1}, **behind}
+    assert weights == {"plain": {plain: 1}, "reviews": {waypoint: 1, canary: 1}, **behind}
 
 
 def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
@@ -117,8 +117,8 @@ def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
     assert proxy.tunnel_protocol is TunnelProtocol.HBONE
     client = Client(proxy.network, proxy.namespace, "east")
     for address in ("10.105.2.84", "240.109.30.172"):
-        found = answers({"east": east, "west": west}, client, address, 80)
-        assert words(found) == "west by waypoint waypoint"
+        shares = answers({"east": east, "west": west}, client, address, 80)
+        assert words(shares) == "west by waypoint waypoint"
 
 
 def test_istiod_sends_envoys_to_names_that_the_gateway_knows(modes):
@@ -127,8 +127,8 @@ def test_istiod_sends_envoys_to_names_that_the_gateway_knows(modes):
     west = modes["split"][1]
     for who in ("waypoint", "ingress"):
         assert len(recorded[who]) == 4
-        for name, found in recorded[who].items():
-            (endpoint,) = found
+        for name, sent in recorded[who].items():
+            (endpoint,) = sent
             authority = endpoint["metadata"]["istio"]["double_hbone"]["hbone_target_address"]
             assert authority == f"{name.rpartition('|')[2]}:80"
             assert endpoint["metadata"]["envoy.filters.listener.original_dst"]["local"] == "10.2.0.100:15008"

@@ -27,13 +27,13 @@ async def record(*, flat: bool) -> dict[str, list[tuple[str, bytes]]]:
     client = spec.SpecClient("east", "one", network="west-net" if flat else "")
     material = Authority("east", root).leaf()
     host, _, port = west.address.rpartition(":")
-    found: dict[str, list[tuple[str, bytes]]] = {}
+    transcripts: dict[str, list[tuple[str, bytes]]] = {}
 
     async def stream(name: str) -> spec.Connection:
         connection = await spec.Connection.open(
             host, int(port), material.certificate_chain, material.private_key, material.roots
         )
-        client.transcript = found[name] = []
+        client.transcript = transcripts[name] = []
         client.start(connection)
         await client.sync()
         return connection
@@ -53,7 +53,7 @@ async def record(*, flat: bool) -> dict[str, list[tuple[str, bytes]]]:
     west.export((workload("west", 3).uid, None), (workload("west", 4).uid, workload("west", 4)))
     await (await stream("difference")).close()
     await west.stop()
-    return found
+    return transcripts
 
 
 def main() -> None:

@@ -49,7 +49,7 @@ def text(number: int, value: str | bytes) -> bytes:
 
 def fields(message: bytes) -> dict[int, list[bytes | int]]:
     """Return values by field number; length-delimited ones as bytes, varints as int."""
-    found: dict[int, list[bytes | int]] = {}
+    by_number: dict[int, list[bytes | int]] = {}
     at = 0
 
     def number() -> int:
@@ -67,14 +67,14 @@ def fields(message: bytes) -> dict[int, list[bytes | int]]:
         tag = number()
         match tag & 7:
             case 0:
-                found.setdefault(tag >> 3, []).append(number())
+                by_number.setdefault(tag >> 3, []).append(number())
             case 2:
                 length = number()
-                found.setdefault(tag >> 3, []).append(message[at : at + length])
+                by_number.setdefault(tag >> 3, []).append(message[at : at + length])
                 at += length
             case other:
                 raise AssertionError(f"wire type {other}")
-    return found
+    return by_number
 
 
 def string(message: Mapping[int, list[bytes | int]], number: int) -> str:
@@ -125,7 +125,7 @@ class Response:
     @classmethod
     def parse(cls, message: bytes) -> "Response":
         top = fields(message)
-        made = cls(string(top, 4), string(top, 5), string(top, 1))
+        response = cls(string(top, 4), string(top, 5), string(top, 1))
         for raw in top.get(2, []):
             assert isinstance(raw, bytes)
             resource = fields(raw)
@@ -136,11 +136,11 @@ class Response:
             if name == "@sync":
                 assert string(any_, 1) == PREFIX + "peerd.peering.v1.Sync"
                 marker = fields(payload)
-                made.sync = (int(marker[1][0]), string(marker, 2))
+                response.sync = (int(marker[1][0]), string(marker, 2))
             else:
-                made.resources[name] = (string(resource, 1), payload)
-        made.removed = [raw.decode() for raw in top.get(6, []) if isinstance(raw, bytes)]
-        return made
+                response.resources[name] = (string(resource, 1), payload)
+        response.removed = [raw.decode() for raw in top.get(6, []) if isinstance(raw, bytes)]
+        return response
 
 
 @dataclass

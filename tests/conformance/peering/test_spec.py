@@ -54,9 +54,9 @@ class Dial:
 
 @pytest.fixture
 async def dial(root):
-    made = Dial(root)
-    yield made
-    for connection in made.open:
+    dialer = Dial(root)
+    yield dialer
+    for connection in dialer.open:
         await connection.close()
 
 

@@ -39,11 +39,11 @@ WANTED = [
 
 def covered():
     """Return the scenarios that cover each item, as they say themselves."""
-    found = defaultdict(list)
+    scenarios = defaultdict(list)
     for name, scenario in sorted(SCENARIOS.items()):
         for item in scenario["covers"]:
-            found[item].append(name)
-    return dict(found)
+            scenarios[item].append(name)
+    return dict(scenarios)
 
 
 @pytest.mark.parametrize("item", WANTED)

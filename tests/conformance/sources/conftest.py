@@ -17,20 +17,20 @@ from tests.support.fake_apiserver import kinds
 
 @pytest.fixture(params=["directory", "http", "joined", "fake", "fake-paged", "real", "real-paged"])
 async def rig(request, tmp_path, monkeypatch):
-    made: Rig
+    source_rig: Rig
     match request.param:
         case "directory":
-            made = DirectoryRig(tmp_path)
+            source_rig = DirectoryRig(tmp_path)
         case "http":
-            made = HttpRig(monkeypatch)
+            source_rig = HttpRig(monkeypatch)
         case "joined":
-            made = JoinedRig(tmp_path, monkeypatch)
+            source_rig = JoinedRig(tmp_path, monkeypatch)
         case "fake" | "fake-paged":
             server = kinds.cluster(streams_lists=request.param == "fake")
-            made = FakeRig(server)
+            source_rig = FakeRig(server)
         case _:
             transport = HttpTransport if request.param == "real" else PagingTransport
-            made = RealRig(request.getfixturevalue("api_server"), transport)
-    await made.put(kinds.namespace("istio-system"), kinds.namespace("shop"))
-    yield made
-    await made.close()
+            source_rig = RealRig(request.getfixturevalue("api_server"), transport)
+    await source_rig.put(kinds.namespace("istio-system"), kinds.namespace("shop"))
+    yield source_rig
+    await source_rig.close()

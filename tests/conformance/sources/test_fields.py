@@ -13,5 +13,5 @@ def test_the_committed_facts_are_what_an_api_server_says(api_server):
     assert spec.loader is not None
     script = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(script)
-    found = script.collect(lambda place: api_server.admin.request("GET", f"/openapi/v3/{place}"))
-    assert found == script.FILE.read_text()
+    collected = script.collect(lambda place: api_server.admin.request("GET", f"/openapi/v3/{place}"))
+    assert collected == script.FILE.read_text()

@@ -22,10 +22,10 @@ async def test_all_existing_objects_are_reported_before_synced(rig):
             ("Service", ObjectKey("shop", "web")),
             ("ServiceEntry", ObjectKey("shop", "ext")),
         }
-        found = sink.get("Pod", "shop", "web-1")
-        assert (found.key, found.status.pod_ip) == (ObjectKey("shop", "web-1"), "10.1.0.1")
-        assert found.metadata.uid
-        assert found.metadata.creation_timestamp.endswith("Z")
+        received = sink.get("Pod", "shop", "web-1")
+        assert (received.key, received.status.pod_ip) == (ObjectKey("shop", "web-1"), "10.1.0.1")
+        assert received.metadata.uid
+        assert received.metadata.creation_timestamp.endswith("Z")
 
 
 async def test_an_empty_cluster_syncs_too(rig):
@@ -53,8 +53,8 @@ async def test_an_object_made_again_under_its_name_is_the_new_one(rig):
         await rig.put(service_entry("ext", "new.example"))
 
         def is_new():
-            found = sink.get("ServiceEntry", "shop", "ext")
-            return isinstance(found, ServiceEntry) and found.spec.hosts == ("new.example",)
+            entry = sink.get("ServiceEntry", "shop", "ext")
+            return isinstance(entry, ServiceEntry) and entry.spec.hosts == ("new.example",)
 
         await sink.until(is_new)
 

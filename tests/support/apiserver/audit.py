@@ -56,8 +56,8 @@ class Audit:
         with self._path.open("rb") as file:
             file.seek(since)
             lines = file.read().splitlines(keepends=True)
-        found = [_request(json.loads(line)) for line in lines if line.endswith(b"\n")]
-        return [each for each in found if not user or each.user == user]
+        logged = [_request(json.loads(line)) for line in lines if line.endswith(b"\n")]
+        return [each for each in logged if not user or each.user == user]
 
 
 def _request(event: dict[str, object]) -> Request:

@@ -27,8 +27,8 @@ def find() -> Binaries:
     CRDs always come from the build, or from the directory in `PEERD_CRDS` if there is no Go. Raises
     MissingError.
     """
-    made = built()
-    crds = Path(os.environ["PEERD_CRDS"]) if os.environ.get("PEERD_CRDS") else made / "crds"
+    build_directory = built()
+    crds = Path(os.environ["PEERD_CRDS"]) if os.environ.get("PEERD_CRDS") else build_directory / "crds"
     if assets := os.environ.get("KUBEBUILDER_ASSETS"):
         names = [str(Path(assets) / name) for name in ("etcd", "kube-apiserver")]
         if missing := [name for name in names if not os.access(name, os.X_OK)]:
@@ -39,7 +39,7 @@ def find() -> Binaries:
                 " directory with those of Istio and the Gateway API in PEERD_CRDS"
             )
         return Binaries((names[0],), (names[1],), crds)
-    binary = str(made / "apiserver")
+    binary = str(build_directory / "apiserver")
     if os.access(binary, os.X_OK):
         return Binaries((binary, "etcd"), (binary, "kube-apiserver"), crds)
     if shutil.which("go"):

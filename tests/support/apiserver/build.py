@@ -14,15 +14,15 @@ _CRDS = {
 }
 
 
-def _make(made: Path) -> None:
+def _make(output: Path) -> None:
     version = RECIPE.go("list", "-m", "-f", "{{.Version}}", "k8s.io/kubernetes").strip()
     link = f"-ldflags=-s -w -X k8s.io/component-base/version.gitVersion={version}"
-    RECIPE.go("build", "-trimpath", link, "-o", str(made / "apiserver"), ".")
-    (made / "crds").mkdir()
+    RECIPE.go("build", "-trimpath", link, "-o", str(output / "apiserver"), ".")
+    (output / "crds").mkdir()
     for module, where in _CRDS.items():
         source = Path(RECIPE.go("list", "-m", "-f", "{{.Dir}}", module).strip()) / where
         for path in sorted(source.glob("*.yaml")) if source.is_dir() else [source]:
-            shutil.copyfile(path, made / "crds" / f"{module.replace('/', '-')}-{path.name}")
+            shutil.copyfile(path, output / "crds" / f"{module.replace('/', '-')}-{path.name}")
 
 
 RECIPE = Recipe(

@@ -111,52 +111,52 @@ class Client:
 
         Fields that only the server sets (uid, times, versions) are left out.
         """
-        made: dict[str, Any] = self.request("POST", self.path(manifest, collection=True), _wanted(manifest))
+        stored: dict[str, Any] = self.request("POST", self.path(manifest, collection=True), _wanted(manifest))
         if manifest.get("status"):
-            return self.set_status(made, manifest["status"])
-        return made
+            return self.set_status(stored, manifest["status"])
+        return stored
 
     def set_status(self, manifest: Manifest, status: Manifest) -> dict[str, Any]:
         """Write only `status`."""
         path = self.path(manifest, subresource="status")
         body = {"status": status}
-        found: dict[str, Any] = self.request("PATCH", path, body, "application/merge-patch+json")
-        return found
+        stored: dict[str, Any] = self.request("PATCH", path, body, "application/merge-patch+json")
+        return stored
 
     def get(self, manifest: Manifest) -> dict[str, Any] | None:
         """Return the present object of that name, or None."""
         try:
-            found: dict[str, Any] = self.request("GET", self.path(manifest))
+            stored: dict[str, Any] = self.request("GET", self.path(manifest))
         except ApiFailure as failure:
             if failure.status == http.client.NOT_FOUND:
                 return None
             raise
-        return found
+        return stored
 
     def patch(self, manifest: Manifest, patch: Manifest) -> dict[str, Any]:
         """Send a JSON merge patch."""
-        found: dict[str, Any] = self.request(
+        stored: dict[str, Any] = self.request(
             "PATCH", self.path(manifest), patch, "application/merge-patch+json"
         )
-        return found
+        return stored
 
     def apply(self, manifest: Manifest, manager: str = "tests") -> dict[str, Any]:
         """Apply on the server's side, also against other owners of fields. Create the object if necessary."""
-        found: dict[str, Any] = self.request(
+        stored: dict[str, Any] = self.request(
             "PATCH",
             f"{self.path(manifest)}?fieldManager={manager}&force=true",
             _wanted(manifest),
             "application/apply-patch+yaml",
         )
-        return found
+        return stored
 
     def items(self, version: str, kind: str, namespace: str = "") -> list[dict[str, Any]]:
         """Return all objects of a kind, in one namespace or in all."""
         plural, _ = self._plural(version, kind)
         where = f"/namespaces/{namespace}" if namespace else ""
         root = "/apis" if "/" in version else "/api"
-        found: list[dict[str, Any]] = self.request("GET", f"{root}/{version}{where}/{plural}")["items"]
-        return found
+        trees: list[dict[str, Any]] = self.request("GET", f"{root}/{version}{where}/{plural}")["items"]
+        return trees
 
     def delete(self, manifest: Manifest) -> None:
         """Delete an object at once, if it exists. A Namespace is deleted with its content."""
@@ -176,16 +176,16 @@ class Client:
 
     def _empty(self, namespace: str) -> None:
         """Delete all content of a namespace, as the namespace controller does."""
-        for path, found in self.everything(namespaced=True):
-            if found["metadata"]["namespace"] == namespace:
+        for path, tree in self.everything(namespaced=True):
+            if tree["metadata"]["namespace"] == namespace:
                 self.delete_path(path)
 
     def finalize(self, manifest: Manifest) -> None:
         """Finish the deletion of an empty Namespace, as the namespace controller does."""
-        found = self.get(manifest)
-        if found is not None:
-            found["spec"] = {"finalizers": []}
-            self.request("PUT", self.path(manifest, subresource="finalize"), found)
+        stored = self.get(manifest)
+        if stored is not None:
+            stored["spec"] = {"finalizers": []}
+            self.request("PUT", self.path(manifest, subresource="finalize"), stored)
 
     # -- discovery ---------------------------------------------------------------------------------------
 
@@ -207,15 +207,15 @@ class Client:
 
         Events are last, because a deletion may write them.
         """
-        found = []
+        objects = []
         for root, plural, in_namespace, verbs in resources or self.resources():
             if not {"list", "delete"} <= verbs or (namespaced is not None and in_namespace != namespaced):
                 continue
             for item in self.request("GET", f"{root}/{plural}")["items"]:
                 metadata = item["metadata"]
                 where = f"/namespaces/{metadata['namespace']}" if in_namespace else ""
-                found.append((f"{root}{where}/{plural}/{metadata['name']}", item))
-        return sorted(found, key=lambda each: "/events/" in each[0])
+                objects.append((f"{root}{where}/{plural}/{metadata['name']}", item))
+        return sorted(objects, key=lambda each: "/events/" in each[0])
 
     def _plural(self, version: str, kind: str) -> tuple[str, bool]:
         if (version, kind) not in self._plurals:

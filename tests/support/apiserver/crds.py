@@ -29,12 +29,12 @@ def files(directory: Path) -> list[Path]:
 
 def wanted(directory: Path) -> list[dict[str, Any]]:
     """Return the definitions of the kinds in WANTED."""
-    found = {}
+    by_kind = {}
     for path in files(directory):
         for tree in yaml.load_all(path.read_bytes(), Loader=yaml.CSafeLoader):
             if tree and tree["kind"] == "CustomResourceDefinition":
-                found[tree["spec"]["group"], tree["spec"]["names"]["kind"]] = tree
-    return [tree for key, tree in found.items() if key in WANTED]
+                by_kind[tree["spec"]["group"], tree["spec"]["names"]["kind"]] = tree
+    return [tree for key, tree in by_kind.items() if key in WANTED]
 
 
 def install(admin: Client, definitions: Iterable[dict[str, Any]]) -> None:

@@ -26,7 +26,7 @@ def revision(path: Path) -> int:
     return int(_range(path, {"key": _encoded(b"/"), "count_only": True})["header"]["revision"])
 
 
-def made(path: Path, since: int = 0) -> tuple[int, set[str]]:
+def created(path: Path, since: int = 0) -> tuple[int, set[str]]:
     """Return the revision, and the plurals of what was made after *since*.
 
     Names of groups are among the plurals.

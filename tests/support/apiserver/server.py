@@ -143,13 +143,13 @@ class ApiServer:
     def reset(self) -> None:
         """Delete all that was made since the start, also by requests that end meanwhile."""
         for _ in range(3):
-            if not (made := self._made()):
+            if not (created := self._created()):
                 return
-            made.sort(key=lambda each: _is_namespace(each[0]))  # when they are empty
-            for path, found in made:
+            created.sort(key=lambda each: _is_namespace(each[0]))  # when they are empty
+            for path, tree in created:
                 self.admin.delete_path(path)
                 if _is_namespace(path):
-                    space = {"apiVersion": "v1", "kind": "Namespace", "metadata": found["metadata"]}
+                    space = {"apiVersion": "v1", "kind": "Namespace", "metadata": tree["metadata"]}
                     self.admin.finalize(space)
 
     @contextmanager
@@ -163,17 +163,17 @@ class ApiServer:
             self._baseline, self._revision = before
 
     def _remember(self) -> None:
-        self._revision, _ = etcd.made(self._etcd_socket)
+        self._revision, _ = etcd.created(self._etcd_socket)
         self._baseline = frozenset(path for path, _ in self.admin.everything())
 
-    def _made(self) -> list[tuple[str, dict[str, Any]]]:
-        _, plurals = etcd.made(self._etcd_socket, self._revision)
+    def _created(self) -> list[tuple[str, dict[str, Any]]]:
+        _, plurals = etcd.created(self._etcd_socket, self._revision)
         known = self.admin.resources() if "customresourcedefinitions" in plurals else self._resources
         if not (resources := [each for each in known if each[1] in plurals]):
             return []
         return [
-            (path, found)
-            for path, found in self.admin.everything(resources)
+            (path, tree)
+            for path, tree in self.admin.everything(resources)
             if path not in self._baseline and not path.startswith(_OWN_LEASES)
         ]
 
@@ -316,11 +316,11 @@ def _prepared(binaries: Binaries) -> Path:
     digest = hashlib.sha256(repr((binaries, sorted(crds.WANTED))).encode())
     for path in crds.files(binaries.crds):
         digest.update(path.read_bytes())
-    found = _PREPARED / digest.hexdigest()[:16]
+    cached = _PREPARED / digest.hexdigest()[:16]
     _PREPARED.mkdir(parents=True, exist_ok=True)
     with (_PREPARED / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not found.exists():
+        if not cached.exists():
             with tempfile.TemporaryDirectory(prefix="apiserver-") as root:
                 server = ApiServer(Path(root), binaries, with_crds=False)
                 try:
@@ -328,9 +328,9 @@ def _prepared(binaries: Binaries) -> Path:
                     crds.install(server.admin, crds.wanted(binaries.crds))
                 finally:
                     server.stop()
-                _copy(server.root / "etcd", found.with_suffix(".new"))
-                found.with_suffix(".new").rename(found)
-    return found
+                _copy(server.root / "etcd", cached.with_suffix(".new"))
+                cached.with_suffix(".new").rename(cached)
+    return cached
 
 
 def _copy(source: Path, target: Path) -> None:

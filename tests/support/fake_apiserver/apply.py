@@ -117,20 +117,20 @@ def _write_owners(tree, owners):
 
 def _leaves(tree, path=()):
     if isinstance(tree, dict) and (tree or not path):
-        found = {}
+        leaves = {}
         for name, value in tree.items():
             if path == ("metadata",) and name in _SERVER_OWNED:
                 continue
             if not path and name in {"apiVersion", "kind"}:
                 continue
-            found |= _leaves(value, (*path, name))
-        return found
+            leaves |= _leaves(value, (*path, name))
+        return leaves
     identity = _IDENTITIES.get(path[-1]) if path else None
     if identity and isinstance(tree, list) and tree and all(identity in item for item in tree):
-        found = {}
+        leaves = {}
         for item in tree:
-            found |= _leaves(item, (*path, f"{identity}={item[identity]}"))
-        return found
+            leaves |= _leaves(item, (*path, f"{identity}={item[identity]}"))
+        return leaves
     return {path: copied(tree)}
 
 
@@ -163,10 +163,10 @@ def _names_item(path):
 def _set(tree, path, value):
     holder = tree
     for name, following in pairwise(path):
-        found = _step(holder, name, make=True)
-        if found is None:
-            found = holder[name] = [] if name in _IDENTITIES and "=" in following else {}
-        holder = found
+        child = _step(holder, name, make=True)
+        if child is None:
+            child = holder[name] = [] if name in _IDENTITIES and "=" in following else {}
+        holder = child
     holder[path[-1]] = copied(value)
 
 

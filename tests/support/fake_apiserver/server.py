@@ -236,10 +236,10 @@ class FakeApiServer:
     def _list(self, place, query):
         token = query.get("continue", "")
         if token:
-            found = self._pages.pop(token, None)
-            if found is None:
+            remaining = self._pages.pop(token, None)
+            if remaining is None:
                 return Response(410, status(410, "Expired", "the provided continue parameter is too old"))
-            version, items = found
+            version, items = remaining
         else:
             version = self.storage.version
             chosen = (

@@ -37,8 +37,8 @@ def helm(*arguments: str, stdin: str = "", home: Path | None = None) -> str:
         [binary, *arguments], input=stdin, capture_output=True, text=True, check=False, env=environment
     )
     if done.returncode:
-        said = [line for line in done.stderr.splitlines() if "found symbolic link" not in line]
-        raise HelmError("\n".join(said))
+        errors = [line for line in done.stderr.splitlines() if "found symbolic link" not in line]
+        raise HelmError("\n".join(errors))
     return done.stdout
 
 

@@ -18,21 +18,21 @@ _CRDS = "example/prometheus-operator-crd"
 _KINDS = ("podmonitors", "prometheusrules")
 
 
-def _make(made: Path) -> None:
+def _make(out: Path) -> None:
     version = RECIPE.go("list", "-m", "-f", "{{.Version}}", _HELM).strip()
     link = f"-ldflags=-s -w -X {_HELM}/internal/version.version={version}"
-    RECIPE.go("build", "-trimpath", link, "-o", str(made / "helm"), f"{_HELM}/cmd/helm")
-    RECIPE.go("build", "-trimpath", "-ldflags=-s -w", "-o", str(made / "kubectl"), ".")
+    RECIPE.go("build", "-trimpath", link, "-o", str(out / "helm"), f"{_HELM}/cmd/helm")
+    RECIPE.go("build", "-trimpath", "-ldflags=-s -w", "-o", str(out / "kubectl"), ".")
     RECIPE.go(
-        "build", "-trimpath", "-ldflags=-s -w", "-tags=remove_all_sd", "-o", str(made / "promtool"), _PROMTOOL
+        "build", "-trimpath", "-ldflags=-s -w", "-tags=remove_all_sd", "-o", str(out / "promtool"), _PROMTOOL
     )
     module = json.loads(RECIPE.go("mod", "download", "-json", _OPERATOR))
     if module["Sum"] != _OPERATOR_SUM:
         raise ValueError(f"{_OPERATOR} has checksum {module['Sum']}, not {_OPERATOR_SUM}")
-    (made / "crds").mkdir()
+    (out / "crds").mkdir()
     for kind in _KINDS:
         name = f"monitoring.coreos.com_{kind}.yaml"
-        shutil.copyfile(Path(module["Dir"]) / _CRDS / name, made / "crds" / name)
+        shutil.copyfile(Path(module["Dir"]) / _CRDS / name, out / "crds" / name)
 
 
 RECIPE = Recipe(Path(__file__), _make, lasts="3 to 6 minutes", skipped="tests of the charts and of metrics")

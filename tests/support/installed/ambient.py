@@ -154,9 +154,9 @@ class Ambient:
         self._network, self._address = cluster.network.join()
         self._pod = admin.create(kube_objects.pod("ztunnel-1", "ztunnel", self._address, namespace=_SYSTEM))
         self._write_token()
-        found = admin.get(kube_object("ConfigMap", "istio-ca-root-cert", _SYSTEM))
-        assert found is not None, "there is no ConfigMap istio-ca-root-cert"
-        (self._files / "root-cert.pem").write_text(found["data"]["root-cert.pem"])
+        config_map = admin.get(kube_object("ConfigMap", "istio-ca-root-cert", _SYSTEM))
+        assert config_map is not None, "there is no ConfigMap istio-ca-root-cert"
+        (self._files / "root-cert.pem").write_text(config_map["data"]["root-cert.pem"])
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._socket.bind(str(self._files / "ztunnel.sock"))
         self._socket.listen()
@@ -204,48 +204,48 @@ class Ambient:
         if admin.get(space) is None:
             admin.create(space)
         network, address = self.cluster.network.join()
-        made = AmbientPod(f"{account}-{len(self._pods)}", namespace, account, network, self._files)
+        pod = AmbientPod(f"{account}-{len(self._pods)}", namespace, account, network, self._files)
         text = says or f"{account} in {self.name}"
-        self._start(network, [sys.executable, "-c", APPLICATION, text], {}, self._files / f"{made.name}.log")
-        tree = kube_objects.pod(made.name, account, address, namespace=namespace)
+        self._start(network, [sys.executable, "-c", APPLICATION, text], {}, self._files / f"{pod.name}.log")
+        tree = kube_objects.pod(pod.name, account, address, namespace=namespace)
         tree["metadata"]["labels"] |= labels
-        made.uid = admin.create(tree)["metadata"]["uid"]
-        self._redirect(made)
-        return made
+        pod.uid = admin.create(tree)["metadata"]["uid"]
+        self._redirect(pod)
+        return pod
 
-    def _redirect(self, made: AmbientPod) -> None:
+    def _redirect(self, pod: AmbientPod) -> None:
         subprocess.run(
-            ["nsenter", f"--net=/run/netns/{made.network}", "sh", "-ec", _REDIRECT],
+            ["nsenter", f"--net=/run/netns/{pod.network}", "sh", "-ec", _REDIRECT],
             check=True,
             capture_output=True,
         )
         with self._lock:
-            self._pods.append(made)
+            self._pods.append(pod)
             self._lock.notify_all()
-            if not self._lock.wait_for(lambda: made.uid in self._sent or bool(self.failure), _PATIENCE):
-                raise AssertionError(f"ztunnel did not take Pod {made.name}: {self.words()}")
+            if not self._lock.wait_for(lambda: pod.uid in self._sent or bool(self.failure), _PATIENCE):
+                raise AssertionError(f"ztunnel did not take Pod {pod.name}: {self.words()}")
         assert not self.failure, self.failure
 
     def adopt(self, pod: Pod) -> None:
         """Take a running Pod of ztunnel's node into the mesh, as istio-cni does."""
         meta = pod.manifest["metadata"]
-        made = self.enter(pod)
-        made.uid = meta["uid"]
-        self._redirect(made)
+        adopted = self.enter(pod)
+        adopted.uid = meta["uid"]
+        self._redirect(adopted)
         annotations = {"ambient.istio.io/redirection": "enabled"}
         changed = kube_object("Pod", pod.name, meta["namespace"], annotations=annotations)
         self.cluster.api.admin.apply(changed, "istio-cni")
 
     def serve(self, service: str, namespace: str = "shop", **labels: str) -> AmbientPod:
         """Make a Service with one Pod, which answers `<service> in <cluster>`."""
-        made = self.pod(namespace, service)
+        pod = self.pod(namespace, service)
         self.share(service, namespace, **labels)
-        return made
+        return pod
 
     def share(self, service: str, namespace: str, **labels: str) -> None:
         """Make the Service of Pods that have its name as their label `app`."""
-        made = kube_objects.service(service, labels, namespace=namespace, ports=(HTTP,), clusterIP="")
-        self.cluster.api.admin.create(made)
+        tree = kube_objects.service(service, labels, namespace=namespace, ports=(HTTP,), clusterIP="")
+        self.cluster.api.admin.create(tree)
 
     def enter(self, pod: Pod) -> AmbientPod:
         """Return a Pod of the cluster, to run commands in."""
@@ -289,15 +289,15 @@ class Ambient:
             while True:
                 with self._lock:
                     self._lock.wait_for(lambda at=sent: len(self._pods) > at)
-                    made = self._pods[sent]
-                workload = _field(1, made.name) + _field(2, made.namespace) + _field(3, made.account)
-                with Path("/run/netns", made.network).open() as network:
+                    pod = self._pods[sent]
+                workload = _field(1, pod.name) + _field(2, pod.namespace) + _field(3, pod.account)
+                with Path("/run/netns", pod.network).open() as network:
                     _exchange(
-                        connection, _field(1, _field(1, made.uid) + _field(2, workload)), network.fileno()
+                        connection, _field(1, _field(1, pod.uid) + _field(2, workload)), network.fileno()
                     )
                 sent += 1
                 with self._lock:
-                    self._sent.add(made.uid)
+                    self._sent.add(pod.uid)
                     self._lock.notify_all()
         except (OSError, AssertionError):
             with self._lock:
@@ -326,6 +326,6 @@ def _exchange(connection: socket.socket, message: bytes, *descriptors: int) -> N
 def wait_until(look: object, expected: str, seconds: float = _PATIENCE) -> str:
     """Call *look* until it returns *expected*; return the last result."""
     end = time.monotonic() + seconds
-    while (found := look()) != expected and time.monotonic() < end:  # type: ignore[operator]
+    while (actual := look()) != expected and time.monotonic() < end:  # type: ignore[operator]
         time.sleep(0.3)
-    return str(found)
+    return str(actual)

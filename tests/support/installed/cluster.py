@@ -119,11 +119,11 @@ class InstalledCluster:
 
     def ready(self, deployment: str, namespace: str = "istio-system") -> bool:
         """Whether a Deployment is there, and all its Pods are ready and of its present template."""
-        found = self.api.admin.get(kube_object("Deployment", deployment, namespace))
-        status, wanted = (found or {}).get("status", {}), (found or {}).get("spec", {}).get("replicas", 1)
+        tree = self.api.admin.get(kube_object("Deployment", deployment, namespace))
+        status, wanted = (tree or {}).get("status", {}), (tree or {}).get("spec", {}).get("replicas", 1)
         return (
-            found is not None
-            and status.get("observedGeneration") == found["metadata"]["generation"]
+            tree is not None
+            and status.get("observedGeneration") == tree["metadata"]["generation"]
             and wanted
             == status.get("readyReplicas", 0)
             == status.get("updatedReplicas", 0)
@@ -260,7 +260,7 @@ class InstalledCluster:
 
     def _targets(self, namespace: str, name: str, port: int) -> list[Address]:
         """Ready Pods behind one port of a Service."""
-        found = []
+        targets = []
         for service in self.services:
             if (service["metadata"]["namespace"], service["metadata"]["name"]) != (namespace, name):
                 continue
@@ -269,8 +269,8 @@ class InstalledCluster:
                 metadata = pod.manifest["metadata"]
                 chosen = service["spec"]["selector"].items() <= metadata.get("labels", {}).items()
                 if chosen and metadata["namespace"] == namespace and pod.ready:
-                    found.append((pod.address, pod.port(target)))
-        return found
+                    targets.append((pod.address, pod.port(target)))
+        return targets
 
     def _look(self, name: str) -> str:
         return self._names.get(name) or self._outside.get(name, "")

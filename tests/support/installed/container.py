@@ -144,17 +144,17 @@ class Container:
 
 def expand(text: str, environment: Mapping[str, str]) -> str:
     """`$(NAME)` as the kubelet reads it: `$$(NAME)` and unknown names stay as they are written."""
-    return _VARIABLE.sub(lambda found: "$" if found[1] == "$" else environment.get(found[2], found[0]), text)
+    return _VARIABLE.sub(lambda match: "$" if match[1] == "$" else environment.get(match[2], match[0]), text)
 
 
 def _programs() -> dict[str, str]:
     """Where this Python and its packages are, and what Linux needs to run anything."""
     wanted = ["/usr", "/etc/ld.so.cache", str(ROOT), sys.base_prefix, sys.prefix, *sys.path]
-    found: list[str] = []
+    outermost: list[str] = []
     for path in sorted({os.path.realpath(each) for each in wanted if Path(each).exists()}):
-        if not any(path == each or path.startswith(f"{each}/") for each in found):
-            found.append(path)
-    return {path: path for path in found}
+        if not any(path == each or path.startswith(f"{each}/") for each in outermost):
+            outermost.append(path)
+    return {path: path for path in outermost}
 
 
 def _lines(rows: Any) -> str:

@@ -131,8 +131,8 @@ def publish(admin: Client, service: Tree, pods: list[Tree]) -> None:
         "endpoints": endpoints,
         "ports": ports,
     }
-    found = admin.get(wanted)
-    if found is None or (found.get("endpoints") or [], found.get("ports") or []) != (endpoints, ports):
+    stored = admin.get(wanted)
+    if stored is None or (stored.get("endpoints") or [], stored.get("ports") or []) != (endpoints, ports):
         admin.apply(wanted, "kube-controller-manager")
 
 

@@ -78,9 +78,9 @@ class Ends:
             await discovery.until(lambda: bool(discovery.remote(f"shop/{host}")), 60, f"{host} elsewhere")
             records = [*discovery.services.values(), *discovery.workloads.values()]
             client = Client(network=f"{self.name}-net", namespace="web", cluster=self.name)
-            found = [each for each in Ztunnel(records).request(client, host, 80) if each.path == DOUBLE_HBONE]
-            assert found, f"{host} is answered by nobody behind a gateway"
-            target = random.choice(found)
+            ways = [each for each in Ztunnel(records).request(client, host, 80) if each.path == DOUBLE_HBONE]
+            assert ways, f"{host} is answered by nobody behind a gateway"
+            target = random.choice(ways)
             gateway = target.workload.network_gateway
             assert gateway is not None
             assert isinstance(gateway.destination, NetworkAddress)

@@ -133,6 +133,6 @@ def _values(name: str, relay: str, mode: str) -> dict[str, object]:
 def _certify(ca: Path, address: str, directory: Path) -> None:
     """Write `relay.pem` and `relay.key`, a certificate of the cluster's CA for *address*."""
     bundle = load_bundle(ca, time.time())
-    made = server_certificate(bundle, (address,), time.time())
-    (directory / "relay.pem").write_bytes(made.certificate_chain)
-    (directory / "relay.key").write_bytes(made.private_key)
+    issued = server_certificate(bundle, (address,), time.time())
+    (directory / "relay.pem").write_bytes(issued.certificate_chain)
+    (directory / "relay.key").write_bytes(issued.private_key)

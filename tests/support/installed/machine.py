@@ -102,9 +102,9 @@ class Machine:
 
     def begin(self, command: str) -> subprocess.Popen[str]:
         """Start a command there."""
-        made = subprocess.Popen([self.tools / "ssh", "root", command], stdout=subprocess.PIPE, text=True)
-        self._processes.append(made)
-        return made
+        process = subprocess.Popen([self.tools / "ssh", "root", command], stdout=subprocess.PIPE, text=True)
+        self._processes.append(process)
+        return process
 
     def get(self, url: str) -> str:
         """The answer to a GET request, or the reason why there is none."""

@@ -49,8 +49,8 @@ def ip(*words: str, lines: Iterable[str] = ()) -> None:
 
 def _left() -> list[str]:
     """Networks of tests that were killed."""
-    found = Path("/run/netns").glob("peerd-*-*")
-    return [path.name for path in found if not Path("/proc", path.name.split("-")[1]).exists()]
+    paths = Path("/run/netns").glob("peerd-*-*")
+    return [path.name for path in paths if not Path("/proc", path.name.split("-")[1]).exists()]
 
 
 class Place:
@@ -81,15 +81,15 @@ class Place:
     def bind(self, address: Address, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
         """A socket of this network, for whoever serves it."""
 
-        async def made() -> socket.socket:
-            found = socket.socket(socket.AF_INET, kind)
-            found.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            found.setblocking(False)
-            found.bind(address)
-            return found
+        async def open_socket() -> socket.socket:
+            sock = socket.socket(socket.AF_INET, kind)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            sock.setblocking(False)
+            sock.bind(address)
+            return sock
 
-        found: socket.socket = self.do(made())
-        return found
+        bound: socket.socket = self.do(open_socket())
+        return bound
 
     def close(self) -> None:
         """End all that runs there."""
@@ -148,8 +148,8 @@ class Names(asyncio.DatagramProtocol):
         self._look = look
         self._place = place
         listener = place.bind(address, socket.SOCK_DGRAM)
-        made = place.loop.create_datagram_endpoint(lambda: self, sock=listener)
-        self._transport: asyncio.DatagramTransport = place.do(made)[0]
+        opening = place.loop.create_datagram_endpoint(lambda: self, sock=listener)
+        self._transport: asyncio.DatagramTransport = place.do(opening)[0]
 
     def close(self) -> None:
         """Answer no more."""
@@ -162,13 +162,11 @@ class Names(asyncio.DatagramProtocol):
             labels.append(data[at + 1 : at + 1 + length].decode())
             at += length + 1
         question, kind = data[12 : at + 5], int.from_bytes(data[at + 1 : at + 3], "big")
-        found = self._look(".".join(labels).lower())
+        ip = self._look(".".join(labels).lower())
         answer = b""
-        if found and kind == 1:
-            answer = (
-                b"\xc0\x0c\x00\x01\x00\x01" + (5).to_bytes(4, "big") + b"\x00\x04" + socket.inet_aton(found)
-            )
-        flags = b"\x85\x80" if found else b"\x85\x83"
+        if ip and kind == 1:
+            answer = b"\xc0\x0c\x00\x01\x00\x01" + (5).to_bytes(4, "big") + b"\x00\x04" + socket.inet_aton(ip)
+        flags = b"\x85\x80" if ip else b"\x85\x83"
         counts = b"\x00\x01" + len(answer and "1").to_bytes(2, "big") + bytes(4)
         self._transport.sendto(data[:2] + flags + counts + question + answer, address)
 

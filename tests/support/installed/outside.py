@@ -56,8 +56,8 @@ def serve(
     container = {"name": "application", "image": f"{_IMAGE}:1", "args": [f"{name} in {mesh.name}"]}
     spec = {"nodeName": NODE, "serviceAccountName": name, "containers": [container]}
     path = shell.directory / f"{name}.json"
-    made = kube_object("Pod", name, "shop", labels={"app": name}, annotations=annotations, spec=spec)
-    path.write_text(json.dumps(made))
+    manifest = kube_object("Pod", name, "shop", labels={"app": name}, annotations=annotations, spec=spec)
+    path.write_text(json.dumps(manifest))
     add = f"{_FILES}{sidecar} kube-inject {_OPTIONS} --filename" if sidecar else "cat"
     shell.run(f"{add} {path} | kubectl apply --filename -")
     mesh.share(name, "shop", **labels)

@@ -54,7 +54,7 @@ class Pod:
         self._answers: dict[str, bool] = {}
         self._stopping: float | None = None
         self._signalled: set[str] = set()
-        self._told: Tree = {}
+        self._last_status: Tree = {}
         self.restarts: dict[str, int] = {}
         self.waiting = ""
         self.phase = "Pending"
@@ -210,23 +210,23 @@ class Pod:
             self.files[path].write_text(text)
 
     def _environment(self, spec: Tree) -> dict[str, str]:
-        found = {"HOSTNAME": self.name, "HOME": "/"}
-        found |= {"KUBERNETES_SERVICE_HOST": API, "KUBERNETES_SERVICE_PORT": "443"}
+        variables = {"HOSTNAME": self.name, "HOME": "/"}
+        variables |= {"KUBERNETES_SERVICE_HOST": API, "KUBERNETES_SERVICE_PORT": "443"}
         if self.manifest["spec"].get("enableServiceLinks", True):
             for service in self._services():
                 if service["metadata"]["namespace"] == self.manifest["metadata"]["namespace"]:
-                    found |= _links(service)
+                    variables |= _links(service)
         for each in spec.get("env", ()):
             if "fieldRef" in each.get("valueFrom", {}):
-                found[each["name"]] = field(self.manifest, each["valueFrom"]["fieldRef"]["fieldPath"])
+                variables[each["name"]] = field(self.manifest, each["valueFrom"]["fieldRef"]["fieldPath"])
             elif "resourceFieldRef" in each.get("valueFrom", {}):
                 resource = each["valueFrom"]["resourceFieldRef"]["resource"]
-                found[each["name"]] = "2" if resource == "limits.cpu" else str(1 << 30)
+                variables[each["name"]] = "2" if resource == "limits.cpu" else str(1 << 30)
             elif "valueFrom" in each:
                 raise ValueError(f"env {each['name']}: the rig cannot play this valueFrom")
             else:
-                found[each["name"]] = expand(each.get("value", ""), found)
-        return found
+                variables[each["name"]] = expand(each.get("value", ""), variables)
+        return variables
 
     # -- probes and status -------------------------------------------------------------------------------
 
@@ -270,9 +270,9 @@ class Pod:
         ]
         status = {**self.manifest["status"], "phase": self.phase, "conditions": conditions}
         status["containerStatuses"] = states
-        if status != self._told and self._api.admin.get(self.manifest) is not None:
+        if status != self._last_status and self._api.admin.get(self.manifest) is not None:
             self._api.admin.set_status(self.manifest, status)
-            self._told = status
+            self._last_status = status
 
 
 def port_of(container: Mapping[str, Any], port: int | str) -> int:
@@ -309,11 +309,11 @@ def _links(service: Tree) -> dict[str, str]:
         return {}
     name = service["metadata"]["name"].upper().replace("-", "_")
     first = service["spec"]["ports"][0]["port"]
-    found = {f"{name}_SERVICE_HOST": host, f"{name}_SERVICE_PORT": str(first)}
-    found[f"{name}_PORT"] = f"tcp://{host}:{first}"
+    variables = {f"{name}_SERVICE_HOST": host, f"{name}_SERVICE_PORT": str(first)}
+    variables[f"{name}_PORT"] = f"tcp://{host}:{first}"
     for each in service["spec"]["ports"]:
         if each.get("name"):
-            found[f"{name}_SERVICE_PORT_{each['name'].upper().replace('-', '_')}"] = str(each["port"])
-        found[f"{name}_PORT_{each['port']}_TCP"] = f"tcp://{host}:{each['port']}"
-        found[f"{name}_PORT_{each['port']}_TCP_ADDR"] = host
-    return found
+            variables[f"{name}_SERVICE_PORT_{each['name'].upper().replace('-', '_')}"] = str(each["port"])
+        variables[f"{name}_PORT_{each['port']}_TCP"] = f"tcp://{host}:{each['port']}"
+        variables[f"{name}_PORT_{each['port']}_TCP_ADDR"] = host
+    return variables

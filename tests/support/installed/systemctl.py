@@ -26,13 +26,13 @@ def execute(unit: str, key: str) -> None:
 
 
 def _commands(unit: str, key: str) -> list[list[str]]:
-    found = settings(unit)
-    bounds = [value for name, value in found if name == "CapabilityBoundingSet"]
-    limits = ["setpriv", "--no-new-privs"] if ("NoNewPrivileges", "yes") in found else []
+    options = settings(unit)
+    bounds = [value for name, value in options if name == "CapabilityBoundingSet"]
+    limits = ["setpriv", "--no-new-privs"] if ("NoNewPrivileges", "yes") in options else []
     if bounds:
         words = (f"+{each.removeprefix('CAP_').lower()}" for each in bounds[0].split())
         limits += [f"--bounding-set=-all,{','.join(words)}"]
-    return [[*limits, *value.split()] for name, value in found if name == key]
+    return [[*limits, *value.split()] for name, value in options if name == key]
 
 
 def _environment(unit: str) -> dict[str, str]:

@@ -43,13 +43,13 @@ class Volumes:
 
     def mounts(self, container: Tree) -> dict[str, tuple[str, Path]]:
         """Return the directory for each path in the container, with `ro` or `rw`."""
-        found = {
+        by_path = {
             each["mountPath"]: ("ro" if each.get("readOnly") else "rw", self._root / each["name"])
             for each in container.get("volumeMounts", ())
         }
         if "account" in self._all:
-            found.setdefault(ACCOUNT, ("ro", self._root / "account"))
-        return found
+            by_path.setdefault(ACCOUNT, ("ro", self._root / "account"))
+        return by_path
 
     def refresh(self) -> None:
         """Write what has changed. Raises NotYetError."""
@@ -74,12 +74,12 @@ class Volumes:
             if key in source:
                 wanted = source[key]
                 name = wanted.get("name") or wanted["secretName"]
-                found = self._api.admin.get(kube_object(kind, name, self._pod["metadata"]["namespace"]))
-                if found is None:
+                tree = self._api.admin.get(kube_object(kind, name, self._pod["metadata"]["namespace"]))
+                if tree is None:
                     if not wanted.get("optional"):
                         raise NotYetError(f"{kind} {name} is mounted and does not exist")
                     continue
-                data = {path: text.encode() for path, text in found.get("data", {}).items()}
+                data = {path: text.encode() for path, text in tree.get("data", {}).items()}
                 if kind == "Secret":
                     data = {path: base64.b64decode(text) for path, text in data.items()}
                 items = {each["key"]: each["path"] for each in wanted.get("items", ())} or {

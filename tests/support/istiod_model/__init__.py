@@ -21,9 +21,9 @@ def istiod(objects, flags=None, *, cluster="Kubernetes", system="istio-system", 
     held = Held(tuple(objects), system)
     definitions = served(held, Waypoints(held), domain)
     networks = Networks(held)
-    found = {each.service.resource_name: each.service for each in definitions}
+    records = {each.service.resource_name: each.service for each in definitions}
     for workload in Workloads(held, definitions, networks, flags or Flags(), cluster).all():
-        found[workload.uid] = workload
+        records[workload.uid] = workload
     for workload in networks.workloads():
-        found[workload.uid] = workload
-    return found
+        records[workload.uid] = workload
+    return records

@@ -56,8 +56,8 @@ def served(held, waypoints, domain):
     by_host = defaultdict(list)
     for service in held.all(Service):
         if service.spec.type != "ExternalName":
-            found = _of_service(held, waypoints, service, domain)
-            by_host[found.service.hostname].append(found)
+            definition = _of_service(held, waypoints, service, domain)
+            by_host[definition.service.hostname].append(definition)
     for entry in held.all(ServiceEntry):
         for host in entry.spec.hosts:
             by_host[host].append(_of_entry(held, waypoints, entry, host))
@@ -65,9 +65,9 @@ def served(held, waypoints, domain):
     for definitions in by_host.values():
         definitions.sort(key=lambda d: (not d.from_service, d.created, d.service.namespace, d.object_name))
         winners = {}
-        for found in definitions:
-            winners.setdefault(found.service.namespace, found)
-        if not any(found.from_service for found in winners.values()):
+        for definition in definitions:
+            winners.setdefault(definition.service.namespace, definition)
+        if not any(each.from_service for each in winners.values()):
             first = next(iter(winners.values()))
             canonical = msgspec.structs.replace(first.service, canonical=True)
             winners[first.service.namespace] = msgspec.structs.replace(first, service=canonical)
@@ -117,7 +117,7 @@ def _of_service(held, waypoints, service, domain):
 def _of_entry(held, waypoints, entry, host):
     meta, spec = entry.metadata, entry.spec
     none = spec.resolution in {"", "NONE"}
-    allocated = () if none else (found.value for found in entry.status.addresses if found.host == host)
+    allocated = () if none else (each.value for each in entry.status.addresses if each.host == host)
     waypoint, weighted = waypoints.of(entry)
     selector = {} if spec.workload_selector is None else spec.workload_selector.labels
     return Definition(
@@ -147,8 +147,8 @@ def _of_entry(held, waypoints, entry, host):
     )
 
 
-def _addresses(held, found):
-    packed = (parse_ip(text) for text in found)
+def _addresses(held, texts):
+    packed = (parse_ip(text) for text in texts)
     return tuple(NetworkAddress(held.network, address) for address in packed if address is not None)
 
 
@@ -165,13 +165,13 @@ def _protocol(port):
     return _PROTOCOLS.get(name, unsaid)
 
 
-def _distribution(held, spec, found):
+def _distribution(held, spec, obj):
     """Return the field, else the annotation of the object, else that of its namespace. Unknown words count as
     none.
     """
     if spec.lower() in _DISTRIBUTIONS:
         return _DISTRIBUTIONS[spec.lower()]
-    own = annotations(found).traffic_distribution
-    namespace = held.namespaces.get(found.metadata.namespace)
+    own = annotations(obj).traffic_distribution
+    namespace = held.namespaces.get(obj.metadata.namespace)
     inherited = "" if namespace is None else namespace.metadata.annotations.traffic_distribution
     return _DISTRIBUTIONS.get((own or inherited).lower())

@@ -15,19 +15,19 @@ class Held:
 
     def __init__(self, objects, system):
         self._objects = objects
-        self.namespaces = {found.metadata.name: found for found in self.all(Namespace)}
-        self.nodes = {found.metadata.name: found for found in self.all(Node)}
-        self.gateways = {str(found.key): found for found in self.all(Gateway)}
+        self.namespaces = {each.metadata.name: each for each in self.all(Namespace)}
+        self.nodes = {node.metadata.name: node for node in self.all(Node)}
+        self.gateways = {str(each.key): each for each in self.all(Gateway)}
         own = self.namespaces.get(system)
         self.network = "" if own is None else own.metadata.labels.get("topology.istio.io/network", "")
 
     def all(self, kind):
-        return [found for found in self._objects if isinstance(found, kind)]
+        return [obj for obj in self._objects if isinstance(obj, kind)]
 
 
-def annotations(found):
+def annotations(obj):
     """Return the known annotations. Those of Services are separate."""
-    return found.metadata.known if isinstance(found, Service) else found.metadata.annotations
+    return obj.metadata.known if isinstance(obj, Service) else obj.metadata.annotations
 
 
 def gateway_address(namespace, network, value, port):
@@ -41,9 +41,9 @@ def gateway_address(namespace, network, value, port):
 def locality_of(node):
     """Return region and zone from the labels of a Node."""
     labels = {} if node is None else node.metadata.labels
-    found = Locality(
+    locality = Locality(
         labels.get("topology.kubernetes.io/region", ""),
         labels.get("topology.kubernetes.io/zone", ""),
         labels.get("topology.istio.io/subzone", ""),
     )
-    return None if found == Locality() else found
+    return None if locality == Locality() else locality

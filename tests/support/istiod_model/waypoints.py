@@ -8,12 +8,12 @@ class Waypoints:
     def __init__(self, held):
         self._held = held
 
-    def of(self, found):
+    def of(self, obj):
         """Return the waypoint of a Service or ServiceEntry, and how it shares traffic with a canary."""
-        labels, namespace = found.metadata.labels, found.metadata.namespace
+        labels, namespace = obj.metadata.labels, obj.metadata.namespace
         if labels.get("gateway.istio.io/managed", "").startswith("istio.io-"):
             return None, ()
-        weight = annotations(found).waypoint_canary_weight
+        weight = annotations(obj).waypoint_canary_weight
         if "istio.io/use-waypoint" not in labels:
             space = self._held.namespaces.get(namespace)
             if space is None:

@@ -36,20 +36,20 @@ class Workloads:
         yield from self._inline()
 
     def _selecting(self, namespace, labels):
-        found = [
+        matching = [
             each
             for each in self._definitions
             if each.service.namespace == namespace
             and each.selector
             and all(labels.get(key) == value for key, value in each.selector)
         ]
-        return sorted(found, key=lambda each: each.service.resource_name)
+        return sorted(matching, key=lambda each: each.service.resource_name)
 
     def _pods(self):
         network = self._held.network
         for pod in self._held.all(Pod):
             meta, status = pod.metadata, pod.status
-            texts = [found.ip for found in status.pod_ips] or [status.pod_ip]
+            texts = [each.ip for each in status.pod_ips] or [status.pod_ip]
             addresses = tuple(ip for text in texts if (ip := parse_ip(text)) is not None)
             if status.phase in {"Failed", "Succeeded"} or not addresses:
                 continue
@@ -143,29 +143,29 @@ def _tunnel(labels, redirection):
     return TunnelProtocol.HBONE if native or redirection == "enabled" else TunnelProtocol.NONE
 
 
-def _pod_ports(found, container_ports):
+def _pod_ports(definition, container_ports):
     """Find named targets in the container's ports, and ports of a ServiceEntry by the container port of that
     name.
     """
     ports = []
-    for port, (name, target_name) in zip(found.service.ports, found.port_names, strict=True):
+    for port, (name, target_name) in zip(definition.service.ports, definition.port_names, strict=True):
         if target_name:
             if target_name in container_ports:
                 ports.append(Port(port.service_port, container_ports[target_name]))
-        elif not found.from_service and name in container_ports:
+        elif not definition.from_service and name in container_ports:
             ports.append(Port(port.service_port, container_ports[name]))
         else:
             ports.append(Port(port.service_port, port.target_port))
-    return ServicePorts(found.service.resource_name, tuple(ports))
+    return ServicePorts(definition.service.resource_name, tuple(ports))
 
 
-def _entry_ports(found, mapped):
+def _entry_ports(definition, mapped):
     """Use the entry's port map, else the target. A named target of a Service must be in the map."""
     ports = []
-    for port, (name, target_name) in zip(found.service.ports, found.port_names, strict=True):
+    for port, (name, target_name) in zip(definition.service.ports, definition.port_names, strict=True):
         if target_name:
             if target_name in mapped:
                 ports.append(Port(port.service_port, mapped[target_name]))
         else:
             ports.append(Port(port.service_port, mapped.get(name, port.target_port)))
-    return ServicePorts(found.service.resource_name, tuple(ports))
+    return ServicePorts(definition.service.resource_name, tuple(ports))
