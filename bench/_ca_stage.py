@@ -27,7 +27,7 @@ from peerd.model.kube.core import Condition, Namespace, Pod, PodIP, PodSpec, Pod
 from peerd.model.kube.meta import ObjectMeta
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
 from peerd.sources.base import Sink
-from peerd.transport.grpcaio import GrpcChannel, GrpcOptions
+from peerd.transport.grpcaio import GrpcChannel
 
 CHANGES_A_SECOND = 100
 SERVER_NAME = "istiod.istio-system.svc"
@@ -96,10 +96,7 @@ async def ask(directory: Path, address: str, count: int, rounds: int) -> None:
     metadata = {"authorization": f"Bearer {token}", "clusterid": "bench"}
     request = encode_certificate_request(CertificateRequest(csr(), 3600, WEB))
     # A number of its own in each channel's options keeps grpc from sharing one connection.
-    channels = [
-        GrpcChannel(address, roots=roots, server_name=SERVER_NAME, options=GrpcOptions(max_streams=100 + n))
-        for n in range(count)
-    ]
+    channels = [GrpcChannel(address, roots=roots, server_name=SERVER_NAME) for n in range(count)]
     gate = asyncio.Semaphore(20)
 
     async def one(channel: GrpcChannel) -> None:

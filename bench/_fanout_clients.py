@@ -10,10 +10,9 @@ from bench._processes import Command, serve, usage
 from peerd.api.envoy import discovery_pb2 as discovery
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD
 from peerd.transport.base import StatusCode, StreamClosed
-from peerd.transport.grpcaio import GrpcChannel, GrpcOptions
+from peerd.transport.grpcaio import GrpcChannel
 from peerd.xds.core.protobuf import map_entry
 
-OPTIONS = GrpcOptions(max_message=256 * 1024 * 1024)
 NODE_ID = "ztunnel~10.0.0.1~ztunnel-x.istio-system~istio-system.svc.cluster.local"
 LARGE = 100_000
 
@@ -107,7 +106,7 @@ class Load:
         for begin in range(0, count, batch):
             for _ in range(begin, min(count, begin + batch)):
                 channel = GrpcChannel(
-                    address, roots=self._roots or None, server_name="istiod.istio-system.svc", options=OPTIONS
+                    address, roots=self._roots or None, server_name="istiod.istio-system.svc"
                 )
                 self._channels.append(channel)
                 self._tasks.append(asyncio.ensure_future(self._run(Client(self, channel), versions)))

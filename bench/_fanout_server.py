@@ -1,4 +1,4 @@
-"""The servers of bench/fanout: peerd's ADS on grpc.aio, and a bare tuned grpc.aio server doing the same."""
+"""The servers of bench/fanout: peerd's ADS, and a bare tuned grpc.aio server doing the same."""
 
 import asyncio
 import contextlib
@@ -8,6 +8,7 @@ import itertools
 import sys
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +18,7 @@ from peerd.app.run import freeze_objects
 from peerd.model.identity import Caller, CallerKind
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD, Resource, ResourceChange
 from peerd.transport.base import Stream
-from peerd.transport.grpcaio import GrpcOptions, GrpcServer
+from peerd.transport.http2 import FOR_ZTUNNELS, Http2Server
 from peerd.transport.tls import FixedTls, TlsMaterial
 from peerd.xds.admission import AdmissionLimits
 from peerd.xds.ads import AdsService, ztunnel_rules
@@ -62,14 +63,16 @@ class Peerd:
             clock=SystemClock(),
             limits=AdmissionLimits(streams_per_second=100_000),
         )
-        self.handlers = self.service.handlers
         # So that a pushed message is PUSHED bytes long.
         probe = len(resource("churn-00", b"").resource.frame) + 70  # type: ignore[union-attr]
         self._size = PUSHED - probe
         self._numbers = itertools.count()
 
-    async def start(self) -> None:
+    async def start(self, tls: TlsMaterial) -> str:
         await self.service.start()
+        options = replace(FOR_ZTUNNELS, max_age=0)
+        self._server = Http2Server("127.0.0.1:0", self.service.handlers, tls=FixedTls(tls), options=options)
+        return await self._server.start()
 
     async def fill(self, count: int) -> None:
         for start in range(0, count, 1000):
@@ -112,48 +115,59 @@ class Peerd:
 
 
 class Bare:
-    """The least a server can do: write what is due, read its ACK."""
+    """The least a server on grpc.aio can do: write what is due, read its ACK."""
 
     def __init__(self, *, parse: bool) -> None:
-        self.handlers = {DELTA_METHOD: self.handle}
         self._waiting: list[asyncio.Future[bytes]] = []
         self._pushes = 0
         self._bytes = 0
         self._streams = 0
         self._parse = parse
 
-    async def start(self) -> None:
+    async def start(self, tls: TlsMaterial) -> str:
+        import grpc
+
         if self._parse:
             from envoy.service.discovery.v3 import discovery_pb2
 
             self._request = discovery_pb2.DeltaDiscoveryRequest
+        _, service, method = DELTA_METHOD.split("/")
+        methods = {method: grpc.stream_stream_rpc_method_handler(self.handle)}
+        self._server = grpc.aio.server(
+            handlers=[grpc.method_handlers_generic_handler(service, methods)],
+            options=[("grpc.max_receive_message_length", -1), ("grpc.http2.bdp_probe", 0)],
+        )
+        credentials = grpc.ssl_server_credentials([(tls.private_key, tls.certificate_chain)])
+        port = self._server.add_secure_port("127.0.0.1:0", credentials)
+        await self._server.start()
+        return f"127.0.0.1:{port}"
 
     async def fill(self, count: int) -> None:
         """Nothing to hold."""
 
-    async def handle(self, stream: Stream) -> None:
+    async def handle(self, _requests: Any, stream: Any) -> None:
         self._streams += 1
         try:
             await self._serve(stream)
         finally:
             self._streams -= 1
 
-    async def _serve(self, stream: Stream) -> None:
+    async def _serve(self, stream: Any) -> None:
         for _ in range(2):  # as from ztunnel, one request a type
-            request = await stream.receive()
-            if self._parse and request is not None:
+            request = await stream.read()
+            if self._parse and request:
                 dict(self._request.FromString(request).initial_resource_versions)
             await self._send(stream, response(b""))
-            await stream.receive()
+            await stream.read()
         while True:
             turn: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
             self._waiting.append(turn)
             await self._send(stream, await turn)
-            if await stream.receive() is None:
+            if not await stream.read():
                 return
 
-    async def _send(self, stream: Stream, message: bytes) -> None:
-        await stream.send(message)
+    async def _send(self, stream: Any, message: bytes) -> None:
+        await stream.write(message)
         self._pushes += 1
         self._bytes += len(message)
 
@@ -180,7 +194,7 @@ def open_files() -> int:
 class Control:
     """Takes the benchmark's commands."""
 
-    def __init__(self, kind: str, tls: FixedTls) -> None:
+    def __init__(self, kind: str, tls: TlsMaterial) -> None:
         match kind:
             case "peerd":
                 self._stage: Any = Peerd()
@@ -188,17 +202,15 @@ class Control:
                 self._stage = Peerd(log_names=500)
             case _:
                 self._stage = Bare(parse=kind == "parsing")
-        self._server = GrpcServer(
-            "127.0.0.1:0", self._stage.handlers, tls=tls, options=GrpcOptions(max_age=0)
-        )
+        self._tls = tls
         self._churn: asyncio.Task[None] | None = None
 
     async def handle(self, command: Command) -> Command:
         match command["op"]:
             case "start":
-                await self._stage.start()
+                address = await self._stage.start(self._tls)
                 freeze_objects()  # as `peerd serve` does once it is ready
-                return {"address": await self._server.start()}
+                return {"address": address}
             case "fill":
                 await self._stage.fill(command["count"])
                 return {}
@@ -246,7 +258,7 @@ class Control:
 def main() -> None:
     kind, folder = sys.argv[1:]
     chain, key = (Path(folder) / name for name in ("chain.pem", "key.pem"))
-    control = Control(kind, FixedTls(TlsMaterial(chain.read_bytes(), key.read_bytes(), b"")))
+    control = Control(kind, TlsMaterial(chain.read_bytes(), key.read_bytes(), b""))
     serve(control.handle)
 
 

@@ -10,14 +10,13 @@ from typing import Any
 from bench._processes import Command, serve, usage
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD
 from peerd.transport.base import StreamClosed
-from peerd.transport.grpcaio import GrpcChannel, GrpcOptions
+from peerd.transport.grpcaio import GrpcChannel
 from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import DeltaResponse, Node
 
 NODE = Node(
     "ztunnel~10.0.0.1~z.istio-system~istio-system.svc.cluster.local", "", {"NAMESPACE": "istio-system"}
 )
-OPTIONS = GrpcOptions(max_message=256 * 1024 * 1024)
 KINDS = ("steady", "slow", "refusing", "leaving", "mute", "asking")
 
 
@@ -46,9 +45,7 @@ class Load:
     async def _client(self, kind: str, address: str) -> None:
         client = DeltaClient((ADDRESS, AUTHORIZATION), NODE, on_demand=(ADDRESS,) if kind == "asking" else ())
         while True:
-            channel = GrpcChannel(
-                address, roots=self._roots, server_name="istiod.istio-system.svc", options=OPTIONS
-            )
+            channel = GrpcChannel(address, roots=self._roots, server_name="istiod.istio-system.svc")
             try:
                 stay = self._random.uniform(1, 10) if kind == "leaving" else None
                 async with asyncio.timeout(stay):

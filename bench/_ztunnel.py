@@ -6,7 +6,7 @@ import time
 
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD
 from peerd.transport.base import StreamClosed
-from peerd.transport.grpcaio import GrpcChannel, GrpcOptions
+from peerd.transport.grpcaio import GrpcChannel
 from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import DeltaResponse, Node
 
@@ -15,8 +15,7 @@ class Ztunnel:
     """Over the plaintext listener on 127.0.0.1. `take` is what a benchmark makes of it."""
 
     def __init__(self, port: int) -> None:
-        options = GrpcOptions(max_message=200 << 20)  # as ztunnel's
-        self._channel = GrpcChannel(f"127.0.0.1:{port}", options=options)
+        self._channel = GrpcChannel(f"127.0.0.1:{port}")
         self.resumed = 0
         """Streams after the first one; a peerd that serves well needs none."""
         self.changed = asyncio.Event()

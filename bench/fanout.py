@@ -1,10 +1,11 @@
 """Pushes to many ztunnels: CPU, memory, latency, reconnects, cold starts, beside a bare grpc.aio server.
 
-Servers and load are processes of their own, over TLS, one connection a client. The bare server is the same
-transport with the same settings and a handler that writes and waits for the ACK, and nothing else; what is
-compared with it is interleaved with it in one run. `python -m bench.fanout PART...` runs only some parts.
+Servers and load are processes of their own, over TLS, one connection a client. The bare server only writes
+and waits for the ACK. Both servers take turns in one run.
+`python -m bench.fanout PART...` runs only some parts.
 """
 
+import os
 import statistics
 import sys
 import tempfile
@@ -88,7 +89,7 @@ def cpu(figures: Figures, folder: str) -> None:
         "fanout.cpu.ratio",
         statistics.median(per_message["peerd"]) / statistics.median(per_message["bare"]),
         "x",
-        at_most=1.25,
+        at_most=1 / 1.6,
         samples=ratios,
     )
     figures.figure("fanout.rss.bare", memory["bare"], "KiB/stream")
@@ -189,6 +190,8 @@ def cold(figures: Figures, folder: str) -> None:
 
 def main(parts: tuple[str, ...] = PARTS) -> int:
     """Run *parts*; 1 where a bar was missed."""
+    # The cheapest settings of grpcio: without them, a message costs a third more.
+    os.environ["GRPC_EXPERIMENTS"] = "-event_engine_listener,-event_engine_client"
     figures = Figures("fanout")
     with tempfile.TemporaryDirectory() as folder:
         certificates(Path(folder))

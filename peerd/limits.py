@@ -146,7 +146,7 @@ PEER_DIALS = Limit("peer_dials", 100, "connections",
     "Two thousand TLS handshakes at the same time would all time out and start again.")
 PEER_HANDSHAKES = Limit("peer_handshakes", 2_000, "connections",
     "The oldest connection without a finished TLS handshake is closed.",
-    "Anyone who reaches the port can open them. Each costs 60 KiB until its handshake ends or times out.")
+    "For each TLS port: anyone can open them. Each costs 60 KiB until its handshake ends or times out.")
 PEER_PROBES = Limit("peer_probes", 4, "peers",
     "Further requests for `/debug/probe` wait.",
     "Each dials up to 32 addresses of a peer at once, and takes 20 s if there is no answer.")
@@ -254,7 +254,7 @@ NEW_STREAMS_PER_S = Limit("new_streams_per_second", 200, "streams/s",
     "A TLS handshake and a resume cost about 2 ms.")
 FIRST_ANSWER_BYTES = Limit("first_answer_bytes", 192 * _MIB, "bytes",
     "The first responses of further streams wait.",
-    "The transport copies each response. 256 MiB at the same time cost 328 MiB of memory (D9).")
+    "Each response stays in memory until its client has read it (D9).")
 FIRST_ANSWERS_WAITING = Limit("first_answers_waiting", 2_000, "streams",
     "The client is refused and tries again.",
     "Streams that wait for their first response (D9).")
@@ -265,8 +265,11 @@ NAMES_PER_STREAM = Limit("names_per_stream", 50_000, "names",
     "The stream ends.",
     "Names of an on-demand subscription. A client with more uses the wildcard subscription (D4).")
 REQUEST_BYTES = Limit("request_bytes", 64 * _MIB, "bytes",
-    "The stream ends. gRPC itself refuses more than 80 MiB, without a count here.",
+    "The stream ends.",
     "After a reconnect a client sends the names of all its resources, 80 bytes each: 800,000 fit.")
+CONTROL_FRAMES = Limit("control_frames", 5_000, "frames in 30 s",
+    "The connection is closed.",
+    "Pings, resets, refused calls and other HTTP/2 frames without messages. Data that we send allows more.")
 RESPONSE_BYTES = Limit("response_bytes", 190 * _MIB, "bytes",
     "The response continues in another message.",
     "ztunnel accepts messages of at most 200 MiB (D9).")

@@ -14,6 +14,7 @@ from peerd.model.clock import Clock
 from peerd.sources.base import Source
 from peerd.state.journal import Disk
 from peerd.transport.base import Channel, Handler, Server
+from peerd.transport.http2 import FOR_ZTUNNELS, Http2Channel, Http2Server
 from peerd.transport.tls import TlsSource
 
 if TYPE_CHECKING:
@@ -50,26 +51,20 @@ class SystemClock:
 
 
 class SystemNetwork:
-    """grpc.aio for ztunnels, Python's TLS for peers (decision D2)."""
+    """HTTP/2 on this machine's network (decision D2)."""
 
     def listen(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource | None) -> Server:
-        from peerd.transport.grpcaio import GrpcServer  # late: grpc is the slowest import
-
-        return GrpcServer(address, handlers, tls=tls)
+        return Http2Server(address, handlers, tls=tls, options=FOR_ZTUNNELS)
 
     def prepare_peers(self) -> None:
-        """Import the modules that only peers need. Without them peerd is ready a fifth faster."""
-        for name in ("peerd.transport.http2", "peerd.peering.dialer", "peerd.peering.server"):
+        """Import the modules that only peers need. Without them peerd is ready sooner."""
+        for name in ("peerd.peering.dialer", "peerd.peering.server"):
             importlib.import_module(name)
 
     def listen_peers(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource) -> Server:
-        from peerd.transport.http2 import Http2Server
-
         return Http2Server(address, handlers, tls=tls)
 
     def connect(self, host: str, port: int, tls: TlsSource) -> Channel:
-        from peerd.transport.http2 import Http2Channel
-
         return Http2Channel(host, port, tls=tls)
 
     def probe(self, tls: TlsSource) -> "Probe":

@@ -11,17 +11,29 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import Any, Protocol
 
 import h2.config
+import h2.connection
 import h2.errors
 import h2.events
 import h2.exceptions
+from hyperframe.frame import Frame, GoAwayFrame
 
-from peerd.transport.http2_connection import DrainingConnection
 from peerd.transport.tls import TlsError, TlsMaterial, peer_certificate
 
 _CHUNK = 65_536
 
 Accept = Callable[["Tunnel"], Coroutine[Any, Any, None]]
 """Handles a tunnel that the far end opens."""
+
+
+class DrainingConnection(h2.connection.H2Connection):
+    """An h2 connection whose open streams go on after a GOAWAY without error."""
+
+    def _receive_goaway_frame(self, frame: GoAwayFrame) -> tuple[list[Frame], list[h2.events.Event]]:
+        event = h2.events.ConnectionTerminated()
+        event.error_code = frame.error_code
+        event.last_stream_id = frame.last_stream_id
+        event.additional_data = frame.additional_data or None
+        return [], [event]
 
 
 class HboneError(Exception):

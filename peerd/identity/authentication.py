@@ -10,14 +10,14 @@ import structlog
 
 from peerd.identity.tokens import SHOWN_BY, TokenRefusedError, TokenVerifier
 from peerd.model.identity import Caller, CallerKind, PeerRefusedError, SpiffeId, check_peer
-from peerd.transport.base import StatusCode, Stream, StreamClosed
+from peerd.transport.base import Call, StatusCode, StreamClosed
 
 log = structlog.get_logger(__name__)
 
-Authenticate = Callable[[Stream], Awaitable[Caller]]
+Authenticate = Callable[[Call], Awaitable[Caller]]
 """Returns the caller, or raises StreamClosed(UNAUTHENTICATED) if it proves nothing."""
 
-Step = Callable[[Stream], Awaitable[Caller | None]]
+Step = Callable[[Call], Awaitable[Caller | None]]
 """Returns None without a credential of this kind, and raises NotAuthenticatedError for a bad one."""
 
 # When ztunnel sees this text, which istiod uses, too, it logs a hint for its operator.
@@ -36,17 +36,17 @@ def chain(*steps: Step) -> Authenticate:
     """Return an authenticator that uses the first step that finds its kind of credential."""
     refusals = Refusals()
 
-    async def authenticate(stream: Stream) -> Caller:
+    async def authenticate(call: Call) -> Caller:
         reason = "no credential was shown"
         for step in steps:
             try:
-                caller = await step(stream)
+                caller = await step(call)
             except NotAuthenticatedError as error:
                 reason = str(error)
                 continue
             if caller is not None:
                 return caller
-        refusals.log(stream, reason)
+        refusals.log(call, reason)
         raise StreamClosed(StatusCode.UNAUTHENTICATED, REFUSAL)
 
     return authenticate
@@ -58,9 +58,9 @@ class Refusals:
     def __init__(self) -> None:
         self._hosts: dict[str, tuple[float, int]] = {}  # start of the count, and refusals since then
 
-    def log(self, stream: Stream, reason: str) -> None:
+    def log(self, call: Call, reason: str) -> None:
         """Log that *stream* is refused for *reason*, unless its host has many refusals."""
-        now, host = asyncio.get_running_loop().time(), host_of(stream.remote)
+        now, host = asyncio.get_running_loop().time(), host_of(call.remote)
         since, count = self._hosts.pop(host, (now, 0))
         unlogged = {}
         if now - since >= 1.0:
@@ -70,9 +70,7 @@ class Refusals:
         if len(self._hosts) > _HOSTS:
             del self._hosts[next(iter(self._hosts))]
         if count < _LINES:
-            log.warning(
-                "caller refused", remote=stream.remote, method=stream.method, reason=reason, **unlogged
-            )
+            log.warning("caller refused", remote=call.remote, method=call.method, reason=reason, **unlogged)
 
 
 def host_of(remote: str) -> str:
@@ -87,8 +85,8 @@ def by_certificate(kind: CallerKind, accepted: Callable[[], Collection[SpiffeId]
     Use it for the gateway listener only (decision D42). `peerd.peering.access` authenticates peers.
     """
 
-    async def step(stream: Stream) -> Caller | None:
-        certificate = stream.certificate
+    async def step(call: Call) -> Caller | None:
+        certificate = call.certificate
         if certificate is None:
             return None
         try:
@@ -109,17 +107,17 @@ def by_token(
     clusters cannot be verified here. The identity is the account in *trust_domain*.
     """
 
-    async def step(stream: Stream) -> Caller | None:
-        credential = stream.metadata.get("authorization", "")
+    async def step(call: Call) -> Caller | None:
+        credential = call.metadata.get("authorization", "")
         if credential[: len(_BEARER)].lower() != _BEARER:
             return None
-        cluster = stream.metadata.get("clusterid", "")
+        cluster = call.metadata.get("clusterid", "")
         if cluster and cluster not in clusters():
             raise NotAuthenticatedError(
                 f"metadata clusterid is {cluster!r}, this cluster is {' or '.join(sorted(clusters()))};"
                 " set ISTIO_META_CLUSTER_ID of the client"
             )
-        SHOWN_BY.set(host_of(stream.remote))
+        SHOWN_BY.set(host_of(call.remote))
         try:
             # ztunnel sends the content of the file with its line end.
             token = await verifier.verify(credential[len(_BEARER) :].strip())
@@ -131,6 +129,6 @@ def by_token(
     return step
 
 
-async def loopback(_stream: Stream) -> Caller:
+async def loopback(_call: Call) -> Caller:
     """Accept everyone, for the plaintext loopback port, which is off by default (decision D42)."""
     return Caller(CallerKind.LOOPBACK)

@@ -34,18 +34,12 @@ class Refusal(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Request:
-    """An HTTP request, in the form of a stream for the authenticators."""
+    """An HTTP request, in the form of a call for the authenticators."""
 
     metadata: Mapping[str, str]
     remote: str
     method: str = "GET /debug"
     certificate: PeerCertificate | None = None
-
-    async def receive(self) -> bytes | None:
-        return None
-
-    async def send(self, message: bytes) -> None:
-        raise NotImplementedError(f"{len(message)} bytes: HTTP answers are not streams")
 
 
 class DebugAccess:

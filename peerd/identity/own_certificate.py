@@ -3,7 +3,6 @@
 Each is renewed at half its lifetime, and at once under a new CA.
 """
 
-import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
@@ -93,8 +92,6 @@ def _issue_own(bundle: CaBundle, names: list[GeneralName], now: float, ttl: int)
 class OwnTls:
     """A TlsSource whose certificate comes from peerd's CA.
 
-    Every handshake may come from another thread (grpcio has its own).
-
     Args:
         issue: makes a certificate with it, such as `identity_certificate`.
         trust_domain: returns our trust domain. A new one leads to a new certificate. Without this argument
@@ -117,7 +114,6 @@ class OwnTls:
         self._clock = clock
         self._trust_domain = trust_domain
         self._other_roots = other_roots
-        self._lock = threading.Lock()
         # The certificate in use, with the CA and the trust domain that it was issued for.
         self._own: OwnCertificate | None = None
         self._own_bundle: CaBundle | None = None
@@ -129,15 +125,14 @@ class OwnTls:
 
         Raises SigningError: there is no earlier certificate, and the CA cannot issue one.
         """
-        with self._lock:
-            own, bundle = self._certificate()
-            roots: dict[str, bytes] = {}
-            if self._own_domain is not None:  # our own trust domain has the roots of our own file only
-                roots = {**self._other_roots(), self._own_domain: bundle.roots_pem}
-            material = TlsMaterial(own.certificate_chain, own.private_key, bundle.roots_pem, roots)
-            if self._material is None or material != self._material:
-                self._material = material
-            return self._material
+        own, bundle = self._certificate()
+        roots: dict[str, bytes] = {}
+        if self._own_domain is not None:  # our own trust domain has the roots of our own file only
+            roots = {**self._other_roots(), self._own_domain: bundle.roots_pem}
+        material = TlsMaterial(own.certificate_chain, own.private_key, bundle.roots_pem, roots)
+        if self._material is None or material != self._material:
+            self._material = material
+        return self._material
 
     def _certificate(self) -> tuple[OwnCertificate, CaBundle]:
         bundle, now = self._bundle(), self._clock.time()

@@ -80,7 +80,6 @@ class _Session(DeltaStream):
         self.last_heartbeat = 0.0  # wall-clock time, for status pages
         self.last_alive = service.clock.monotonic()  # the last heartbeat, or the start of the stream
         self.sent_bytes = 0
-        self.received_bytes = 0
         caller = Caller(
             CallerKind.PEER,
             parse_spiffe_id(certificate.uris[0]),
@@ -96,7 +95,6 @@ class _Session(DeltaStream):
         return self.hello.cluster, self.hello.instance
 
     def receive(self, message: bytes) -> None:
-        self.received_bytes += len(message)
         super().receive(message)
         self.connection.node = node_of(self.hello, self.machine.node)
 

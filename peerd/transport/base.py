@@ -4,7 +4,7 @@ A *method path* names the called method (`/package.Service/Method`). A *stream* 
 bytes in both directions at once; a unary call is a stream with one message in each direction. A server runs
 one handler per stream, in its own task. When the handler returns, the stream ends with status OK. If it
 raises `StreamClosed`, the stream ends with that status. Any other exception is logged and ends the stream
-with INTERNAL.
+with INTERNAL. If the client goes away while the handler neither receives nor sends, it may be cancelled.
 
 Rules for an implementation (tests/conformance/test_transport.py checks them):
 
@@ -76,8 +76,12 @@ class PeerCertificate:
     not_after: float
 
 
-class Stream(Protocol):
-    """One stream, on either end."""
+Shortcut = Callable[[bytes], bool]
+"""Handles a message at once and returns True, or leaves it alone and returns False. It never raises."""
+
+
+class Call(Protocol):
+    """Who calls which method: all that authentication needs."""
 
     @property
     def method(self) -> str: ...
@@ -94,8 +98,18 @@ class Stream(Protocol):
     def remote(self) -> str:
         """The far end's address for logs, such as `10.0.0.7:41234`."""
 
-    async def receive(self) -> bytes | None:
-        """Return the next message, or None after a clean half-close. Raises StreamClosed."""
+
+class Stream(Call, Protocol):
+    """One stream, on either end."""
+
+    async def receive(self, shortcut: Shortcut | None = None) -> bytes | None:
+        """Return the next message, or None after a clean half-close. Raises StreamClosed.
+
+        While it waits, the transport may offer messages to *shortcut*, which saves a task switch for each.
+        """
+
+    def try_send(self, message: bytes) -> bool:
+        """Send one message if that is possible without waiting, and return whether it was sent."""
 
     async def send(self, message: bytes) -> None:
         """Send one message, waiting for flow control. Raises StreamClosed."""

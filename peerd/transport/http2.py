@@ -1,18 +1,19 @@
-"""Server and channel over HTTP/2 with Python's TLS, for peers (decision D2)."""
+"""Server and channel over HTTP/2 with Python's TLS, for all gRPC ports and for links to peers (D2)."""
 
 import asyncio
 import contextlib
 import logging
+import socket
 import ssl
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from weakref import WeakSet
 
-from peerd.limits import PEER_HANDSHAKES, hit
+from peerd.limits import PEER_HANDSHAKES, REQUEST_BYTES, TOKEN_BYTES, hit
 from peerd.transport.address import join_address, split_address
 from peerd.transport.base import Handler, PeerCertificate, StatusCode, StreamClosed
 from peerd.transport.http2_connection import Http2Connection, Http2Options
 from peerd.transport.http2_stream import Http2Stream
-from peerd.transport.tasks import stop_listening
+from peerd.transport.tasks import Turns, stop_listening
 from peerd.transport.tls import (
     TlsError,
     TlsSource,
@@ -26,12 +27,23 @@ from peerd.transport.tls_protocol import TlsConnection, connect
 log = logging.getLogger(__name__)
 
 _OPTIONS = Http2Options()
+FOR_ZTUNNELS = Http2Options(
+    # Anybody may connect, so little may wait unread.
+    stream_window=256 << 10,
+    connection_window=1 << 20,
+    max_message=REQUEST_BYTES,
+    max_headers=2 * TOKEN_BYTES.value,
+    max_streams=1_000,
+    keepalive_timeout=10.0,
+    max_age=1800.0,  # as in istiod's chart: ztunnels spread over new replicas
+    mutual_tls=False,
+)
 
 
 class Http2Server:
     """Listens on `host:port` (port 0: the OS chooses) and runs `handlers[method path]` per stream.
 
-    With *tls* every client must show a certificate under its roots; without it, plaintext.
+    With *tls*, each new connection uses the newest material of the source; without it, plaintext.
     """
 
     def __init__(
@@ -51,6 +63,7 @@ class Http2Server:
         # Includes connections in their TLS handshake, which `_connections` does not have yet.
         self._accepted: WeakSet[TlsConnection] = WeakSet()
         self._handshakes: dict[asyncio.Future[None], TlsConnection] = {}  # the oldest first
+        self._turns = Turns()
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def start(self) -> str:
@@ -60,9 +73,12 @@ class Http2Server:
             OSError: the address is not available.
             TlsError: the TLS material cannot be used.
         """
-        context = server_context(self._tls, self._log_refusal) if self._tls is not None else None
+        mutual = self._options.mutual_tls
+        context = None if self._tls is None else server_context(self._tls, self._log_refusal, mutual=mutual)
+        # For ztunnels, both addresses of all interfaces mean IPv4 and IPv6, as in istiod.
+        host = "" if not mutual and self._host in {"::", "0.0.0.0"} else self._host  # noqa: S104
         self._server = await asyncio.get_running_loop().create_server(
-            lambda: self._protocol(context), self._host, self._port
+            lambda: self._protocol(context), host, self._port, backlog=socket.SOMAXCONN
         )
         return join_address(self._host, self._server.sockets[0].getsockname()[1])
 
@@ -81,7 +97,7 @@ class Http2Server:
             await asyncio.wait(self._tasks)
         for connection in list(self._connections):
             connection.end(StreamClosed(StatusCode.UNAVAILABLE, "the server has stopped"))
-            await _wait_closed(connection)
+        await asyncio.gather(*map(_wait_closed, self._connections))
         # With a timeout: an event loop may drop an accepted connection without telling its protocol.
         accepted = list(self._accepted)
         for tls in accepted:
@@ -99,8 +115,8 @@ class Http2Server:
             self._options,
             identify=self._identify,
             accept=self._accept,
-            made=self._connections.add,
-            lost=self._connections.discard,
+            turns=self._turns,
+            registry=self._connections,
         )
         if context is None:
             return connection
@@ -121,17 +137,20 @@ class Http2Server:
 
     def _identify(self, transport: asyncio.BaseTransport) -> PeerCertificate | None:
         try:
-            return identify(transport, self._tls)
+            return identify(transport, self._tls if self._options.mutual_tls else None)
         except TlsError as error:
             self._log_refusal(str(error))
             raise
 
-    def _accept(self, stream: Http2Stream) -> None:
-        handler = self._handlers.get(stream.method)
+    def _accept(self, stream: Http2Stream, headers: Mapping[str, str]) -> None:
+        is_grpc = headers[":method"] == "POST" and headers.get("content-type", "").startswith(
+            "application/grpc"
+        )
+        handler = self._handlers.get(stream.method) if is_grpc else Http2Stream.answer_plain_http
         if handler is None:
-            stream.finish(StatusCode.UNIMPLEMENTED, f"unknown method {stream.method}")
+            stream.finish(StatusCode.UNIMPLEMENTED, f"unknown method {stream.method[:200]}")
             return
-        task = asyncio.get_running_loop().create_task(_run(handler, stream))
+        task = stream.handler = asyncio.create_task(_run(handler, stream))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
@@ -236,7 +255,7 @@ def identify(transport: asyncio.BaseTransport, tls: TlsSource | None) -> PeerCer
     return peer_certificate(connection, tls.current())
 
 
-async def _run(handler: Handler, stream: Http2Stream) -> None:
+async def _run(handler: Callable[[Http2Stream], Awaitable[None]], stream: Http2Stream) -> None:
     try:
         await handler(stream)
     except StreamClosed as closed:

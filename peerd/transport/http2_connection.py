@@ -1,64 +1,50 @@
-"""One gRPC connection over HTTP/2 on asyncio, for client and server. `h2` reads and writes the frames.
-
-It exists because grpclib lacks three things (D2): a size limit that works before a message is read, a
-GOAWAY that lets open streams finish, and reads that end with the stream instead of cancelling their task.
-"""
+"""One HTTP/2 connection, for client and server: passes frames to its streams, and enforces limits (D2)."""
 
 import asyncio
+import random
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import cast
 
-from h2.config import H2Configuration
-from h2.connection import H2Connection
-from h2.errors import ErrorCodes
-from h2.events import (
-    ConnectionTerminated,
-    DataReceived,
-    Event,
-    RemoteSettingsChanged,
-    RequestReceived,
-    ResponseReceived,
-    StreamEnded,
-    StreamReset,
-    TrailersReceived,
-    WindowUpdated,
-)
-from h2.exceptions import H2Error
-from h2.settings import SettingCodes
-from hyperframe.frame import Frame, GoAwayFrame
+from hpack import Decoder
 
-from peerd.limits import PEER_MESSAGE_BYTES
+from peerd.limits import CONTROL_FRAMES, PEER_MESSAGE_BYTES, Limit, hit
+from peerd.transport import http2_frames as frames
 from peerd.transport.address import join_address
 from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
-from peerd.transport.http2_stream import Headers, Http2Stream, error_name, headers_dict
+from peerd.transport.http2_frames import DATA, HEAD, MAX_NUMBER, Code, Http2Error, StreamError, frame
+from peerd.transport.http2_stream import Http2Stream
+from peerd.transport.tasks import Turns
+
+_TURN_US = 1000  # estimated work after which a connection lets others go first
+_REQUIRED = (":method", ":scheme", ":path")
 
 
 @dataclass(frozen=True, slots=True)
 class Http2Options:
-    """Windows and limits, bytes and seconds.
-
-    The connection window is larger than the windows of all data streams of a peer together. So a stream that
-    is not read cannot delay heartbeats (decision D17). After `keepalive` seconds of silence a PING is sent;
-    its answer may take `keepalive_timeout`.
-    """
+    """Windows and limits, in bytes and seconds. The defaults are for peers."""
 
     stream_window: int = 1 << 20
     connection_window: int = 16 << 20
-    max_message: int = PEER_MESSAGE_BYTES.value
+    """More than the windows of all streams of a peer: unread data cannot delay heartbeats (decision D17)."""
+    max_message: Limit = PEER_MESSAGE_BYTES
     max_headers: int = 64 << 10
     max_streams: int = 100
     keepalive: float = 30.0
+    """After so much silence a PING is sent. Its answer may take `keepalive_timeout`."""
     keepalive_timeout: float = 20.0
     handshake_timeout: float = 10.0
+    max_age: float = 0.0
+    """A connection of about this age gets a GOAWAY, and is closed after `age_grace`. 0 means never."""
+    age_grace: float = 10.0
+    mutual_tls: bool = True
 
 
 class Http2Connection(asyncio.Protocol):
     """The protocol of one connection.
 
-    A server passes *accept*, which receives each new stream. *made* and *lost* receive the connection after
-    its handshake and after its end.
+    A server passes *accept*, which receives each new stream with its headers, and the *turns* that all its
+    connections share. A connection is in *registry* from its handshake until its end.
     """
 
     def __init__(
@@ -66,9 +52,9 @@ class Http2Connection(asyncio.Protocol):
         options: Http2Options,
         *,
         identify: Callable[[asyncio.BaseTransport], PeerCertificate | None],
-        accept: Callable[[Http2Stream], None] | None = None,
-        made: Callable[["Http2Connection"], None] = lambda _connection: None,
-        lost: Callable[["Http2Connection"], None] = lambda _connection: None,
+        accept: Callable[[Http2Stream, Mapping[str, str]], None] | None = None,
+        turns: Turns | None = None,
+        registry: set["Http2Connection"] | None = None,
     ) -> None:
         self.options = options
         self.is_client = accept is None
@@ -77,254 +63,322 @@ class Http2Connection(asyncio.Protocol):
         self.going_away = False
         self.failure: StreamClosed | None = None
         self.closed = asyncio.Event()
+        self.streams: dict[int, Http2Stream] = {}
         self._identify = identify
         self._accept = accept
-        self._made = made
-        self._lost = lost
-        self._streams: dict[int, Http2Stream] = {}
-        self._h2 = DrainingConnection(
-            H2Configuration(
-                client_side=self.is_client, header_encoding="utf-8", validate_inbound_headers=True
-            )
-        )
+        self._turns = turns or Turns()
+        self._registry = set() if registry is None else registry
         self._transport: asyncio.Transport | None = None
-        self._keepalive: asyncio.TimerHandle | None = None
-        self._active = False  # received something since the last check
-        self._ever_received = False
-        self._ping_sent = False
-        self._socket_full = False
+        self._timers: dict[str, asyncio.TimerHandle] = {}
+        self._last_id = 0  # of the newest stream
+        # Sending.
+        self.socket_full = False
+        self.send_window = frames.FIRST_WINDOW
+        self.far_settings: dict[int, int] = {}
+        """Empty until the far end's first SETTINGS frame."""
+        # Receiving.
+        self._preface = b"" if self.is_client else frames.PREFACE  # the part that has not arrived yet
+        self._unread = b""
+        self._work = 0  # microseconds since its last turn; -1 while it waits for the next
+        self._receive_window = options.connection_window
+        self._consumed = 0  # bytes that the next WINDOW_UPDATE returns
+        self._decoder = Decoder(options.max_headers)
+        self._block: tuple[int, int, bytes] | None = None  # stream, flags and start of unfinished headers
+        self._allowed_frames = CONTROL_FRAMES.value
+        self._silent_checks = 1
 
     # asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Check the far end's certificate, then send our settings."""
         self._transport = cast("asyncio.Transport", transport)
-        self._made(self)
-        name = transport.get_extra_info("peername")
-        if isinstance(name, tuple):
-            host, port = name[:2]
-            self.remote = join_address(host, port)
+        self._registry.add(self)
+        if name := transport.get_extra_info("peername"):
+            self.remote = join_address(*name[:2])
         try:
             self.certificate = self._identify(transport)
         except Exception as error:  # noqa: BLE001 (any fault of a certificate ends its connection)
             self.end(StreamClosed(StatusCode.UNAUTHENTICATED, str(error)))
             return
-        settings: dict[SettingCodes | int, int] = {
-            SettingCodes.INITIAL_WINDOW_SIZE: self.options.stream_window,
-            SettingCodes.MAX_HEADER_LIST_SIZE: self.options.max_headers,
-        }
-        if not self.is_client:
-            settings[SettingCodes.MAX_CONCURRENT_STREAMS] = self.options.max_streams
-        self._h2.initiate_connection()
-        self._h2.update_settings(settings)
-        self._h2.increment_flow_control_window(
-            self.options.connection_window - self._h2.inbound_flow_control_window
+        options = self.options
+        settings = (
+            (frames.INITIAL_WINDOW_SIZE, options.stream_window),
+            (frames.MAX_HEADER_LIST_SIZE, options.max_headers),
+            (frames.ENABLE_PUSH, 0)
+            if self.is_client
+            else (frames.MAX_CONCURRENT_STREAMS, options.max_streams),
         )
-        self._flush()
-        self._keepalive = asyncio.get_running_loop().call_later(self.options.keepalive, self._check_alive)
+        self.write(
+            (frames.PREFACE if self.is_client else b"")
+            + frame(frames.SETTINGS, 0, 0, b"".join(frames.SETTING.pack(*each) for each in settings))
+            + frame(frames.WINDOW_UPDATE, 0, 0, (options.connection_window - frames.FIRST_WINDOW).to_bytes(4))
+        )
+        self._later(options.keepalive, self._check_alive)
+        if options.max_age:
+            self._later(options.max_age * random.uniform(0.9, 1.1), self._retire)  # noqa: S311 (jitter)
 
     def data_received(self, data: bytes) -> None:
-        """Pass received frames on to their streams."""
-        self._active = self._ever_received = True
-        try:
-            events = self._h2.receive_data(data)
-        except H2Error as error:
-            self._flush()  # sends the GOAWAY that names the error
-            self.end(StreamClosed(StatusCode.INTERNAL, f"HTTP/2 protocol error: {error}"))
-            return
-        for event in events:
-            self._handle(event)
-        self._flush()
+        self._silent_checks = 0
+        self._unread += data
+        if self._work >= 0:
+            try:
+                self._read_frames()
+            except Http2Error as error:
+                last = 0 if self.is_client else self._last_id
+                reason = error.code.to_bytes(4) + str(error).encode()
+                self.write(frame(frames.GOAWAY, 0, 0, last.to_bytes(4) + reason))
+                self.end(StreamClosed(StatusCode.INTERNAL, f"HTTP/2 protocol error: {error}"))
 
     def pause_writing(self) -> None:
-        """Stop sending: the socket's buffer is full."""
-        self._socket_full = True
+        self.socket_full = True
 
     def resume_writing(self) -> None:
-        self._socket_full = False
-        for stream in self._streams.values():
-            stream.writable.set()
+        self.socket_full = False
+        self._wake_senders()
 
     def connection_lost(self, exc: Exception | None) -> None:
         """End every stream with the reason."""
+        self._transport = None  # it refers to us, and would keep its buffers until a garbage collection
+        if self.is_client:
+            self._take_turn()  # the server's last frames may say why
         cause = f": {exc}" if exc is not None else ""
-        if self.is_client and self.certificate is not None and not self._ever_received:
+        if self.is_client and self.certificate is not None and not self.far_settings:
             # With TLS 1.3 the server checks our certificate when the client already counts as connected.
             cause = f"{cause}, before it sent anything: it probably refused our certificate; its log says why"
-        self.end(StreamClosed(StatusCode.UNAVAILABLE, f"the connection to {self.remote} was lost{cause}"))
-        self._transport = None  # it refers to us, and would keep its buffers until a garbage collection
+        code = StatusCode.UNAVAILABLE if self.is_client else StatusCode.CANCELLED
+        self.end(StreamClosed(code, f"the connection to {self.remote} was lost{cause}"))
         self.closed.set()
-        self._lost(self)
+        self._registry.discard(self)
 
-    # For streams, server and channel. Most calls for a stream that has ended do nothing.
+    # For streams, server and channel.
 
     def request(self, method: str, authority: str, scheme: str, metadata: Mapping[str, str]) -> Http2Stream:
-        """Open a stream on a client. Raises StreamClosed if the connection has ended."""
+        """Open a stream on a client. Raises StreamClosed if the connection has ended or is full."""
         if self.failure is not None:
             raise self.failure
-        stream_id = self._h2.get_next_available_stream_id()
-        headers: Headers = [
-            (":method", "POST"),
-            (":scheme", scheme),
-            (":path", method),
-            (":authority", authority),
-            ("te", "trailers"),
-            ("content-type", "application/grpc"),
-            *metadata.items(),
-        ]
-        try:
-            self._h2.send_headers(stream_id, headers)
-        except H2Error as error:
-            raise StreamClosed(StatusCode.UNAVAILABLE, f"no stream can be opened: {error}") from None
-        stream = Http2Stream(self, stream_id, method, dict(metadata))
-        self._streams[stream_id] = stream
-        self._flush()
+        if len(self.streams) >= self.far_settings.get(frames.MAX_CONCURRENT_STREAMS, MAX_NUMBER):
+            raise StreamClosed(StatusCode.UNAVAILABLE, f"{self.remote} allows no more streams")
+        self._last_id = (self._last_id + 1) | 1
+        pseudo = {":method": "POST", ":scheme": scheme, ":path": method, ":authority": authority}
+        lower = {name.lower(): value for name, value in metadata.items()}
+        headers = {**pseudo, "te": "trailers", "content-type": "application/grpc", **lower}
+        stream = Http2Stream(self, self._last_id, headers)
+        stream.send_headers(headers)
         return stream
 
-    def sendable(self, stream_id: int) -> int:
-        """Return how many bytes the stream may send in one frame now."""
-        if self._socket_full:
-            return 0
-        try:
-            window = self._h2.local_flow_control_window(stream_id)
-        except H2Error:
-            return 1 << 14  # the stream is gone, and `send_data` raises the reason
-        return min(window, self._h2.max_outbound_frame_size)
+    def write(self, data: bytes) -> None:
+        """Send frames, unless the connection has ended."""
+        if self._transport is not None and self.failure is None and not self._transport.is_closing():
+            self._transport.write(data)
 
-    def send_data(self, stream_id: int, data: memoryview) -> None:
-        """Send one DATA frame. Raises StreamClosed if the stream is gone."""
-        try:
-            self._h2.send_data(stream_id, bytes(data))
-        except H2Error as error:
-            raise StreamClosed(StatusCode.UNAVAILABLE, f"the stream is gone: {error}") from None
-        self._flush()
+    def send_data(self, stream_id: int, data: bytes | memoryview) -> None:
+        """Send one DATA frame, which must fit into `send_window`."""
+        self.send_window -= len(data)
+        self._allowed_frames += 8  # the far end may answer with window updates, a ping and its next call
+        self.write(frame(DATA, 0, stream_id, data))
 
-    def send_headers(self, stream_id: int, headers: Headers, *, end: bool) -> None:
-        """Send headers or trailers, unless the stream has ended."""
-        with suppress(H2Error):
-            self._h2.send_headers(stream_id, headers, end_stream=end)
-            self._flush()
-
-    def end_stream(self, stream_id: int) -> None:
-        """Half-close, unless the stream has ended."""
-        with suppress(H2Error):
-            self._h2.end_stream(stream_id)
-            self._flush()
-
-    def reset(self, stream_id: int, code: ErrorCodes) -> None:
-        """Send RST_STREAM, unless the stream has ended."""
-        with suppress(H2Error):
-            self._h2.reset_stream(stream_id, error_code=code)
-            self._flush()
-
-    def acknowledge(self, stream_id: int, flow: int) -> None:
-        """Return *flow* bytes to the far end's window."""
-        if flow and self.failure is None:
-            self._h2.acknowledge_received_data(flow, stream_id)
-            self._flush()
-
-    def release(self, stream: Http2Stream) -> None:
-        """Forget a stream that has ended."""
-        self._streams.pop(stream.id, None)
+    def consume(self, size: int) -> None:
+        """Let the far end send *size* more bytes."""
+        self._consumed += size
+        if self._consumed >= self._receive_window and self._consumed:
+            self.write(frame(frames.WINDOW_UPDATE, 0, 0, self._consumed.to_bytes(4)))
+            self._receive_window += self._consumed
+            self._consumed = 0
 
     def go_away(self) -> None:
         """Send GOAWAY: the far end opens no more streams, and open ones continue."""
-        if self._transport is not None and self.failure is None and not self.going_away:
-            self.going_away = True
-            self._flush()
-            self._transport.write(GoAwayFrame(0, last_stream_id=(1 << 31) - 1).serialize())
+        self.write(frame(frames.GOAWAY, 0, 0, MAX_NUMBER.to_bytes(4) + bytes(4)))
 
     def end(self, reason: StreamClosed) -> None:
         """Close the connection and end every stream with *reason*. Only the first reason is kept."""
         if self.failure is None:
             self.failure = reason
-            if self._keepalive is not None:
-                self._keepalive.cancel()
             if self._transport is not None:
                 self._transport.close()
-        for stream in list(self._streams.values()):
-            stream.close(self.failure)
+        while self._timers:
+            self._timers.popitem()[1].cancel()
+        for stream in list(self.streams.values()):
+            stream.interrupt(self.failure)
 
     def abort(self) -> None:
         """Drop the connection without sending what is buffered."""
         if self._transport is not None:
             self._transport.abort()
 
-    def _handle(self, event: Event) -> None:
-        match event:
-            case RequestReceived():
-                self._request(event)
-            case DataReceived(stream_id=stream_id):
-                stream = self._streams.get(stream_id or 0)
-                if stream is not None:
-                    stream.data(event.data, event.flow_controlled_length)
-                else:
-                    self.acknowledge(event.stream_id, event.flow_controlled_length)
-            case WindowUpdated() | RemoteSettingsChanged():
-                for stream in self._streams.values():
-                    stream.writable.set()
-            case ConnectionTerminated():
-                self.going_away = True
-                if event.error_code:
-                    text = (event.additional_data or b"").decode("utf-8", "replace")
-                    reason = (
-                        f"the far end ended the connection ({error_name(event.error_code)}) {text}".strip()
-                    )
-                    self.end(StreamClosed(StatusCode.UNAVAILABLE, reason))
-            case ResponseReceived() | TrailersReceived() | StreamEnded() | StreamReset():
-                if stream := self._streams.get(event.stream_id):
-                    stream.event(event)
-            case _:
-                pass  # h2 answers pings; the other events need no action
+    # Received frames.
 
-    def _request(self, event: RequestReceived) -> None:
-        headers = headers_dict(event.headers)
-        metadata = {
-            key: value
-            for key, value in headers.items()
-            if not key.startswith(":") and not key.endswith("-bin") and key not in {"te", "content-type"}
-        }
-        stream = Http2Stream(self, event.stream_id, headers.get(":path", ""), metadata)
-        self._streams[event.stream_id] = stream
-        if headers.get(":method") != "POST" or not headers.get("content-type", "").startswith(
-            "application/grpc"
-        ):
-            self.send_headers(event.stream_id, [(":status", "415")], end=True)
-            stream.close(StreamClosed(StatusCode.UNKNOWN, "not a gRPC request"))
-        elif self._accept is not None:
-            self._accept(stream)
+    def _read_frames(self) -> None:
+        """Handle complete frames until this turn is over."""
+        data, start = self._unread, 0
+        if self._preface:
+            start = min(len(data), len(self._preface))
+            if not self._preface.startswith(data[:start]):
+                raise Http2Error("the client does not speak HTTP/2")
+            self._preface = self._preface[start:]
+        while len(data) >= start + HEAD.size and self.failure is None:
+            first, flags, stream_id = HEAD.unpack_from(data, start)
+            size, kind = first >> 8, first & 0xFF
+            if size > frames.MAX_PAYLOAD:
+                raise Http2Error(f"a frame of {size} bytes", Code.FRAME_SIZE_ERROR)
+            end = start + HEAD.size + size
+            if len(data) < end:
+                break
+            cost = 4 + size // 500 if kind == DATA else 10 + size // 3 + len(self.streams) // 10
+            if self._work and self._work + cost > _TURN_US and self._transport is not None:
+                self._work = -1
+                self._transport.pause_reading()
+                self._turns.wait(self._take_turn)
+                break
+            self._work += cost
+            self._frame(kind, flags, stream_id & MAX_NUMBER, data[end - size : end])
+            start = end
+        self._unread = data[start:]
 
-    def _flush(self) -> None:
-        data = self._h2.data_to_send()
-        if data and self._transport is not None and not self._transport.is_closing():
-            self._transport.write(data)
+    def _take_turn(self) -> None:
+        self._work = 0
+        self.data_received(b"")
+        if self._work >= 0 and self._transport is not None:
+            self._transport.resume_reading()
+
+    def _frame(self, kind: int, flags: int, stream_id: int, payload: bytes) -> None:
+        size, stream = len(payload), self.streams.get(stream_id)
+        # Nearly all frames are plain data of an open stream.
+        if kind != DATA or flags or not size or stream is None or self._block:
+            payload = frames.content_of(kind, flags, stream_id, payload)
+            self._check(kind, stream_id, counts=kind != DATA or not payload or stream is None)
+        try:
+            if kind == DATA:
+                self._data(stream, payload, size, flags)
+            elif kind in {frames.HEADERS, frames.CONTINUATION}:
+                self._header_part(stream_id, flags, payload)
+            elif not stream_id:
+                self._control(kind, flags, payload)
+            elif stream is not None and kind == frames.WINDOW_UPDATE:
+                stream.widen(_increment(payload, StreamError))
+            elif stream is not None and kind == frames.RST_STREAM:
+                stream.reset_by_far_end(int.from_bytes(payload))
+        except StreamError as error:
+            self.write(frame(frames.RST_STREAM, 0, stream_id, error.code.to_bytes(4)))
+            if stream := self.streams.get(stream_id):
+                stream.interrupt(StreamClosed(StatusCode.INTERNAL, f"HTTP/2 protocol error: {error}"))
+
+    def _check(self, kind: int, stream_id: int, *, counts: bool) -> None:
+        """Raise Http2Error if such a frame may not come now. It *counts* if it has no part of a message."""
+        self._allowed_frames -= counts
+        if self._allowed_frames < 0:
+            hit(CONTROL_FRAMES)
+            raise Http2Error("too many frames without messages", Code.ENHANCE_YOUR_CALM)
+        if not self.far_settings and kind != frames.SETTINGS:
+            raise Http2Error("the first frame must be SETTINGS")
+        if (stream_id if kind == frames.CONTINUATION else 0) != (self._block[0] if self._block else 0):
+            raise Http2Error("the frames of one block of headers must follow each other")
+        needs_stream = kind in {DATA, frames.HEADERS, frames.RST_STREAM, frames.WINDOW_UPDATE} and stream_id
+        may_open = kind == frames.HEADERS and not self.is_client
+        if needs_stream and (not stream_id % 2 or (stream_id > self._last_id and not may_open)):
+            raise Http2Error(f"stream {stream_id} was never opened")
+
+    def _data(self, stream: Http2Stream | None, data: bytes, size: int, flags: int) -> None:
+        self._receive_window -= size
+        if self._receive_window < 0:
+            raise Http2Error("more data than the connection's window allows", Code.FLOW_CONTROL_ERROR)
+        if stream is None:
+            self.consume(size)
+            raise StreamError("data of a stream that has ended", Code.STREAM_CLOSED)
+        stream.data(data, size)
+        if self._consumed >= self._receive_window:
+            self.consume(0)  # unread data of this stream has used the window that others need
+        if flags & frames.END_STREAM:
+            stream.far_end_closed()
+
+    def _header_part(self, stream_id: int, flags: int, part: bytes) -> None:
+        _, first_flags, block = self._block or (stream_id, flags, b"")
+        block += part
+        if len(block) > self.options.max_headers:
+            raise Http2Error(f"headers of more than {self.options.max_headers} bytes", Code.ENHANCE_YOUR_CALM)
+        self._block = None if flags & frames.END_HEADERS else (stream_id, first_flags, block)
+        if self._block:
+            return
+        is_new, ends = stream_id > self._last_id, bool(first_flags & frames.END_STREAM)
+        self._last_id = max(self._last_id, stream_id)
+        self._work += 100 + min(len(block), 300)  # one byte can stand for a whole header
+        stream = self.streams.get(stream_id)
+        pseudo = (":status",) if self.is_client else () if stream else (*_REQUIRED, ":authority")
+        headers = frames.read_headers(self._decoder, block, pseudo)
+        if stream:
+            stream.headers(headers, ends=ends)
+        elif self._accept is None:
+            return  # we have cancelled it
+        elif not is_new:
+            raise Http2Error(f"stream {stream_id} has ended", Code.STREAM_CLOSED)
+        elif not all(map(headers.get, _REQUIRED)):
+            raise StreamError("a request needs a method, a scheme and a path")
+        elif len(self.streams) >= self.options.max_streams:
+            raise StreamError("too many streams", Code.REFUSED_STREAM)
+        else:
+            stream = Http2Stream(self, stream_id, headers)
+            self._accept(stream, headers)
+        if ends:
+            stream.far_end_closed()
+
+    def _control(self, kind: int, flags: int, payload: bytes) -> None:
+        """Handle a frame about the whole connection. Unknown types are ignored."""
+        if kind == frames.WINDOW_UPDATE:
+            self.send_window = frames.checked_window(self.send_window + _increment(payload, Http2Error))
+            self._wake_senders()
+        elif kind == frames.PING and not flags & frames.ACK:
+            self.write(frame(frames.PING, frames.ACK, 0, payload))
+        elif kind == frames.SETTINGS and not flags & frames.ACK:
+            self._settings(frames.read_settings(payload))
+        elif kind == frames.GOAWAY:
+            self.going_away = True
+            if code := int.from_bytes(payload[4:8]):
+                reason = f"({frames.code_name(code)}) {payload[8:].decode(errors='replace')}".strip()
+                self.end(StreamClosed(StatusCode.UNAVAILABLE, f"the far end ended the connection {reason}"))
+
+    def _settings(self, received: Mapping[int, int]) -> None:
+        window = frames.INITIAL_WINDOW_SIZE
+        before = self.far_settings or {window: frames.FIRST_WINDOW, frames.MAX_CONCURRENT_STREAMS: MAX_NUMBER}
+        self.far_settings = {key: received.get(key, value) for key, value in before.items()}
+        more = frames.checked_window(self.far_settings[window]) - before[window]
+        for stream in self.streams.values():
+            stream.widen(more, Http2Error)
+        self.write(frame(frames.SETTINGS, frames.ACK, 0))
+
+    def _wake_senders(self) -> None:
+        for stream in self.streams.values():
+            stream.wake_sender()
+
+    # Timers.
+
+    def _later(self, seconds: float, method: Callable[[], None]) -> None:
+        self._timers[method.__name__] = asyncio.get_running_loop().call_later(seconds, method)
 
     def _check_alive(self) -> None:
         """Send a PING after silence, and end a connection that does not answer it."""
-        delay = self.options.keepalive
-        if self._active:
-            self._active = self._ping_sent = False
-        elif self._ping_sent:
-            silence = self.options.keepalive + self.options.keepalive_timeout
+        options = self.options
+        if not self.socket_full:
+            self._allowed_frames = max(CONTROL_FRAMES.value, self._allowed_frames // 2)
+        self._silent_checks += 1
+        if self._silent_checks == 1:
+            self._later(options.keepalive, self._check_alive)
+        elif self._silent_checks == 2:
+            self.write(frame(frames.PING, 0, 0, b"peerd\0\0\0"))
+            self._later(options.keepalive_timeout, self._check_alive)
+        else:
+            seconds = options.keepalive + options.keepalive_timeout
             self.end(
-                StreamClosed(StatusCode.UNAVAILABLE, f"{self.remote} was silent for {silence:.0f} seconds")
+                StreamClosed(StatusCode.UNAVAILABLE, f"{self.remote} was silent for {seconds:.0f} seconds")
             )
             self.abort()
-            return
-        else:
-            self._h2.ping(b"peerd\0\0\0")
-            self._flush()
-            self._ping_sent = True
-            delay = self.options.keepalive_timeout
-        self._keepalive = asyncio.get_running_loop().call_later(delay, self._check_alive)
+
+    def _retire(self) -> None:
+        self.go_away()
+        reason = StreamClosed(StatusCode.CANCELLED, "the connection has reached its greatest age")
+        self._later(self.options.age_grace, lambda: self.end(reason))
 
 
-class DrainingConnection(H2Connection):
-    """An h2 connection whose open streams go on after a GOAWAY without error, as gRPC requires."""
-
-    def _receive_goaway_frame(self, frame: GoAwayFrame) -> tuple[list[Frame], list[Event]]:
-        event = ConnectionTerminated()
-        event.error_code = frame.error_code
-        event.last_stream_id = frame.last_stream_id
-        event.additional_data = frame.additional_data or None
-        return [], [event]
+def _increment(payload: bytes, error: type[Http2Error]) -> int:
+    """Return the bytes that a WINDOW_UPDATE adds, or raise *error*."""
+    if increment := int.from_bytes(payload) & MAX_NUMBER:
+        return increment
+    raise error("a window update of 0 bytes")

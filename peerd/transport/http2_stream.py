@@ -1,260 +1,309 @@
 """One gRPC stream over HTTP/2, for client and server: reads messages from data, and statuses from headers."""
 
 import asyncio
-from collections import deque
+import zlib
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, cast
+from contextlib import suppress
+from struct import Struct
+from typing import TYPE_CHECKING, NoReturn
 from urllib.parse import quote, unquote
 
-from h2.errors import ErrorCodes
-from h2.events import ResponseReceived, StreamEnded, StreamReset, TrailersReceived
-
-from peerd.limits import PEER_MESSAGE_BYTES, hit
-from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
+from peerd.limits import hit
+from peerd.transport import http2_frames as frames
+from peerd.transport.base import Shortcut, StatusCode, StreamClosed
+from peerd.transport.http2_frames import Code, Http2Error, StreamError, frame
 
 if TYPE_CHECKING:
     from peerd.transport.http2_connection import Http2Connection
 
-Headers = list[tuple[str, str]]
-
-_PREFIX = 5  # a gRPC message: compressed flag, four bytes of length
+_PREFIX = Struct(">BI")  # of a message: whether it is compressed, and its length
+_PIECE = frames.MAX_PAYLOAD - frames.HEAD.size  # so that a frame fills one TLS record
+_PIECES_AT_ONCE = 16  # then other tasks run
+_RESPONSE = {":status": "200", "content-type": "application/grpc"}
 _UNQUOTED_CHARACTERS = "".join(chr(c) for c in range(0x20, 0x7F) if c != ord("%"))
-_OK_HTTP = "200"
+_STATUS_OF_TEXT = {str(code.value): code for code in StatusCode}
 # github.com/grpc/grpc: doc/http-grpc-status-mapping.md and PROTOCOL-HTTP2.md
 _STATUS_OF_HTTP = {
     "400": StatusCode.INTERNAL,
     "401": StatusCode.UNAUTHENTICATED,
     "403": StatusCode.PERMISSION_DENIED,
     "404": StatusCode.UNIMPLEMENTED,
-    "429": StatusCode.UNAVAILABLE,
-    "502": StatusCode.UNAVAILABLE,
-    "503": StatusCode.UNAVAILABLE,
-    "504": StatusCode.UNAVAILABLE,
+    **dict.fromkeys(("429", "502", "503", "504"), StatusCode.UNAVAILABLE),
 }
-_STATUS_OF_RESET = {
-    ErrorCodes.CANCEL: StatusCode.CANCELLED,
-    ErrorCodes.NO_ERROR: StatusCode.CANCELLED,
-    ErrorCodes.REFUSED_STREAM: StatusCode.UNAVAILABLE,
-    ErrorCodes.ENHANCE_YOUR_CALM: StatusCode.RESOURCE_EXHAUSTED,
-    ErrorCodes.INADEQUATE_SECURITY: StatusCode.PERMISSION_DENIED,
+_STATUS_OF_RESET: dict[int, StatusCode] = {
+    Code.CANCEL: StatusCode.CANCELLED,
+    Code.NO_ERROR: StatusCode.CANCELLED,
+    Code.REFUSED_STREAM: StatusCode.UNAVAILABLE,
+    Code.ENHANCE_YOUR_CALM: StatusCode.RESOURCE_EXHAUSTED,
+    Code.INADEQUATE_SECURITY: StatusCode.PERMISSION_DENIED,
 }
 
 
 class Http2Stream:
-    """One stream, on client or server (transport/base.py, rules 1 to 7)."""
+    """One stream, on client or server (transport/base.py, rules 1 to 7). *request* has its headers."""
 
-    def __init__(
-        self, connection: "Http2Connection", stream_id: int, method: str, metadata: Mapping[str, str]
-    ) -> None:
-        self.id = stream_id
-        self.method = method
-        self.metadata = metadata
+    def __init__(self, connection: "Http2Connection", stream_id: int, request: Mapping[str, str]) -> None:
+        self.method = request[":path"]
+        self.metadata = {
+            name: value
+            for name, value in request.items()
+            if not name.startswith(":") and not name.endswith("-bin") and name not in {"te", "content-type"}
+        }
+        self.certificate = connection.certificate
+        self.remote = connection.remote
+        self.handler: asyncio.Task[None] | None = None
+        self._id = stream_id
         self._connection = connection
-        self._chunks: deque[tuple[bytes, int]] = deque()  # with their bytes of flow control
-        self._buffer = bytearray()
-        self._readable = asyncio.Event()
-        self.writable = asyncio.Event()
-        self._sending = asyncio.Lock()
-        self._far_end_done = False  # it half-closed
         self._closed: StreamClosed | None = None  # why the stream ended early
         self._status: StreamClosed | None = None  # the server's status, None for OK
+        # Sending.
+        self._send_window = connection.far_settings.get(frames.INITIAL_WINDOW_SIZE, frames.FIRST_WINDOW)
+        self._sending = asyncio.Lock()
+        self._sender: asyncio.Future[None] | None = None
         self._headers_sent = False
         self._ended_here = False
+        # Receiving.
+        self._buffer = bytearray()
+        self._received = 0  # bytes of all data
+        self._held = 0  # bytes that use up the window until they are read
+        self._consumed = 0  # bytes that the next WINDOW_UPDATE returns
+        self._receiver: asyncio.Future[None] | None = None
+        self._shortcut: Shortcut | None = None
+        self._headers_received = not connection.is_client
+        self._far_end_done = False  # it half-closed
+        connection.streams[stream_id] = self
 
-    @property
-    def certificate(self) -> PeerCertificate | None:
-        return self._connection.certificate
-
-    @property
-    def remote(self) -> str:
-        return self._connection.remote
-
-    async def receive(self) -> bytes | None:
-        while True:
-            self._take_chunks()
-            message = self._message()
-            if message is not None:
-                return message
+    async def receive(self, shortcut: Shortcut | None = None) -> bytes | None:
+        while (message := self._message()) is None:
             if self._closed is not None:
                 raise self._closed
             if self._far_end_done:
-                if self._buffer:
-                    raise StreamClosed(StatusCode.INTERNAL, "the stream ended within a message")
-                if self._status is not None:
-                    raise self._status
+                if self._status is not None or self._buffer:
+                    raise self._status or StreamClosed(
+                        StatusCode.INTERNAL, "the stream ended within a message"
+                    )
                 return None
-            self._readable.clear()
-            await self._readable.wait()
+            await self._more_data(shortcut)
+        self._consume(self._held - len(self._buffer))
+        return message
 
     async def send(self, message: bytes) -> None:
-        async with self._sending:
-            self._start_response()
-            await self._write(b"\0" + len(message).to_bytes(4, "big") + message)
+        if not self.try_send(message):
+            async with self._sending:
+                if not self._headers_sent:
+                    self.send_headers(_RESPONSE)
+                # Only the start is copied: many streams may send the same large message.
+                start = _PIECE - _PREFIX.size
+                await self._write(_PREFIX.pack(0, len(message)) + message[:start])
+                await self._write(memoryview(message)[start:])
+
+    def try_send(self, message: bytes) -> bool:
+        size = _PREFIX.size + len(message)
+        if size > self._room() or self._ended_here or not self._headers_sent or self._sending.locked():
+            return False
+        self._send_window -= size
+        self._connection.send_data(self._id, _PREFIX.pack(0, len(message)) + message)
+        return True
 
     async def half_close(self) -> None:
         async with self._sending:
-            if self._closed is None and not self._ended_here:
+            if not self._ended_here:
                 self._ended_here = True
-                self._connection.end_stream(self.id)
+                self._connection.write(frame(frames.DATA, frames.END_STREAM, self._id))
 
     async def cancel(self) -> None:
-        self._connection.reset(self.id, ErrorCodes.CANCEL)
-        self.close(StreamClosed(StatusCode.CANCELLED, "cancelled here"))
+        self._reset(Code.CANCEL, StreamClosed(StatusCode.CANCELLED, "cancelled here"))
+
+    def send_headers(self, headers: Mapping[str, str], *, end: bool = False) -> None:
+        if not self._ended_here:
+            self._headers_sent, self._ended_here = True, end
+            self._connection.write(b"".join(frames.header_frames(self._id, headers, end=end)))
 
     def finish(self, code: StatusCode, message: str) -> None:
         """End the stream with a status, on a server."""
-        if self._closed is not None:
-            return
-        trailers: Headers = [("grpc-status", str(int(code)))]
+        trailers = {"grpc-status": str(code.value)}
         if message:
-            trailers.append(("grpc-message", quote(message, safe=_UNQUOTED_CHARACTERS)))
-        if not self._headers_sent:
-            trailers = [(":status", _OK_HTTP), ("content-type", "application/grpc"), *trailers]
-        self._connection.send_headers(self.id, trailers, end=True)
-        if not self._far_end_done:
-            self._connection.reset(self.id, ErrorCodes.NO_ERROR)
-        self.close(StreamClosed(code, message))
+            trailers["grpc-message"] = quote(message.strip(" "), _UNQUOTED_CHARACTERS, errors="replace")
+        self.send_headers(trailers if self._headers_sent else _RESPONSE | trailers, end=True)
+        self._reset(Code.NO_ERROR, StreamClosed(code, message))
+
+    async def answer_plain_http(self) -> None:
+        """Answer a request that is not gRPC, on a server. It may take a few seconds at most."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(3):
+                while not self._far_end_done and self._closed is None:
+                    self._buffer.clear()
+                    await self._more_data()
+                self.send_headers({":status": "415", "content-type": "text/plain"})
+                await self._write(b"This port speaks only gRPC.\n")
+        raise StreamClosed(StatusCode.INVALID_ARGUMENT, "not a gRPC request")
 
     # Called by the connection.
 
-    def event(self, event: ResponseReceived | TrailersReceived | StreamEnded | StreamReset) -> None:
-        """Handle any event of the stream except data."""
-        match event:
-            case ResponseReceived():
-                self._response_started(headers_dict(event.headers))
-            case TrailersReceived():
-                self._trailers(headers_dict(event.headers))
-            case StreamEnded():
-                self._far_end_closed()
-            case StreamReset():
-                self._reset_by_far_end(event.error_code)
+    def headers(self, headers: Mapping[str, str], *, ends: bool) -> None:
+        """Read the headers of a response, or trailers."""
+        if self._far_end_done:
+            raise StreamError("headers after the end of the stream", Code.STREAM_CLOSED)
+        if self._headers_received and not ends:
+            raise StreamError("trailers must end the stream")
+        if self._connection.is_client:
+            defaults = {**_RESPONSE, "grpc-status": ""} if self._headers_received else {}
+            self._status = _status_of({**defaults, **headers})
+        self._headers_received = True
 
-    def _response_started(self, headers: Mapping[str, str]) -> None:
-        """Read the first headers of a response, on a client."""
-        status = headers.get(":status", "")
-        if status != _OK_HTTP:
-            code = _STATUS_OF_HTTP.get(status, StatusCode.UNKNOWN)
-            self._status = StreamClosed(code, f"the far end answered HTTP status {status}")
-        elif not headers.get("content-type", "").startswith("application/grpc"):
-            self._status = StreamClosed(StatusCode.UNKNOWN, "the far end's answer is not gRPC")
-        elif "grpc-status" in headers:
-            self._trailers(headers)
+    def data(self, data: bytes, size: int) -> None:
+        """Add received bytes. With padding they had *size* bytes."""
+        self._held += size
+        self._received += len(data)
+        if self._far_end_done or not self._headers_received:
+            raise StreamError("data before the start or after the end of the stream", Code.STREAM_CLOSED)
+        options = self._connection.options
+        if self._held + self._consumed > options.stream_window:
+            raise StreamError("more data than the stream's window allows", Code.FLOW_CONTROL_ERROR)
+        if self._shortcut is not None and not self._buffer:
+            message = data[_PREFIX.size :]
+            if data.startswith(_PREFIX.pack(0, len(message))) and self._shortcut(message):
+                self._consume(size)
+                return
+        self._buffer += data
+        _wake(self._receiver)
 
-    def _trailers(self, headers: Mapping[str, str]) -> None:
-        """Read the status of the whole stream, on a client."""
-        text = headers.get("grpc-status", "")
-        message = unquote(headers.get("grpc-message", ""), errors="replace")
-        if text == "0":
-            self._status = None
-        elif text.isascii() and text.isdigit() and int(text) in StatusCode.__members__.values():
-            self._status = StreamClosed(StatusCode(int(text)), message)
-        else:
-            self._status = StreamClosed(StatusCode.UNKNOWN, f"unknown grpc-status {text!r}: {message}")
-
-    def data(self, chunk: bytes, flow: int) -> None:
-        """Add received bytes. They use up the window until they are read."""
-        if self._closed is not None:
-            self._connection.acknowledge(self.id, flow)
-            return
-        self._chunks.append((chunk, flow))
-        self._readable.set()
-
-    def _far_end_closed(self) -> None:
-        """The far end half-closed."""
+    def far_end_closed(self) -> None:
+        """Note that the far end sends no more."""
+        if self.metadata.get("content-length") not in {None, str(self._received)}:
+            raise StreamError("the header content-length is wrong")
         self._far_end_done = True
-        if self._connection.is_client and self._closed is None:
+        if self._connection.is_client:
             # The status ends the whole stream: nothing more can be sent, but received messages can be read.
-            self._ended_here = True
-            self.writable.set()
-            self._connection.release(self)
-        self._readable.set()
+            self._release()
+        _wake(self._receiver)
 
-    def close(self, reason: StreamClosed) -> None:
-        """End the stream in both directions. Only the first reason is kept."""
-        if self._closed is None:
-            self._closed = reason
-            self._connection.release(self)
-        for _, flow in self._chunks:
-            self._connection.acknowledge(self.id, flow)
-        self._chunks.clear()
-        self._readable.set()
-        self.writable.set()
+    def widen(self, size: int, error: type[Http2Error] = StreamError) -> None:
+        """Add *size* bytes to what may be sent; raise *error* if that is too much."""
+        self._send_window = frames.checked_window(self._send_window + size, error)
+        _wake(self._sender)
 
-    def _reset_by_far_end(self, code: ErrorCodes | int) -> None:
-        """Handle RST_STREAM. After a complete answer it only means that the server reads no more."""
-        if self._far_end_done and self._connection.is_client:
-            return
-        status = _STATUS_OF_RESET.get(cast("ErrorCodes", code), StatusCode.INTERNAL)
-        self.close(StreamClosed(status, f"the far end reset the stream ({error_name(code)})"))
+    def wake_sender(self) -> None:
+        _wake(self._sender)
 
-    def _start_response(self) -> None:
-        if self._connection.is_client or self._headers_sent or self._closed is not None:
-            return
-        self._headers_sent = True
-        self._connection.send_headers(
-            self.id, [(":status", _OK_HTTP), ("content-type", "application/grpc")], end=False
-        )
+    def reset_by_far_end(self, code: int) -> None:
+        status = _STATUS_OF_RESET.get(code, StatusCode.INTERNAL)
+        self.interrupt(StreamClosed(status, f"the far end reset the stream ({frames.code_name(code)})"))
 
-    def _take_chunks(self) -> None:
-        needed = self._needed()
-        while self._chunks and len(self._buffer) < needed:
-            chunk, flow = self._chunks.popleft()
-            self._buffer += chunk
-            self._connection.acknowledge(self.id, flow)
-            needed = self._needed()
+    def interrupt(self, reason: StreamClosed) -> None:
+        """End the stream. A handler that neither receives nor sends would not notice, so it is cancelled."""
+        if self.handler is not None and self._receiver is None and not self._sending.locked():
+            self.handler.cancel()
+        self._closed = self._closed or reason
+        self._release()
 
-    def _needed(self) -> int:
-        if len(self._buffer) < _PREFIX:
-            return _PREFIX
-        return _PREFIX + int.from_bytes(self._buffer[1:_PREFIX], "big")
+    def _reset(self, code: Code, reason: StreamClosed) -> None:
+        if self._closed is None and not self._far_end_done:
+            self._connection.write(frame(frames.RST_STREAM, 0, self._id, code.to_bytes(4)))
+        self._closed = self._closed or reason
+        self._buffer.clear()
+        self._release()
+
+    def _release(self) -> None:
+        self._ended_here, self.handler = True, None
+        self._connection.streams.pop(self._id, None)
+        self._connection.consume(self._held)
+        self._held = 0
+        _wake(self._receiver)
+        _wake(self._sender)
+
+    def _consume(self, size: int) -> None:
+        """Let the far end send *size* more bytes."""
+        if size > 0:
+            self._held -= size
+            self._consumed += size
+            self._connection.consume(size)
+            if self._consumed >= self._connection.options.stream_window // 2:
+                self._connection.write(frame(frames.WINDOW_UPDATE, 0, self._id, self._consumed.to_bytes(4)))
+                self._consumed = 0
+
+    async def _more_data(self, shortcut: Shortcut | None = None) -> None:
+        self._consume(self._held)
+        self._receiver, self._shortcut = asyncio.get_running_loop().create_future(), shortcut
+        try:
+            await self._receiver
+        finally:
+            self._receiver = self._shortcut = None
 
     def _message(self) -> bytes | None:
-        if len(self._buffer) < _PREFIX:
+        """Take the next message from the buffer, if it is complete."""
+        if len(self._buffer) < _PREFIX.size:
             return None
-        if self._buffer[0]:
+        compressed, length = _PREFIX.unpack_from(self._buffer)
+        if compressed and self.metadata.get("grpc-encoding") not in {"gzip", "deflate"}:
             self._refuse(StatusCode.UNIMPLEMENTED, "compressed messages are not supported")
-        length = self._needed() - _PREFIX
-        if length > self._connection.options.max_message:
-            hit(PEER_MESSAGE_BYTES)
-            self._refuse(
-                StatusCode.RESOURCE_EXHAUSTED,
-                f"a message of {length} bytes is over the limit of {self._connection.options.max_message}",
-            )
-        if len(self._buffer) < _PREFIX + length:
+        self._check_size(length)
+        if len(self._buffer) < (end := _PREFIX.size + length):
             return None
-        message = bytes(self._buffer[_PREFIX : _PREFIX + length])
-        del self._buffer[: _PREFIX + length]
+        message = bytes(memoryview(self._buffer)[_PREFIX.size : end])
+        del self._buffer[:end]
+        return self._decompress(message) if compressed else message
+
+    def _decompress(self, message: bytes) -> bytes:
+        decompressor = zlib.decompressobj(32 + zlib.MAX_WBITS)  # with either header
+        with suppress(zlib.error):
+            message = decompressor.decompress(message, self._connection.options.max_message.value + 1)
+        self._check_size(len(message))
+        if not decompressor.eof:
+            self._refuse(StatusCode.INTERNAL, "a compressed message is damaged")
         return message
 
-    def _refuse(self, code: StatusCode, message: str) -> None:
-        reason = StreamClosed(code, message)
-        if self._connection.is_client:
-            self._connection.reset(self.id, ErrorCodes.CANCEL)
-            self.close(reason)
-        else:
+    def _check_size(self, size: int) -> None:
+        limit = self._connection.options.max_message
+        if size > limit.value:
+            hit(limit)
+            reason = f"a message of {size} bytes is over the limit of {limit.value}"
+            self._refuse(StatusCode.RESOURCE_EXHAUSTED, reason)
+
+    def _refuse(self, code: StatusCode, message: str) -> NoReturn:
+        if not self._connection.is_client:
             self.finish(code, message)
+        reason = self._status or StreamClosed(code, message)  # the text of an HTTP error is no message
+        self._reset(Code.CANCEL, reason)
         raise reason
 
-    async def _write(self, data: bytes) -> None:
-        view = memoryview(data)
-        while view:
-            if self._closed is not None:
-                raise self._closed
+    def _room(self) -> int:
+        """Return how many bytes may be sent in one frame now."""
+        connection = self._connection
+        return 0 if connection.socket_full else min(self._send_window, connection.send_window, _PIECE)
+
+    async def _write(self, data: bytes | memoryview) -> None:
+        pieces = 0
+        while data:
             if self._ended_here:
-                raise self._status or StreamClosed(StatusCode.CANCELLED, "the stream has ended")
-            size = self._connection.sendable(self.id)
-            if size <= 0:
-                self.writable.clear()
-                await self.writable.wait()
+                raise (
+                    self._closed or self._status or StreamClosed(StatusCode.CANCELLED, "the stream has ended")
+                )
+            if (size := min(len(data), self._room())) <= 0:
+                self._sender = asyncio.get_running_loop().create_future()
+                await self._sender
                 continue
-            self._connection.send_data(self.id, view[:size])
-            view = view[size:]
+            self._send_window -= size
+            self._connection.send_data(self._id, data[:size])
+            data, pieces = data[size:], pieces + 1
+            if not pieces % _PIECES_AT_ONCE:
+                await asyncio.sleep(0)
 
 
-def headers_dict(headers: object) -> dict[str, str]:
-    """Return the headers of an `h2` event by name. If a name appears twice, the last one is used."""
-    return {str(key): str(value) for key, value in cast("Headers", headers or ())}
+def _wake(waiter: asyncio.Future[None] | None) -> None:
+    if waiter is not None and not waiter.done():
+        waiter.set_result(None)
 
 
-def error_name(code: ErrorCodes | int | None) -> str:
-    return code.name if isinstance(code, ErrorCodes) else str(code)
+def _status_of(headers: Mapping[str, str]) -> StreamClosed | None:
+    """Return the error that the headers of a response name, if any."""
+    status, text = headers.get(":status", ""), headers.get("grpc-status", "0")
+    if status != "200":
+        code = _STATUS_OF_HTTP.get(status, StatusCode.UNKNOWN)
+        return StreamClosed(code, f"the far end answered HTTP status {status}")
+    if not headers.get("content-type", "").startswith("application/grpc"):
+        return StreamClosed(StatusCode.UNKNOWN, "the far end's answer is not gRPC")
+    message = unquote(headers.get("grpc-message", ""), errors="replace")
+    if text not in _STATUS_OF_TEXT:
+        return StreamClosed(StatusCode.UNKNOWN, f"unknown grpc-status {text!r}: {message}")
+    return None if text == "0" else StreamClosed(_STATUS_OF_TEXT[text], message)

@@ -1,10 +1,9 @@
 """Helpers for tasks: wait for the first of several, and let other tasks run during long work."""
 
 import asyncio
-import time
-from collections.abc import Awaitable, Callable, Generator, Sequence
-from types import coroutine
-from typing import Any, TypeVar
+from collections import deque
+from collections.abc import Callable, Generator, Sequence
+from typing import TypeVar
 
 T = TypeVar("T")
 
@@ -54,52 +53,20 @@ async def stop_listening(server: asyncio.Server) -> None:
     server.close()
 
 
-_SHORT_STEP = 0.0002  # seconds; nearly all steps are shorter, and are not counted
-_TURN_BUDGET = 0.001  # seconds of counted steps in one turn of the loop
+class Turns:
+    """Runs one waiting callback in each turn of the loop. So many busy connections delay others like one."""
 
+    def __init__(self) -> None:
+        self._waiting: deque[Callable[[], None]] = deque()
 
-class TurnBudget:
-    """Counts the time that long steps take in one turn of the loop. *clock* returns seconds."""
+    def wait(self, callback: Callable[[], None]) -> None:
+        """Call *callback* after those that wait already."""
+        if not self._waiting:
+            asyncio.get_running_loop().call_soon(self._run_next)
+        self._waiting.append(callback)
 
-    def __init__(self, clock: Callable[[], float] = time.perf_counter) -> None:
-        self.clock = clock
-        self._spent = 0.0
-
-    @property
-    def used_up(self) -> bool:
-        """Whether the next step must wait for the next turn."""
-        return self._spent >= _TURN_BUDGET
-
-    def spend(self, seconds: float) -> None:
-        if seconds >= _SHORT_STEP:
-            if not self._spent:
-                asyncio.get_running_loop().call_soon(self._reset)
-            self._spent += seconds
-
-    def _reset(self) -> None:
-        self._spent = 0.0
-
-
-@coroutine
-def within_budget(budget: TurnBudget, awaited: Awaitable[T]) -> Generator[Any, Any, T]:
-    """Await *awaited*, but run its steps only in turns with budget left. A cancellation passes at once."""
-    steps = awaited.__await__()
-    clock = budget.clock
-    try:
-        future = next(steps)
-        while True:
-            try:
-                yield future
-                while budget.used_up:
-                    yield
-            except BaseException as error:  # noqa: BLE001 (*awaited* handles its own cancellation)
-                future = steps.throw(error)
-                continue
-            began = clock()
-            try:
-                future = next(steps)
-            finally:
-                budget.spend(clock() - began)
-    except StopIteration as end:
-        result: T = end.value
-        return result
+    def _run_next(self) -> None:
+        callback = self._waiting.popleft()
+        if self._waiting:
+            asyncio.get_running_loop().call_soon(self._run_next)
+        callback()

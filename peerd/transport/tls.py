@@ -70,16 +70,18 @@ class FixedTls:
         return self.material
 
 
-def server_context(source: TlsSource, refused: Callable[[str], None]) -> ssl.SSLContext:
-    """Return a server context that requires a client certificate and follows *source* without a restart.
+def server_context(
+    source: TlsSource, refused: Callable[[str], None], *, mutual: bool = True
+) -> ssl.SSLContext:
+    """Return a server context that follows *source* without a restart. *mutual*: clients need a certificate.
 
-    It uses TLS 1.3, ALPN h2 and no session tickets: a resumed session would skip the checks that a rotation
+    It uses ALPN h2 and no session tickets: a resumed session would skip the checks that a rotation
     changes. *refused* receives the reason of each failed handshake, because event loops do not report it. It
     also receives the error if later material is invalid; the last valid material then stays.
 
     Raises TlsError: the present material cannot be loaded.
     """
-    current = _CurrentContext(source, refused)
+    current = _CurrentContext(source, refused, mutual=mutual)
     outer = current.get()
 
     class Reporting(ssl.SSLObject):
@@ -192,7 +194,8 @@ def refusal(error: ssl.SSLCertVerificationError, material: TlsMaterial, issuer: 
 class _CurrentContext:
     """Keeps the server context of the newest valid material."""
 
-    def __init__(self, source: TlsSource, refused: Callable[[str], None]) -> None:
+    def __init__(self, source: TlsSource, refused: Callable[[str], None], *, mutual: bool) -> None:
+        self._mutual = mutual
         self._source = source
         self._refused = refused
         self._material: TlsMaterial | None = None
@@ -202,7 +205,8 @@ class _CurrentContext:
         material = self._source.current()
         if self._context is None or material is not self._material:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.verify_mode = ssl.CERT_REQUIRED
+            context.verify_mode = ssl.CERT_REQUIRED if self._mutual else ssl.CERT_NONE
+            context.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION
             context.num_tickets = 0
             try:
                 _load(context, material)
@@ -216,13 +220,16 @@ class _CurrentContext:
 
 
 def _load(context: ssl.SSLContext, material: TlsMaterial) -> None:
-    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    mutual = context.verify_mode is ssl.CERT_REQUIRED
+    # Istio's programs speak only TLS 1.2 if they follow FIPS 140-2.
+    context.minimum_version = ssl.TLSVersion.TLSv1_3 if mutual else ssl.TLSVersion.TLSv1_2
+    context.set_ciphers("ECDHE+AESGCM")  # of TLS 1.2
     context.set_alpn_protocols(["h2"])
     # Trust every certificate in root-cert.pem, self-signed or not, as ztunnel does.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
-        # As DER: OpenSSL silently skips what it cannot read in a PEM text.
-        context.load_verify_locations(cadata=b"".join(_roots_der(material.all_roots())))
+        if mutual:  # as DER: OpenSSL silently skips what it cannot read in a PEM text
+            context.load_verify_locations(cadata=b"".join(_roots_der(material.all_roots())))
         with _as_file(material.certificate_chain + b"\n" + material.private_key) as path:
             context.load_cert_chain(path)
     except (ssl.SSLError, ValueError, OSError) as error:

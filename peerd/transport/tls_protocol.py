@@ -102,6 +102,15 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         """Return whether `close` was called, or the far end has closed."""
         return self._closing
 
+    def pause_reading(self) -> None:
+        """Read no more from the socket. What was read already is still passed on."""
+        if self._tcp is not None and not self._tcp.is_closing():
+            self._tcp.pause_reading()
+
+    def resume_reading(self) -> None:
+        if self._tcp is not None and not self._tcp.is_closing():
+            self._tcp.resume_reading()
+
     def write(self, data: bytes | bytearray | memoryview) -> None:
         if self._closing:
             return
@@ -207,11 +216,11 @@ async def connect(
     """
     loop = asyncio.get_running_loop()
     done: asyncio.Future[None] = loop.create_future()
-    made = TlsConnection(protocol, context, server_side=False, handshake_timeout=handshake_timeout, done=done)
+    tls = TlsConnection(protocol, context, server_side=False, handshake_timeout=handshake_timeout, done=done)
     try:
-        await loop.create_connection(lambda: made, host, port)
+        await loop.create_connection(lambda: tls, host, port)
         await done
     except BaseException:
         done.cancel()  # else asyncio logs the end of the connection, which nobody awaits now
-        made.abort()
+        tls.abort()
         raise

@@ -286,7 +286,6 @@ class AdsStream(DeltaStream):
         )
 
     async def send(self, outgoing: Outgoing) -> None:
-        """Write a response, count it, and measure how long its changes took to arrive."""
         message = outgoing.frame.message
         if self._old_ztunnel and outgoing.type_url == ADDRESS:
             message = without_passthrough(message)
@@ -294,6 +293,16 @@ class AdsStream(DeltaStream):
             await self._send_large(message)
         else:
             await self.transport.send(message)
+        self._count(outgoing)
+
+    def try_send(self, outgoing: Outgoing) -> bool:
+        if outgoing.first or self._old_ztunnel or not self.transport.try_send(outgoing.frame.message):
+            return False
+        self._count(outgoing)
+        return True
+
+    def _count(self, outgoing: Outgoing) -> None:
+        """Count a written response, and how long its changes took to arrive."""
         registry = self._service.registry
         if outgoing.type_url in self._service.rules:  # other names are the client's
             seconds = self._clock.monotonic() - self.machine.writing_since

@@ -1,7 +1,7 @@
 """One delta stream: the protocol machine (`peerd/xds/core/server.py`) between a transport and the store.
 
-The handler's task reads requests. A second task writes one response at a time. `wake` asks the machine for
-the next response and hands it to the writer, so a stream that has nothing to send costs no task switch.
+The handler's task reads requests. A second task writes one response at a time. The usual case needs
+neither task: `wake` sends a small response at once, and the transport passes its ACK to `_acknowledge`.
 """
 
 import asyncio
@@ -39,6 +39,7 @@ class DeltaStream:
         "_reader",
         "_timer",
         "machine",
+        "received_bytes",
         "transport",
     )
 
@@ -47,6 +48,7 @@ class DeltaStream:
     ) -> None:
         self.transport = stream
         self.machine = machine
+        self.received_bytes = 0
         self._clock = clock
         self._large_requests = large_requests
         self._loop = asyncio.get_running_loop()
@@ -66,6 +68,10 @@ class DeltaStream:
     async def send(self, outgoing: Outgoing) -> None:
         """Write a response to the transport, and count it."""
         await self.transport.send(outgoing.frame.message)
+
+    def try_send(self, outgoing: Outgoing) -> bool:  # noqa: ARG002
+        """Do what `send` does if that is possible without waiting, and return whether it was done."""
+        return False
 
     def next_response(self) -> Outgoing | None:
         """Return the next response, or None; then `wake` is called again when the machine asks for it."""
@@ -113,7 +119,8 @@ class DeltaStream:
         if idle is None or idle.done():
             return
         try:
-            outgoing = self.next_response()
+            while (outgoing := self.next_response()) is not None and self.try_send(outgoing):
+                self.machine.written(self._clock.monotonic())
         except Exception as error:  # noqa: BLE001 (it ends this stream; the caller goes on with others)
             self.end(_closed(error))
             return
@@ -142,7 +149,10 @@ class DeltaStream:
     # -- its two tasks ------------------------------------------------------------------------------------
 
     async def _read(self) -> None:
-        while (message := await self.transport.receive()) is not None:
+        while (message := await self.transport.receive(self._acknowledge)) is not None:
+            if self._acknowledge(message):
+                continue
+            self.received_bytes += len(message)
             if len(message) > _LARGE_REQUEST:
                 async with self._large_requests:
                     self.receive(message)
@@ -158,11 +168,17 @@ class DeltaStream:
         for _ in self.machine.compare():
             await asyncio.sleep(0)
 
-    def receive(self, message: bytes) -> None:
-        """Give a request to the machine; plain ACKs, which are most of them, take a short way."""
+    def _acknowledge(self, message: bytes) -> bool:
+        """Handle a plain ACK, which most requests are. Return False for any other request."""
         ack = parse_ack(message)
-        if ack is not None and self.machine.acknowledge(*ack, self._clock.monotonic()):
-            return
+        if ack is None or not self.machine.acknowledge(*ack, self._clock.monotonic()):
+            return False
+        self.received_bytes += len(message)
+        self.wake()
+        return True
+
+    def receive(self, message: bytes) -> None:
+        """Give a request to the machine."""
         request = parse_delta_request(message)
         self.check_request(request)
         if self.machine.receive(request, self._clock.monotonic()):

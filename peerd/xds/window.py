@@ -10,7 +10,7 @@ from peerd.xds.core.collection import Published
 from peerd.xds.core.names import Interest
 from peerd.xds.core.store import ResourceStore
 
-_BATCH = 500  # streams; then other tasks run
+_BATCH = 200  # streams; then other tasks run
 _REMEMBERED = 256  # windows whose opening time is known, to measure how long changes take
 _AT_ONCE = 2_000  # names; publishing them takes 5 ms, and more are published in slices
 

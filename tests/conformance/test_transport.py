@@ -11,8 +11,10 @@ from random import Random
 
 import pytest
 
+from peerd.limits import PEER_MESSAGE_BYTES
+from peerd.transport.address import split_address
 from peerd.transport.base import Channel, Handler, Server, StatusCode, StreamClosed
-from peerd.transport.grpcaio import GrpcChannel, GrpcOptions, GrpcServer
+from peerd.transport.grpcaio import GrpcChannel
 from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.http2_connection import Http2Options
 from tests.simulation.network import Fabric, Host, SimChannel
@@ -20,7 +22,7 @@ from tests.support.memory_transport import MemoryNetwork, MemoryServer
 
 METHOD = "/peerd.test.Service/Method"
 LIMIT = 64 * 1024  # the most that servers accept here
-BIG = 1024 * 1024  # the most that clients accept here; larger than a window
+BIG = 1024 * 1024  # larger than a window
 SOON = 30.0  # for things that should happen at once; only failures wait this long
 
 
@@ -34,26 +36,17 @@ class Kit:
     nobody: str  # an address without a server
 
 
+def _server(handlers):
+    options = Http2Options(max_message=PEER_MESSAGE_BYTES._replace(value=LIMIT))
+    return Http2Server("127.0.0.1:0", handlers, options=options)
+
+
 def _grpc():
-    return Kit(
-        "grpc.aio",
-        lambda handlers: GrpcServer("127.0.0.1:0", handlers, options=GrpcOptions(max_message=LIMIT)),
-        lambda address: GrpcChannel(address, options=GrpcOptions(max_message=4 * BIG)),
-        "127.0.0.1:1",
-    )
+    return Kit("grpc.aio", _server, GrpcChannel, "127.0.0.1:1")
 
 
 def _http2():
-    def channel(address):
-        host, _, port = address.rpartition(":")
-        return Http2Channel(host, int(port), options=Http2Options(max_message=4 * BIG))
-
-    return Kit(
-        "http2",
-        lambda handlers: Http2Server("127.0.0.1:0", handlers, options=Http2Options(max_message=LIMIT)),
-        channel,
-        "127.0.0.1:1",
-    )
+    return Kit("http2", _server, lambda address: Http2Channel(*split_address(address)), "127.0.0.1:1")
 
 
 def _memory():
@@ -153,6 +146,25 @@ async def test_rule_1_many_messages_keep_their_order(kit):
             received.append(int(message))
         await writing
         assert received == list(range(500))
+
+
+async def test_rule_1_shortcut_and_try_send_keep_the_order(kit):
+    taken = []
+
+    async def handler(stream):
+        def echo_even(message):
+            taken.append(int(message) % 2 == 0 and stream.try_send(message))
+            return taken[-1]
+
+        while (message := await stream.receive(echo_even)) is not None:
+            await stream.send(message)
+
+    async with opened(kit, handler) as stream:
+        for burst in ([b"1"], [b"2"], [b"3", b"4"], [b"6", b"7", b"8"]):
+            for message in burst:
+                await stream.send(message)
+            assert [await within(stream.receive()) for _ in burst] == burst
+    assert True in taken
 
 
 async def test_rule_2_a_half_close_is_none_and_the_other_way_stays_open(kit):
@@ -265,13 +277,7 @@ async def test_nobody_listening_is_unavailable(kit):
 async def test_an_address_that_is_taken_is_an_os_error(kit):
     first = kit.server({METHOD: echo})
     address = await first.start()
-    taken = first
-    if kit.name == "grpc.aio":
-        taken = GrpcServer(address, {METHOD: echo})
-    elif kit.name == "http2":
-        taken = Http2Server(address, {METHOD: echo})
-    else:
-        taken = kit.server({METHOD: echo})
+    taken = Http2Server(address, {}) if kit.server is _server else kit.server({})
     with pytest.raises(OSError, match=r"."):
         await taken.start()
     await first.close(0)

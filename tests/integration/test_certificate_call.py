@@ -16,7 +16,7 @@ from peerd.identity.own_certificate import OwnTls, server_certificate
 from peerd.identity.tokens import JwksVerifier
 from peerd.model.identity import CertificateRequest
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
-from peerd.transport.grpcaio import GrpcServer
+from peerd.transport.http2 import FOR_ZTUNNELS, Http2Server
 from tests.support import cas
 from tests.support.identities import START, new_root
 from tests.support.peering import SystemClock
@@ -43,7 +43,9 @@ async def call(tmp_path, issuer):
     authenticate = chain(by_token(verifier, lambda: "td", lambda: ("east",)))
     service = CertificateService(lambda: bundle, authenticate, pods, TRUSTED, clock)
     tls = OwnTls(lambda: bundle, lambda ca, now: server_certificate(ca, ("localhost",), now), clock)
-    server = GrpcServer("127.0.0.1:0", {CREATE_CERTIFICATE_METHOD: service.handle}, tls=tls)
+    server = Http2Server(
+        "127.0.0.1:0", {CREATE_CERTIFICATE_METHOD: service.handle}, tls=tls, options=FOR_ZTUNNELS
+    )
     address = await server.start()
     credentials = grpc.ssl_channel_credentials(bundle.roots_pem)
     channel = grpc.aio.secure_channel(

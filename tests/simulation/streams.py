@@ -115,6 +115,7 @@ class SimStream:
         self._fabric = fabric
         self._connection = connection
         self._inbox = deque()
+        self._shortcut = None
         self._finished = False  # the other side has half-closed
         self._closed = None
         self._under_way = deque()  # size, what happens on arrival, and when
@@ -128,13 +129,17 @@ class SimStream:
         self._link = self._fabric.link(self.host, far.host)
         self.remote = remote
 
-    async def receive(self):
+    async def receive(self, shortcut=None):
         while not self._inbox:
             if self._closed is not None and self._closed.code is not StatusCode.OK:
                 raise StreamClosed(self._closed.code, self._closed.message)
             if self._closed is not None or self._finished:
                 return None
-            await self._changed()
+            self._shortcut = shortcut
+            try:
+                await self._changed()
+            finally:
+                self._shortcut = None
         message = self._inbox.popleft()
         self._far.was_read(len(message))
         return message
@@ -143,10 +148,15 @@ class SimStream:
         if len(message) > self.most:
             text = f"a message of {len(message)} bytes is larger than the limit of {self.most}"
             self.finish(StreamClosed(StatusCode.RESOURCE_EXHAUSTED, text))
-        while self._closed is None and self._unread and self._unread + len(message) > self._link.window:
+        while not self.try_send(message):
+            if self._closed is not None:
+                raise StreamClosed(self._closed.code, self._closed.message)
             await self._changed()
-        if self._closed is not None:
-            raise StreamClosed(self._closed.code, self._closed.message)
+
+    def try_send(self, message):
+        is_full = self._unread and self._unread + len(message) > self._link.window
+        if is_full or self._closed is not None or len(message) > self.most:
+            return False
         self._unread += max(1, len(message))
         tamper = self._fabric.tampered.get((self.host, self._far.host)) if self.answering else None
         if tamper is not None:
@@ -154,6 +164,7 @@ class SimStream:
         if self._fabric.sent is not None:
             self._fabric.sent(self._parcel(message))
         self.post(len(message), lambda: self._far.arrived(message))
+        return True
 
     def burst(self, messages):
         """Send several messages that arrive together."""
@@ -198,10 +209,13 @@ class SimStream:
     def arrived(self, message):
         if self._closed is not None:
             return
-        self._inbox.append(message)
         if self._fabric.delivered is not None:
             self._fabric.delivered(self._far._parcel(message))
-        self._notify()
+        if not self._inbox and self._shortcut is not None and self._shortcut(message):
+            self._far.was_read(len(message))
+        else:
+            self._inbox.append(message)
+            self._notify()
 
     def half_closed(self):
         self._finished = True

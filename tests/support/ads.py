@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from peerd.app.parts import SystemClock
 from peerd.model.identity import Caller, CallerKind
 from peerd.model.resource import ADDRESS, AUTHORIZATION
-from peerd.transport.grpcaio import GrpcChannel, GrpcServer
+from peerd.transport.grpcaio import GrpcChannel
+from peerd.transport.http2 import FOR_ZTUNNELS, Http2Server
 from peerd.xds.ads import AdsService, ztunnel_rules
 from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.messages import parse_delta_response
@@ -64,7 +65,7 @@ async def running_ads(
     store.commit(changes)
     service.window.publish()
     await service.start()
-    server = GrpcServer("127.0.0.1:0", service.handlers)
+    server = Http2Server("127.0.0.1:0", service.handlers, options=FOR_ZTUNNELS)
     try:
         yield RunningAds(service, store, registry, await server.start())
     finally:

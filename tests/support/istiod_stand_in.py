@@ -17,7 +17,7 @@ from peerd.identity.certificate_service import CertificateService
 from peerd.identity.own_certificate import OwnTls, server_certificate
 from peerd.identity.token_review import TokenReviewVerifier
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
-from peerd.transport.grpcaio import GrpcServer
+from peerd.transport.http2 import FOR_ZTUNNELS, Http2Server
 from tests.support import kube_objects, rbac
 from tests.support.apiserver import ApiServer
 from tests.support.kube_read import connect
@@ -48,7 +48,9 @@ class Istiod:
         authenticate = chain(by_token(verifier, lambda: "cluster.local", lambda: (self._cluster,)))
         service = CertificateService(lambda: bundle, authenticate, PodIndex(), (), clock)
         tls = OwnTls(lambda: bundle, lambda ca, now: server_certificate(ca, ("localhost",), now), clock)
-        self._server = GrpcServer("localhost:0", {CREATE_CERTIFICATE_METHOD: service.handle}, tls=tls)
+        self._server = Http2Server(
+            "localhost:0", {CREATE_CERTIFICATE_METHOD: service.handle}, tls=tls, options=FOR_ZTUNNELS
+        )
         bound = await self._server.start()
         self.address = f"localhost:{bound.rpartition(':')[2]}"
         self._api.admin.apply(deployment(RIGHT if flags is None else flags))

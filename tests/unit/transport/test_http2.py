@@ -45,22 +45,26 @@ def service():
 
 @pytest.fixture
 async def server(service):
-    made = Http2Server(
+    server = Http2Server(
         "127.0.0.1:0",
         {ECHO: service.echo, FAIL: service.fail, HOLD: service.hold, GREET: service.greet},
-        options=Http2Options(max_message=1 << 20, stream_window=1 << 16, connection_window=1 << 20),
+        options=Http2Options(
+            max_message=PEER_MESSAGE_BYTES._replace(value=1 << 20),
+            stream_window=1 << 16,
+            connection_window=1 << 20,
+        ),
     )
-    address = await made.start()
+    address = await server.start()
     yield split_address(address)
     service.let_go.set()
-    await made.close(0)
+    await server.close(0)
 
 
 @pytest.fixture
 async def channel(server):
-    made = Http2Channel(*server)
-    yield made
-    await made.close()
+    channel = Http2Channel(*server)
+    yield channel
+    await channel.close()
 
 
 @pytest.mark.parametrize("size", [0, 1, 16_384, 65_535, 65_536, 1 << 20])
@@ -81,7 +85,6 @@ async def test_a_message_over_the_limit_ends_the_stream_before_it_is_read(channe
     assert closed.value.code is StatusCode.RESOURCE_EXHAUSTED
     assert "a message of 1048577 bytes is over the limit of 1048576" in closed.value.message
     assert hits(PEER_MESSAGE_BYTES) == before + 1
-    assert Http2Options().max_message == PEER_MESSAGE_BYTES.value
     other = await channel.open(ECHO)
     await other.send(b"the connection goes on")
     assert await other.receive() == b"the connection goes on"

@@ -6,12 +6,30 @@ import pytest
 from h2.config import H2Configuration
 from h2.connection import H2Connection
 from h2.errors import ErrorCodes
-from h2.events import RequestReceived, StreamReset
+from h2.events import DataReceived, RequestReceived, StreamReset
+from hpack import Encoder
 from hyperframe.frame import DataFrame
+from hypothesis import given
+from hypothesis import strategies as st
 
+from peerd.limits import CONTROL_FRAMES
 from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode, StreamClosed
-from peerd.transport.http2 import Http2Channel, Http2Server
+from peerd.transport.http2 import FOR_ZTUNNELS, Http2Channel, Http2Server
+from peerd.transport.http2_connection import Http2Connection
+from peerd.transport.http2_frames import (
+    CONTINUATION,
+    DATA,
+    HEADERS,
+    PING,
+    PREFACE,
+    PRIORITY,
+    RST_STREAM,
+    SETTINGS,
+    WINDOW_UPDATE,
+    frame,
+)
+from peerd.transport.tasks import Turns
 
 ECHO = "/t.T/Echo"
 LATE = DataFrame(1, b"\0\0\0\0\4late").serialize()
@@ -39,8 +57,8 @@ class Raw:
         self.h2.initiate_connection()
         self.flush()
 
-    def flush(self, frame=b""):
-        self.writer.write(self.h2.data_to_send() + frame)
+    def flush(self, extra=b""):
+        self.writer.write(self.h2.data_to_send() + extra)
 
     async def until(self, kind):
         """Return the first event of that kind."""
@@ -54,9 +72,9 @@ class Raw:
 
 @pytest.fixture
 async def server():
-    made = Http2Server("127.0.0.1:0", {ECHO: echo})
-    yield split_address(await made.start())
-    await made.close(0)
+    server = Http2Server("127.0.0.1:0", {ECHO: echo})
+    yield split_address(await server.start())
+    await server.close(0)
 
 
 async def test_a_client_that_sends_after_its_end_gets_an_error_and_other_streams_continue(server):
@@ -102,3 +120,145 @@ async def test_data_that_a_server_sends_after_its_end_is_rejected():
     await channel.close()
     listener.close()
     await listener.wait_closed()
+
+
+async def test_a_request_that_is_not_grpc_gets_an_explanation(server):
+    raw = Raw(*await asyncio.open_connection(*server), client=True)
+    raw.h2.send_headers(1, [(":method", "GET"), *REQUEST[1:4]], end_stream=True)
+    raw.flush()
+    assert (await raw.until(DataReceived)).data == b"This port speaks only gRPC.\n"
+    raw.writer.close()
+
+
+async def test_a_handler_that_waits_for_something_else_ends_with_its_stream():
+    """Otherwise a client could open and reset streams, and leave any number of handlers behind."""
+    handlers = asyncio.Queue()
+
+    async def wait(_stream):
+        handlers.put_nowait(asyncio.current_task())
+        await asyncio.Event().wait()
+
+    server = Http2Server("127.0.0.1:0", {ECHO: wait})
+    channel = Http2Channel(*split_address(await server.start()))
+    stream = await channel.open(ECHO)
+    handler = await handlers.get()
+    await stream.cancel()
+    await asyncio.wait([handler], timeout=30)
+    assert handler.cancelled()
+    await channel.close()
+    await server.close(0)
+
+
+# -- a server's connection without a socket -----------------------------------------------------------------
+
+
+class Client(asyncio.Transport):
+    """Sends bytes to a connection of the port for ztunnels, whose streams nobody reads."""
+
+    def __init__(self, data, turns=None):
+        super().__init__()
+        self.answers, self.paused = [], False
+        self.server = Http2Connection(
+            FOR_ZTUNNELS, identify=lambda _: None, accept=lambda *_: None, turns=turns
+        )
+        self.server.connection_made(self)
+        self.server.data_received(PREFACE + frame(SETTINGS, 0, 0) + data)
+
+    def write(self, data):
+        self.answers.append(data)
+
+    def pause_reading(self):
+        self.paused = True
+
+    def resume_reading(self):
+        self.paused = False
+
+    def is_closing(self):
+        return False
+
+    def close(self):
+        pass
+
+    async def last_error(self):
+        """Return the code of the last answer: in capitals if it ends the connection, not only a stream."""
+        while self.paused:  # noqa: ASYNC110 (no event)
+            await asyncio.sleep(0)
+        if self.server.failure is not None:
+            return ErrorCodes(self.answers[-1][16]).name
+        resets = [answer for answer in self.answers if answer[3] == RST_STREAM]
+        return ErrorCodes(resets[-1][12]).name.lower() if resets else ""
+
+
+def request(stream=1, headers=REQUEST, flags=4):
+    return frame(HEADERS, flags, stream, Encoder().encode(headers, huffman=False))
+
+
+FLOOD, CALM = CONTROL_FRAMES.value, "ENHANCE_YOUR_CALM"
+WRONG = {
+    "some pings": (lambda: frame(PING, 0, 0, bytes(8)) * 100, ""),
+    "many pings": (lambda: frame(PING, 0, 0, bytes(8)) * FLOOD, CALM),
+    "many settings": (lambda: frame(SETTINGS, 0, 0) * FLOOD, CALM),
+    "many priorities": (lambda: frame(PRIORITY, 0, 1, bytes(5)) * FLOOD, CALM),
+    "many empty frames": (lambda: request() + frame(DATA, 0, 1) * FLOOD, CALM),
+    "many resets": (
+        lambda: b"".join(request(n) + frame(RST_STREAM, 0, n, bytes(4)) for n in range(1, FLOOD, 2)),
+        CALM,
+    ),
+    "many streams": (lambda: b"".join(map(request, range(1, 2003, 2))), "refused_stream"),
+    "endless headers": (lambda: request(flags=0) + frame(CONTINUATION, 0, 1) * FLOOD, CALM),
+    "long headers": (lambda: request(flags=0) + frame(CONTINUATION, 0, 1, bytes(16_000)) * 3, CALM),
+    "headers that expand": (lambda: request(1, REQUEST + [("a", "b" * 3000)] * 20), "COMPRESSION_ERROR"),
+    "interrupted headers": (
+        lambda: request() + request(3, flags=0) + frame(DATA, 0, 1, b"x"),
+        "PROTOCOL_ERROR",
+    ),
+    "no path": (lambda: request(1, REQUEST[:2]), "protocol_error"),
+    "two paths": (lambda: request(1, [REQUEST[2], *REQUEST]), "protocol_error"),
+    "a line end in a header": (lambda: request(1, [*REQUEST, ("a", "b\nc")]), "protocol_error"),
+    "an old stream id": (lambda: request(3) + request(1), "STREAM_CLOSED"),
+    "a server's stream id": (lambda: request(2), "PROTOCOL_ERROR"),
+    "data without a stream": (lambda: frame(DATA, 0, 1, b"x"), "PROTOCOL_ERROR"),
+    "too much padding": (lambda: request() + frame(DATA, 8, 1, b"\2x"), "PROTOCOL_ERROR"),
+    "a large frame": (lambda: request() + frame(DATA, 0, 1, bytes(16_385)), "FRAME_SIZE_ERROR"),
+    "a huge window": (lambda: frame(WINDOW_UPDATE, 0, 0, b"\x7f\xff\xff\xff"), "FLOW_CONTROL_ERROR"),
+    "beyond a stream's window": (
+        lambda: request() + frame(DATA, 0, 1, bytes(16_384)) * 17,
+        "flow_control_error",
+    ),
+    "beyond the connection's window": (
+        lambda: b"".join(request(n) + frame(DATA, 0, n, bytes(16_384)) * 16 for n in range(1, 11, 2)),
+        "FLOW_CONTROL_ERROR",
+    ),
+}
+
+
+@pytest.mark.parametrize(("data", "error"), WRONG.values(), ids=WRONG)
+async def test_wrong_frames_end_their_stream_or_their_connection(data, error):
+    assert await Client(data()).last_error() == error
+
+
+async def test_busy_connections_take_turns_and_a_quiet_one_is_answered_at_once():
+    turns, ping = Turns(), frame(PING, 0, 0, bytes(8))
+    busy = [Client(ping * 1000, turns) for _ in range(5)]
+    assert Client(ping, turns).answers[-1] == frame(PING, 1, 0, bytes(8))
+    before = [len(client.answers) for client in busy]
+    await asyncio.sleep(0)
+    assert [len(client.answers) for client in busy][1:] == before[1:]
+    for client in busy:
+        await client.last_error()
+        assert len(client.answers) == 2 + 1000
+
+
+_PAYLOADS = st.sampled_from([0, 1, 4, 5, 6, 8, 12]).flatmap(
+    lambda size: st.binary(min_size=size, max_size=size)
+)
+
+
+@given(st.lists(st.builds(frame, st.integers(0, 10), st.integers(0, 63), st.integers(0, 3), _PAYLOADS)))
+async def test_random_frames_have_the_same_effect_whole_and_byte_by_byte(frames):
+    data = request() + b"".join(frames)
+    whole, pieces = Client(data), Client(b"")
+    for byte in data:
+        pieces.server.data_received(bytes([byte]))
+    assert await whole.last_error() == await pieces.last_error()
+    assert whole.answers == pieces.answers

@@ -292,10 +292,10 @@ async def test_a_stopping_server_disconnects_clients_in_a_handshake(tls):
 
 @on_both_loops
 async def test_a_server_that_answers_no_handshake_is_unavailable_and_disconnected(tls):
-    heard = asyncio.get_running_loop().create_future()
+    received = asyncio.get_running_loop().create_future()
 
     async def listen(reader, writer):
-        heard.set_result(await reader.read())  # up to its end: the client let go
+        received.set_result(await reader.read())  # up to its end: the client let go
         writer.close()
 
     async with await asyncio.start_server(listen, "127.0.0.1", 0) as server:
@@ -303,7 +303,7 @@ async def test_a_server_that_answers_no_handshake_is_unavailable_and_disconnecte
         with pytest.raises(StreamClosed) as closed:
             await Http2Channel("127.0.0.1", port, tls=tls, connect_timeout=1.0).open(ECHO)
         assert closed.value.code is StatusCode.UNAVAILABLE
-        assert (await heard)[:1] == b"\x16"  # a TLS handshake record
+        assert (await received)[:1] == b"\x16"  # a TLS handshake record
 
 
 @on_both_loops

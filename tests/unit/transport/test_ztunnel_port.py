@@ -1,10 +1,12 @@
-"""Details of grpc.aio: settings, TLS with rotation, and old connections."""
+"""The port for ztunnels, with grpcio as the client: limits, TLS with rotation, and old connections."""
 
 import asyncio
 import datetime as dt
-import subprocess
-import sys
+import logging
+import ssl
+from dataclasses import replace
 
+import grpc
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
@@ -13,8 +15,10 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 from peerd.limits import REQUEST_BYTES, TOKEN_BYTES, hits
+from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode, StreamClosed
-from peerd.transport.grpcaio import GrpcChannel, GrpcOptions, GrpcServer
+from peerd.transport.grpcaio import GrpcChannel
+from peerd.transport.http2 import FOR_ZTUNNELS, Http2Server
 from peerd.transport.tls import TlsMaterial
 from tests.support.mesh_certs import Authority
 
@@ -26,67 +30,45 @@ async def echo(stream):
         await stream.send(message)
 
 
-def test_idle_ztunnels_may_ping_and_send_all_their_names():
-    """Every 30 s (wire-contract §1.2); about 80 bytes a name (§1.4)."""
-    arguments = dict(GrpcOptions().server_arguments())
-    assert arguments["grpc.http2.min_ping_interval_without_data_ms"] < 30_000
-    assert GrpcOptions().max_message == REQUEST_BYTES.value >= 64 * 1024 * 1024
-    assert arguments["grpc.max_receive_message_length"] > REQUEST_BYTES.value, "or we could count nothing"
-    assert arguments["grpc.max_send_message_length"] == -1
-    assert arguments["grpc.so_reuseport"] == 0
-    assert arguments["grpc.max_connection_age_ms"] == 30 * 60 * 1000
-    assert arguments["grpc.max_connection_age_grace_ms"] == 10_000
+def echo_server(tls=None, **options):
+    return Http2Server("127.0.0.1:0", {METHOD: echo}, tls=tls, options=replace(FOR_ZTUNNELS, **options))
 
 
-def test_grpc_logs_nothing_when_a_server_starts():
-    """gRPC would log an error for each experiment that this version does not know."""
-    program = """
-import asyncio
-from peerd.transport.grpcaio import GrpcServer
-
-async def main():
-    server = GrpcServer("127.0.0.1:0", {})
-    await server.start()
+@pytest.mark.parametrize("compression", grpc.Compression)
+async def test_a_request_over_the_limit_ends_its_stream_also_if_it_is_compressed(compression):
+    server = echo_server(max_message=REQUEST_BYTES._replace(value=1000))
+    before = hits(REQUEST_BYTES)
+    async with grpc.aio.insecure_channel(await server.start(), compression=compression) as channel:
+        call = channel.unary_unary(METHOD)
+        with pytest.raises(grpc.RpcError, match="a message of 1001 bytes is over the limit of 1000"):
+            await call(b"x" * 1001)
+        assert await call(b"y" * 1000) == b"y" * 1000
+    assert hits(REQUEST_BYTES) == before + 1
     await server.close(0)
 
-asyncio.run(main())
-"""
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
-    assert done.stdout + done.stderr == ""
 
-
-def test_an_age_of_zero_sets_no_limit():
-    assert "grpc.max_connection_age_ms" not in dict(GrpcOptions(max_age=0).server_arguments())
-
-
-@pytest.mark.parametrize(("size", "counted"), [(1001, 1), (1250, 1), (1251, 0)])
-async def test_a_request_over_the_limit_ends_its_stream_and_is_counted_if_slightly_over(size, counted):
-    """The reason has both sizes. gRPC does not read much larger messages, and does not report them."""
-    server = GrpcServer("127.0.0.1:0", {METHOD: echo}, options=GrpcOptions(max_message=1000))
+async def test_large_requests_at_once_share_the_small_window_of_their_connection():
+    """A ztunnel that reconnects sends about 80 bytes for each name (wire-contract §1.4)."""
+    server = echo_server()
+    requests = [bytes([number]) * 5_000_000 for number in range(6)]
     channel = GrpcChannel(await server.start())
-    before = hits(REQUEST_BYTES)
-    stream, other = await channel.open(METHOD), await channel.open(METHOD)
-    await stream.send(b"x" * size)
-    with pytest.raises(StreamClosed) as closed:
-        await stream.receive()
-    assert closed.value.code is StatusCode.RESOURCE_EXHAUSTED
-    if counted:
-        assert closed.value.message == f"a message of {size} bytes is over the limit of 1000"
-    assert hits(REQUEST_BYTES) == before + counted
-    await other.send(b"y" * 1000)
-    assert await other.receive() == b"y" * 1000
+    streams = [await channel.open(METHOD) for _ in requests]
+    await asyncio.gather(*(stream.send(each) for stream, each in zip(streams, requests, strict=True)))
+    assert [await stream.receive() for stream in streams] == requests
     await channel.close()
     await server.close(0)
 
 
-async def test_the_transport_accepts_the_longest_token():
+async def test_the_transport_accepts_the_longest_token_and_never_logs_it(caplog):
     """Tokens have their own limit. The longest one fits together with other headers (`XDS_HEADER_…`)."""
-    server = GrpcServer("127.0.0.1:0", {METHOD: echo})
+    caplog.set_level(logging.DEBUG)
+    server = echo_server()
     channel = GrpcChannel(await server.start())
     headers = {"authorization": "Bearer " + "t" * TOKEN_BYTES.value, "x-more": "m" * 8_000}
     stream = await channel.open(METHOD, headers)
     await stream.send(b"hello")
     assert await stream.receive() == b"hello"
+    assert "Bearer" not in caplog.text
     await channel.close()
     await server.close(0)
 
@@ -141,7 +123,7 @@ async def says(address, roots):
 async def test_a_rotated_certificate_serves_new_connections_and_open_streams_continue(authorities):
     one, two = authorities
     source = Rotating(server_leaf(one))
-    server = GrpcServer("127.0.0.1:0", {METHOD: echo}, tls=source)
+    server = echo_server(source)
     address = await server.start()
     channel = GrpcChannel(address, roots=one.pem, server_name="localhost")
     stream = await channel.open(METHOD)
@@ -159,11 +141,20 @@ async def test_a_rotated_certificate_serves_new_connections_and_open_streams_con
     await server.close(0)
 
 
+async def test_a_client_may_use_tls_1_2(authorities):
+    server = echo_server(Rotating(server_leaf(authorities[0])))
+    context = ssl.create_default_context(cadata=authorities[0].pem.decode())
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    address = split_address(await server.start())
+    reader, writer = await asyncio.open_connection(*address, ssl=context, server_hostname="localhost")
+    assert await reader.read(1), "the server's settings"
+    writer.transport.abort()
+    await server.close(0)
+
+
 async def test_a_connection_past_its_age_is_ended_after_its_grace():
-    options = GrpcOptions(
-        max_age=2.0, age_grace=0.5
-    )  # a stream opens within this time, also on a busy machine
-    server = GrpcServer("127.0.0.1:0", {METHOD: echo}, options=options)
+    server = echo_server(max_age=1.0, age_grace=1.5)  # a stream opens in this time, also on a busy machine
     channel = GrpcChannel(await server.start())
     stream = await channel.open(METHOD)
     await stream.send(b"x")
