@@ -301,10 +301,9 @@ class Http2Connection(asyncio.Protocol):
         is_new, ends = stream_id > self._last_id, bool(first_flags & frames.END_STREAM)
         self._last_id = max(self._last_id, stream_id)
         self._work += 100 + min(len(block), 300)  # one byte can stand for a whole header
-        stream = self.streams.get(stream_id)
-        pseudo = (":status",) if self.is_client else () if stream else (*_REQUIRED, ":authority")
+        pseudo = (":status",) if self.is_client else (*_REQUIRED, ":authority")
         headers = frames.read_headers(self._decoder, block, pseudo)
-        if stream:
+        if stream := self.streams.get(stream_id):
             stream.headers(headers, ends=ends)
         elif self._accept is None:
             return  # we have cancelled it

@@ -144,8 +144,8 @@ class Http2Stream:
         """Read the headers of a response, or trailers."""
         if self._far_end_done:
             raise StreamError("headers after the end of the stream", Code.STREAM_CLOSED)
-        if self._headers_received and not ends:
-            raise StreamError("trailers must end the stream")
+        if self._headers_received and (not ends or any(name.startswith(":") for name in headers)):
+            raise StreamError("trailers must end the stream, and have no pseudo headers")
         if self._connection.is_client:
             defaults = {**_RESPONSE, "grpc-status": ""} if self._headers_received else {}
             self._status = _status_of({**defaults, **headers})
