@@ -6,6 +6,7 @@ for an hour.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Set
+from itertools import takewhile
 
 import msgspec
 
@@ -75,7 +76,9 @@ class DiskAllocations:
         """Whether names that other clusters know may lack an address: the table was lost. Until `retain`."""
         if self.unfinished and mark is None:
             table.put(_UNFINISHED, msgspec.msgpack.encode(_Entry("", b"", b"")), replaces=False)
-        self._resting = {host: None for host, entry in self._entries.items() if entry.freed}
+        resting = sorted((entry.freed, host) for host, entry in self._entries.items() if entry.freed)
+        self._resting = {host: None for _, host in resting}  # the oldest first
+        self._last_freed = resting[-1][0] if resting else 0.0
         self._used = {address for entry in self._entries.values() for address in addresses_of(entry)}
 
     def restore(self) -> list[AllocationChange]:
@@ -146,21 +149,24 @@ class DiskAllocations:
 
     def _forget_rested(self) -> None:
         now = self._clock.time()
-        for host in list(self._resting):
-            entry = self._entries[host]
-            if entry.freed > now:
-                # The wall clock went back: restart the hour, or it might never end.
-                self._store(host, msgspec.structs.replace(entry, freed=now))
-            elif now - entry.freed >= REST_SECONDS:
-                del self._entries[host], self._resting[host]
-                self._table.delete(host)
-                self._used.difference_update(addresses_of(entry))
+        if now < self._last_freed:
+            # The wall clock went back: restart the hour, or it might never end.
+            self._last_freed = now
+            for host in [host for host in self._resting if self._entries[host].freed > now]:
+                self._store(host, msgspec.structs.replace(self._entries[host], freed=now))
+        for host in list(
+            takewhile(lambda host: now - self._entries[host].freed >= REST_SECONDS, self._resting)
+        ):
+            del self._resting[host]
+            self._table.delete(host)
+            self._used.difference_update(addresses_of(self._entries.pop(host)))
 
     def _store(self, host: str, entry: _Entry) -> None:
         replaces = host in self._entries
         self._entries[host] = entry
         if entry.freed:
             self._resting[host] = None
+            self._last_freed = max(self._last_freed, entry.freed)
         else:
             self._resting.pop(host, None)
         self._table.put(host, msgspec.msgpack.encode(entry), replaces=replaces)
