@@ -36,6 +36,9 @@ MERGE_WINDOW_MS = Limit("merge_window", 10, "ms",
 SLICE_MS = Limit("slice", 4, "ms",
     "Derivation and encoding pause, and go on after other work.",
     "Streams and heartbeats do not wait for a large batch (D3).")
+GRADUAL_READERS = Limit("reweighted_services", 128, "services",
+    "Further services get their new weight in the next batches.",
+    "A large peer that becomes stale or is drained must not delay other changes (D3).")
 POD_SHAPES = Limit("pod_shapes", 65_536, "shapes",
     "The table of shared labels and ports is emptied and filled again.",
     "Pods with the same labels and ports share one copy of them.")
@@ -144,6 +147,9 @@ PEERS_INBOUND = Limit("peers_inbound", 10_000, "streams",
 PEER_DIALS = Limit("peer_dials", 100, "connections",
     "Further connections to peers wait.",
     "Two thousand TLS handshakes at the same time would all time out and start again.")
+PEER_SYNCS = Limit("peer_syncs", 50, "messages",
+    "Further large messages of peers wait; small ones do not.",
+    "Two thousand first syncs at once would make batches of derivation that take many seconds.")
 PEER_HANDSHAKES = Limit("peer_handshakes", 2_000, "connections",
     "The oldest connection without a finished TLS handshake is closed.",
     "For each TLS port: anyone can open them. Each costs 60 KiB until its handshake ends or times out.")

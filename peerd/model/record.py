@@ -2,7 +2,7 @@
 
 from collections.abc import Hashable
 from functools import lru_cache
-from typing import Any, TypeVar, cast
+from typing import Any, Protocol, TypeVar
 
 import msgspec
 
@@ -18,15 +18,18 @@ class Record(msgspec.Struct, frozen=True, gc=False):
 T = TypeVar("T", bound=Hashable)
 
 
-def shared(value: T) -> T:
-    """Return an equal value from an earlier call, or else *value*. Saves memory and makes comparisons fast.
-
-    Only the values of recent calls are kept, so a peer that always sends new values cannot fill the memory.
-    Equal values must have the same type, as records do.
-    """
-    return cast("T", _recent(value))
-
-
 @lru_cache(maxsize=1 << 14)
 def _recent(value: Any) -> Any:
     return value
+
+
+class _Share(Protocol):
+    def __call__(self, value: T, /) -> T: ...
+
+
+shared: _Share = _recent
+"""Returns an equal value from an earlier call, or else its argument. Saves memory and makes comparisons fast.
+
+Only the values of recent calls are kept, so a peer that always sends new values cannot fill the memory. Equal
+values must have the same type, as records do.
+"""

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Iterable
 import msgspec
 import structlog
 
-from peerd.limits import PEER_DIALS
+from peerd.limits import PEER_DIALS, PEER_SYNCS
 from peerd.model.clock import Clock
 from peerd.model.federation import Freshness, Member, RemotePeer
 from peerd.model.kube.meta import ObjectKey
@@ -62,6 +62,7 @@ class Dialer:
         self._rules = rules or HeartbeatRules()
         self._derived = derived or _no_derivation
         self._dials = asyncio.Semaphore(PEER_DIALS.value)
+        self._syncs = asyncio.Semaphore(PEER_SYNCS.value)
         self.tellers = Tellers(source) if automatic else None
         self._remotes: dict[ObjectKey, RemotePeer] = {}
         self._links: dict[ObjectKey, PeerLink] = {}
@@ -163,6 +164,7 @@ class Dialer:
             random=self._random,
             rules=self._rules,
             dials=self._dials,
+            syncs=self._syncs,
             derived=self._derived,
             tellers=self.tellers,
         )

@@ -2,12 +2,12 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from random import Random
 
 import structlog
 
-from peerd.limits import PEER_CHANGES, PEER_DIALS, hit
+from peerd.limits import PEER_CHANGES, PEER_DIALS, PEER_SYNCS, hit
 from peerd.model.clock import Clock
 from peerd.model.federation import Answers, HostPort, RemotePeer
 from peerd.model.gateway_history import host_port
@@ -31,6 +31,7 @@ from peerd.transport.tasks import first_of, run_in_turns
 RETRY_FIRST = 1.0
 RETRY_LONGEST = 60.0
 _RETURN_SECONDS = 600.0  # between two attempts to return to an address of the Gateway
+_LARGE_MESSAGE = 8 << 10  # bytes; about one batch of services
 
 log = structlog.get_logger(__name__)
 
@@ -56,9 +57,9 @@ class _LostError(Exception):
 class PeerLink:
     """Runs until cancelled, or until the peer turns out to be our own cluster.
 
-    *dials* limits how many links connect at the same time. *derived* waits until derivation has processed the
-    changes that the importer emitted. *tellers* are the peers that we ask which clusters they know; None if
-    this cluster is linked by hand.
+    *dials* limits how many links connect at the same time, *syncs* how many import a large message. *derived*
+    waits until derivation has processed the changes that the importer emitted. *tellers* are the peers that
+    we ask which clusters they know; None if this cluster is linked by hand.
     """
 
     def __init__(
@@ -75,6 +76,7 @@ class PeerLink:
         random: Random,
         rules: HeartbeatRules,
         dials: asyncio.Semaphore,
+        syncs: asyncio.Semaphore,
         derived: Callable[[], Awaitable[None]],
         tellers: Tellers | None = None,
     ) -> None:
@@ -90,6 +92,7 @@ class PeerLink:
         self._backoff = Backoff(random, first=RETRY_FIRST, longest=RETRY_LONGEST, least=0.0)
         self._rules = rules
         self._dials = dials
+        self._syncs = syncs
         self._derived = derived
         self._tellers = tellers
         self._pending = 0  # changes that wait for derivation
@@ -241,8 +244,9 @@ class PeerLink:
             await stream.send(request)
         while (message := await stream.receive()) is not None:
             was_in_sync = session.in_sync
-            delivery = await run_in_turns(session.receive(message))
-            refused = await self._put(delivery)
+            async with self._room_for(message):
+                delivery = await run_in_turns(session.receive(message))
+                refused = await self._put(delivery)
             settled = session.settle(delivery, refused)
             await self._remove(delivery.type_url, (*delivery.removed, *settled.swept))
             if refused:
@@ -276,6 +280,14 @@ class PeerLink:
                 if wait := bucket.wait(now, 0):
                     hit(PEER_CHANGES)
                     await asyncio.sleep(wait)
+            del message, delivery  # the next one may take hours
+
+    def _room_for(self, message: bytes) -> AbstractAsyncContextManager[None]:
+        if len(message) < _LARGE_MESSAGE:
+            return nullcontext()
+        if self._syncs.locked():
+            hit(PEER_SYNCS)
+        return self._syncs
 
     def _ask_for_members(self, session: PeerSession) -> list[bytes]:
         """Subscribe to the clusters that the peer knows, unless we have enough such subscriptions."""

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 from structlog.testing import capture_logs
 
+from peerd.limits import PEER_SYNCS, hits
 from peerd.model.changes import ImportChange
 from peerd.model.federation import FederationScope, Freshness, RemotePeer
 from peerd.model.kube.meta import ObjectKey
@@ -469,3 +470,22 @@ async def test_of_a_peer_with_much_to_say_little_waits_for_derivation_at_a_time(
     await east.until(lambda: not east.imports[key])
     assert len(handed_on) >= 2 * (1000 // IMPORT_BATCH)
     assert max(handed_on) <= IMPORT_BATCH + 4, "and what is known of the peer itself"
+
+
+async def test_large_messages_wait_for_each_other_but_small_ones_do_not(cluster, monkeypatch):
+    monkeypatch.setattr("peerd.peering.dialer.PEER_SYNCS", PEER_SYNCS._replace(value=1))
+    derived, before = asyncio.Event(), hits(PEER_SYNCS)
+    east, keys = cluster("east", derived=derived.wait), []
+    await east.start()
+    for name, size in (("first", 100), ("second", 100), ("small", 1)):
+        peer = cluster(name)
+        await peer.start(*(service(f"s{number}") for number in range(size)))
+        keys.append(east.link(peer))
+    async with asyncio.timeout(30):
+        while hits(PEER_SYNCS) == before:  # noqa: ASYNC110 (no event)
+            await asyncio.sleep(0.01)
+    await east.until(lambda: east.row(keys[2]).status.state is PeerState.LIVE)
+    derived.set()
+    await east.until(lambda: [len(east.imports.get(key, ())) for key in keys] == [100, 100, 1])
+    large = [each.peer for each in east.changes if isinstance(each, ImportChange) and each.peer != keys[2]]
+    assert len(set(large[:100])) == 1

@@ -84,8 +84,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
 
     Raises:
         DecodeError: the payload is invalid, or a required field is missing or contradictory. The message
-        names
-            the field.
+            names the field.
     """
     message = _parse_service(payload)
     summary = message.summary
@@ -97,10 +96,10 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         raise DecodeError(f"summary.scope {summary.scope} is unknown")
     share = shared if len(payload) <= _SHARED_BYTES else _unchanged
     return FederatedService(
-        name=summary.name,
+        name=share(summary.name),
         namespace=share(summary.namespace),
-        global_host=summary.global_host,
-        local_host=summary.local_host,
+        global_host=share(summary.global_host),
+        local_host=share(summary.local_host),
         scope=scope,
         takeover=summary.takeover,
         aliases=tuple(summary.aliases),
