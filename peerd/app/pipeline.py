@@ -129,7 +129,10 @@ class Pipeline:
             await self._wake.wait()
             self._wake.clear()
             await self._run_batch()
-            if not self._wake.is_set():
+            if not self._world.idle:  # a large change goes on in the next batch
+                self._wake.set()
+                await asyncio.sleep(0)
+            elif not self._wake.is_set():
                 self._idle.set()
 
     async def _run_batch(self) -> None:

@@ -369,6 +369,11 @@ class World:
         """Return how many transformations have run."""
         return self.engine.runs
 
+    @property
+    def idle(self) -> bool:
+        """Whether everything is derived. After a commit, a large change may need further batches."""
+        return self.engine.idle
+
     def apply(self, changes: Iterable[Change]) -> None:
         """Queue changes for the next batch. May be called at any time."""
         self.engine.submit(self.inputs.puts(tuple(changes)))

@@ -1,4 +1,4 @@
-"""A whole peerd takes back what came of a large peer in many small batches, and others come between them."""
+"""A whole peerd changes the services of a large peer in small batches, so other peers need not wait."""
 
 import asyncio
 import contextlib
@@ -8,6 +8,7 @@ import pytest
 
 from peerd.app.parts import Parts, SystemClock
 from peerd.app.peerd import Peerd
+from peerd.limits import GRADUAL_READERS
 from peerd.model.changes import ObjectChange
 from peerd.model.config import ServeConfig
 from peerd.model.federation import PeerInfo
@@ -27,7 +28,7 @@ PER_SERVICE = 2  # its Service, and the one workload behind the peer's gateway
 
 
 class Source:
-    """Tells what the test says."""
+    """Gives the test its sink."""
 
     def __init__(self):
         self.sink: Sink
@@ -89,7 +90,7 @@ def _put(resource):
 
 
 def gateway(key):
-    """Where nobody listens."""
+    """Return a link to an address where nobody listens."""
     return remote_gateway(key.name, f"{key.name}-net", "127.0.0.1", control=1)
 
 
@@ -179,3 +180,15 @@ async def test_a_large_peer_expires_in_small_batches(cluster):
     async with _beside(cluster):
         cluster.importer._peers[LARGE].last_heartbeat -= 90_000
     assert cluster.importer.counts(LARGE).freshness.value == "expired"
+
+
+async def test_a_large_peer_that_becomes_stale_loses_its_weight_in_several_batches(cluster):
+    await cluster.feed(
+        SMALL, *(service(f"s{number}-of-large", 3, network="small-net") for number in range(MANY))
+    )
+    cluster.batches.clear()
+    cluster.importer.update_freshness(LARGE, time.time() + 60)
+    cluster.importer._peers[LARGE].last_heartbeat -= 60
+    await cluster.quiet()
+    assert list(map(len, cluster.batches)) == [GRADUAL_READERS.value, MANY - GRADUAL_READERS.value]
+    assert {workload.capacity for batch in cluster.batches for workload in batch.values()} == {1}

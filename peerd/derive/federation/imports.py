@@ -141,7 +141,8 @@ class Imports:
         self._received = imports
         self._own_templates = (TEMPLATE,) if settings.service_exports else ()
         self._links = Links(engine, gateways=gateways, views=views)
-        self._sources = engine.derive("sources of imports", gateways.remote, self._source, joined=(views,))
+        sources = engine.derive("sources of imports", gateways.remote, self._source, joined=(views,))
+        self._sources = engine.gradual("sources as imports see them", sources, _same_but_for_weight)
         self.table = engine.derive("imports", imports, self._import)
         self.diagnostics = self._links.diagnostics
 
@@ -232,7 +233,12 @@ def accept(source: Source, service: FederatedService, system_namespace: str) -> 
         )
     ):
         return None
-    return Import(source.origin, f"{service.namespace}/{service.global_host}", service)
+    return Import(source.origin, shared(f"{service.namespace}/{service.global_host}"), service)
+
+
+def _same_but_for_weight(old: Source, new: Source) -> bool:
+    origin = msgspec.structs.replace(old.origin, stale=new.origin.stale, share=new.origin.share)
+    return new == msgspec.structs.replace(old, origin=origin)
 
 
 def same_description(old: Import, new: Import) -> bool:

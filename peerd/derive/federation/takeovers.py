@@ -67,7 +67,7 @@ class Takeovers:
         """Return the policy for the local name of *service*, `<namespace>/<name>`."""
         decided = ctx.get(self._decided, service)
         if decided is None:
-            decided = ctx.get(self._usual, service.partition("/")[0])
+            decided = ctx.get(self._usual, shared(service.partition("/")[0]))
         return decided or _NO_TAKEOVER
 
     def to_record(self, engine: Engine, names: Collection[str, GlobalName]) -> Collection[str, Takeover]:

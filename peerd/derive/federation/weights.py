@@ -74,6 +74,10 @@ class RemoteCapacity:
                 yield imported.key, capacity(imported) * (WHOLE - imported.origin.share)
 
         self.fresh = engine.aggregate(f"fresh remote {name}", (imports,), fresh)
+        # Stale peers only ask whether there is any, so they do not follow each change of the sum.
+        self.any_fresh = engine.view(
+            f"any fresh remote {name}", self.fresh, lambda old, new: bool(old.amount) == bool(new.amount)
+        )
         self.reduced = engine.aggregate(f"{name} that is drained in part", (imports,), reduced)
         self.taken = engine.aggregate(f"{name} that draining takes away", (imports,), taken)
 
@@ -135,7 +139,7 @@ class Weights:
         return self._serves(ctx, imported.service.resource_name, imported.key, to_all=remote is self._remote)
 
     def _is_fresh(self, ctx: Context, key: str, remote: RemoteCapacity | None = None) -> bool:
-        fresh = ctx.get((remote or self._remote).fresh, key)
+        fresh = ctx.get((remote or self._remote).any_fresh, key)
         return fresh is not None and fresh.amount > 0
 
     def _serves(self, ctx: Context, service: str, key: str, *, to_all: bool = True) -> bool:

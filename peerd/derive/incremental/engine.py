@@ -19,8 +19,8 @@ compute their records by pure functions, and the engine remembers which records 
 The kinds of collection: `input`; `derive` (at most one record for each source record); `derive_many` (any
 number); `index` (records grouped by keys); `union`; `filter`; `view` (a part of each record); `memo` (a
 function whose results are kept while something depends on them); `aggregate` (sums: one change costs O(1),
-however many records there are). If a new record equals the old one, nothing that depends on it is derived
-again.
+however many records there are); `gradual` (spreads a large change over several batches). If a new record
+equals the old one, nothing that depends on it is derived again.
 
 Results do not depend on the order of changes. Dirty keys are kept in insertion order, so that equal histories
 give equal runs.
@@ -37,6 +37,7 @@ from peerd.derive.incremental.graph import (
     Derived,
     DerivedMany,
     Filter,
+    Gradual,
     Index,
     Input,
     Memo,
@@ -153,6 +154,10 @@ class Engine:
         """Show *source* to functions that do not read what *same_part*(old, new) leaves out."""
         return View(self, name, source, same_part)
 
+    def gradual(self, name: str, source: Collection[K, V], can_wait: Callable[[V, V], bool]) -> Gradual[K, V]:
+        """Show *source* to functions that may run in later batches if *can_wait*(old, new) is true."""
+        return Gradual(self, name, source, can_wait)
+
     def memo(self, name: str, function: Callable[[Context, K], V]) -> Memo[K, V]:
         """Make a memo: `context.ask(memo, argument)` returns `function(context, argument)`."""
         memo = Memo(self, name, function)
@@ -192,8 +197,8 @@ class Engine:
 
     @property
     def idle(self) -> bool:
-        """Whether nothing is queued and no batch is open."""
-        return self._steps is None and not self._queue
+        """Whether no batch is open, and none is needed."""
+        return self._steps is None and not self._queue and not any(self._dirty)
 
     def work(self, should_yield: Callable[[], bool] = lambda: False) -> bool:
         """Run the batch until it is done (True) or *should_yield* returns true (False; then call this again).

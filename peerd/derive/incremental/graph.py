@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, cast
 
 from peerd.derive.incremental.tables import K2, V2, Collection, Context, FlowError, K, Tracked, V
+from peerd.limits import GRADUAL_READERS, hit
 
 if TYPE_CHECKING:
     from peerd.derive.incremental.engine import Engine
@@ -240,6 +241,45 @@ class View(Collection[K, V]):
     def _changed(self, key: K, old: V | None, new: V | None) -> None:
         if old is None or new is None or not self._same_part(old, new):
             self._announce(key, old, new)
+
+
+class Gradual(View[K, V]):
+    """The records of another collection, each of which may have thousands of readers.
+
+    If `same_part(old, new)` is true, the change can wait: only a few readers run in each batch, so that other
+    changes are not delayed. Other changes run all readers at once.
+    """
+
+    def __init__(
+        self, engine: Engine, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]
+    ) -> None:
+        super().__init__(engine, name, source, same_part)
+        self._readers: dict[K, list[tuple[Collection[Any, Any], Any]] | None] = {}  # None: all must run
+
+    def _changed(self, key: K, old: V | None, new: V | None) -> None:
+        if old is None or new is None or not self._same_part(old, new):
+            self._announce(key, old, new)
+        else:
+            self._readers[key] = None
+            self.dirty[None] = None
+
+    def run(self, _key: Any) -> None:
+        """Mark some readers dirty, and stay dirty if more of them wait. Records take turns."""
+        room = GRADUAL_READERS.value
+        while room and self._readers:
+            key = next(iter(self._readers))
+            readers = self._readers.pop(key) or [
+                (dependent, reader) for dependent, edge in self._edges.items() for reader in edge.of(key)
+            ]
+            while room and readers:
+                dependent, reader = readers.pop()
+                dependent.dirty[reader] = None
+                room -= 1
+            if readers:
+                self._readers[key] = readers
+        if self._readers:
+            hit(GRADUAL_READERS)
+            self.dirty[None] = None
 
 
 class Filter(Collection[K, V]):

@@ -5,7 +5,7 @@ engine.py makes and runs the collections; its docstring explains each kind.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, ValuesView
+from collections.abc import Callable, Hashable, Iterable, ValuesView
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 if TYPE_CHECKING:
@@ -42,6 +42,11 @@ class _Edge:
             watchers[watcher] = None
         elif watchers is not watcher and watchers != watcher:
             self.watchers[key] = {watchers: None, watcher: None}
+
+    def of(self, key: Any) -> Iterable[Any]:
+        """Return the watchers of *key*."""
+        watchers = self.watchers.get(key, {})
+        return watchers if type(watchers) is dict else (watchers,)
 
     def forget(self, key: Any, watcher: Any) -> None:
         watchers = self.watchers[key]

@@ -38,6 +38,7 @@ class World:
     """A derivation that reads the clock *steps* times for a batch, and makes a workload of each change."""
 
     def __init__(self, steps=1):
+        self.idle = True
         self.steps = steps
         self.batches = []
         self.slices = 0

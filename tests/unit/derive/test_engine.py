@@ -5,6 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from peerd.derive.incremental.engine import Engine, FlowError, Total
+from peerd.limits import GRADUAL_READERS
 
 
 @pytest.fixture
@@ -30,6 +31,22 @@ def test_a_change_runs_only_functions_that_used_it(engine):
     assert run(engine, (pods, "p007", "n8")) == 1
     assert placed.values["p007"] == ("p007", None)
     assert run(engine, (nodes, "n7", "zone-b")) == 9, "p007 no longer looks at n7"
+
+
+def test_a_change_that_can_wait_reaches_all_readers_in_later_batches(engine):
+    few = GRADUAL_READERS.value
+    services, weights = engine.input("services"), engine.input("weights")
+    gradual = engine.gradual("gradual", weights, lambda old, new: new > old)
+    weighted = engine.derive("weighted", services, lambda ctx, key, peer: ctx.get(gradual, peer))
+    run(engine, *((services, n, "large") for n in range(3 * few)), (services, -1, "small"))
+    run(engine, (weights, "large", 1), (weights, "small", 1))
+    assert run(engine, (weights, "large", 2), (weights, "small", 3)) == few
+    run(engine, (weights, "large", 3))
+    assert weighted.values[-1] == 3, "the small one does not wait for the end of the large one"
+    while not engine.idle:
+        assert run(engine) <= few
+    assert set(weighted.values.values()) == {3}
+    assert run(engine, (weights, "large", 0)) == 3 * few, "this change cannot wait"
 
 
 def test_an_equal_result_runs_nothing_else(engine):

@@ -1,0 +1,105 @@
+"""One peer with 20,000 services: what its changes cost, and how long they delay the change of another peer.
+
+It runs peerd's derivation, store and allocator in this process. All bars are shares of the time that the
+import of these services needs in the same run.
+"""
+
+import asyncio
+import tempfile
+import time
+from collections.abc import Sequence
+from importlib import import_module
+from itertools import count
+from pathlib import Path
+
+import msgspec
+
+from bench.derive import put
+from bench.figures import Figures
+from peerd.app.allocator import DiskAllocator
+from peerd.app.parts import SystemClock
+from peerd.app.pipeline import Pipeline
+from peerd.app.run import freeze_objects
+from peerd.derive.addresses import choose_allocation
+from peerd.derive.world import World
+from peerd.limits import PEER_RESOURCES
+from peerd.model.changes import Change, ImportChange, PeerChange
+from peerd.model.federation import Freshness
+from peerd.model.kube.kinds import GATEWAY
+from peerd.model.mesh import Settings
+from peerd.model.resource import ADDRESS, AUTHORIZATION
+from peerd.peering.core.importer import IMPORT_BATCH, WITHDRAWAL_BATCH
+from peerd.publish.disk_allocations import DiskAllocations
+from peerd.publish.disk_takeovers import DiskTakeovers
+from peerd.state.keyed_log import Table
+from peerd.xds.core.store import ResourceStore
+
+peers = import_module("bench.global")  # its name is a keyword
+LARGE, SMALL = 0, 1
+_capacities = count(10)
+
+
+def imported(peer: int, number: int, healthy: int = 3) -> ImportChange:
+    service = peers.federated(peers.DISTINCT, peer, number, healthy=healthy)
+    return ImportChange(peers.key(peer), service.resource_name, service)
+
+
+async def cpu_of(pipeline: Pipeline, changes: Sequence[Change], batch: int) -> float:
+    """Return the seconds of processor time for *changes*, in batches as a link submits them."""
+    before = time.process_time()
+    for start in range(0, len(changes), batch):
+        pipeline.submit(changes[start : start + batch])
+        await pipeline.derived()
+    await pipeline.idle()
+    return time.process_time() - before
+
+
+async def delay_by(pipeline: Pipeline, change: Change) -> float:
+    """Return the seconds that a change of the small peer takes just after *change*."""
+    pipeline.submit([change])
+    await asyncio.sleep(0)
+    before = time.monotonic()
+    pipeline.submit([imported(SMALL, 0, next(_capacities))])
+    await pipeline.derived()
+    delay = time.monotonic() - before
+    await pipeline.idle()
+    return delay
+
+
+async def measure(figures: Figures, state: Path) -> None:
+    clock = SystemClock()
+    allocator = DiskAllocator(
+        DiskAllocations(Table(state / "allocations"), choose_allocation, clock),
+        DiskTakeovers(Table(state / "takeovers")),
+        retry=lambda: pipeline.submit(()),
+    )
+    store = ResourceStore((ADDRESS, AUTHORIZATION), "bench")
+    pipeline: Pipeline = Pipeline(World(Settings()), store, clock, allocator.record)
+    running = asyncio.create_task(pipeline.run())
+    for peer in (LARGE, SMALL):
+        pipeline.submit([put(GATEWAY, peers.gateway(peer)), PeerChange(peers.key(peer), peers.view(peer))])
+    services = [imported(LARGE, number) for number in range(PEER_RESOURCES.value)]
+    freeze_objects()
+    base = await cpu_of(pipeline, [imported(SMALL, 0), *services], IMPORT_BATCH)
+    figures.figure("import-cpu", base, "s")
+    figures.figure("resources", store.gathered, "resources", at_least=2 * len(services))
+
+    gateway = peers.gateway(LARGE)
+    drained = gateway.replace(b'"annotations":{', b'"annotations":{"solo.io/draining-weight":"50",')
+    stale = msgspec.structs.replace(peers.view(LARGE), freshness=Freshness.STALE)
+    for name, change, share in (
+        ("stale", PeerChange(peers.key(LARGE), stale), 0.02),
+        ("drained", put(GATEWAY, drained), 0.02),
+        ("other-address", put(GATEWAY, drained.replace(b"198.18.", b"198.19.")), 0.5),  # one batch (D3)
+    ):
+        figures.figure(f"delay-{name}", await delay_by(pipeline, change), "s", at_most=share * base)
+    removals = [msgspec.structs.replace(each, service=None) for each in services]
+    figures.figure("withdrawal-cpu", await cpu_of(pipeline, removals, WITHDRAWAL_BATCH), "s", at_most=base)
+    running.cancel()
+
+
+def main() -> int:
+    figures = Figures("large-peer")
+    with tempfile.TemporaryDirectory() as folder:
+        asyncio.run(measure(figures, Path(folder)))
+    return figures.finish()
