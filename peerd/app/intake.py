@@ -19,14 +19,19 @@ class Intake:
     def __init__(self, problems: Problems) -> None:
         self._problems = problems
         self.followers: list[Follower] = []
-        """Derivation is the last one, since it asks some of the others."""
+        """They receive no Pods, which most changes are about."""
+        self.pod_followers: list[Follower] = []
+        """They receive all changes. Derivation is the last one, since it asks some of the others."""
         self.generated_followers: list[Callable[[Sequence[GeneratedChange]], None]] = []
         """They receive the objects that peerd generated (decision D5)."""
         self.complete = asyncio.Event()
         """Set when the source has applied all objects of the start."""
 
     def apply(self, changes: Sequence[ObjectChange]) -> None:
-        for follower in self.followers:
+        if others := [change for change in changes if change.kind != "Pod"]:
+            for follower in self.followers:
+                follower(others)
+        for follower in self.pod_followers:
             follower(changes)
 
     def apply_generated(self, changes: Sequence[GeneratedChange]) -> None:

@@ -43,11 +43,8 @@ class Network(Protocol):
 class SystemClock:
     """The clocks of this machine."""
 
-    def time(self) -> float:
-        return time()
-
-    def monotonic(self) -> float:
-        return monotonic()
+    time = staticmethod(time)
+    monotonic = staticmethod(monotonic)
 
 
 class SystemNetwork:

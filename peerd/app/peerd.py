@@ -326,10 +326,8 @@ class Peerd:
         """Connect the source with all parts that need objects. Derivation is the last one."""
         followers = self.objects.followers
         followers += [
-            self.identity.pods.apply,
             self.identity.machines.apply,
             self.identity.other_roots.apply,
-            self.gateways.places.apply,
             self.gateways.revocations.apply,
         ]
         if self._parts.kube is not None:
@@ -342,7 +340,7 @@ class Peerd:
             followers.append(self._links.follow)
         removed_peers = self.federation.removed_peers(self.pipeline.submit)
         self._run(removed_peers.run())
-        followers.append(removed_peers)
+        self.objects.pod_followers += [self.identity.pods.apply, self.gateways.places.apply, removed_peers]
         if self._links is not None:
             self._links.restore()
 

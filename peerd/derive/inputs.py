@@ -57,7 +57,7 @@ from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.record import shared
 
-_RECENT_PODS = 1000
+_RECENT_PODS = 4096
 
 # What the engine stores: an input, a key, and the record (None deletes it).
 _Put = tuple[Input[Any, Any], Any, Any]
@@ -69,9 +69,8 @@ class Inputs:
     def __init__(self, engine: Engine, settings: Settings) -> None:
         self._settings = settings
         self._shapes: dict[PodShape, PodShape] = {}
-        # The last shapes by the identity of the parts of a Pod that they come from. It keeps these parts, so
-        # that nothing else can have the same identity.
-        self._by_parts: dict[tuple[int, ...], tuple[PodShape, tuple[object, ...]]] = {}
+        # The last shapes with the parts that they come from, by the identity of the labels: Pods share these.
+        self._by_parts: dict[int, tuple[PodShape, tuple[object, ...]]] = {}
         self._mesh_configs: dict[str, ParsedMesh] = {}
         self.config_maps: Input[str, ParsedMesh] = engine.input("mesh config maps")
         self.namespaces: Input[str, NamespaceFacts] = engine.input("namespaces")
@@ -118,11 +117,13 @@ class Inputs:
         """Yield what the engine has to store for *changes*."""
         for change in changes:
             if isinstance(change, ObjectChange):
-                if has_valid_name(change.kind, change.key):
-                    yield from self._object(change.kind, change.key, change.object)
-                else:
+                if not has_valid_name(change.kind, change.key):
                     problem = None if change.object is None else (invalid_name(change.kind, change.key),)
                     yield self.problems, f"{change.kind}/{change.key}", problem
+                elif change.kind == "Pod":
+                    yield from self._pod(change.key, change.object)
+                else:
+                    yield from self._object(change.kind, change.key, change.object)
             elif isinstance(change, ImportChange):
                 yield self.imports, (shared(str(change.peer)), change.name), change.service
             elif isinstance(change, ImportedWorkloadChange):
@@ -138,15 +139,16 @@ class Inputs:
             elif isinstance(change, AllocationChange):
                 yield from self._allocation(change.host, change.allocation)
 
+    def _pod(self, key: ObjectKey, pod: KubeObject | None) -> tuple[_Put, ...]:
+        uid = pod_uid(self._settings.cluster_id, key.namespace, key.name)
+        facts, problems = pod_facts(pod, self._shape) if isinstance(pod, Pod) else (None, ())
+        if problems or uid in self.problems.values:
+            return (self.pods, uid, facts), (self.problems, uid, problems or None)
+        return ((self.pods, uid, facts),)
+
     def _object(self, kind: str, key: ObjectKey, obj: KubeObject | None) -> Iterator[_Put]:
         name = str(key)
         match kind:
-            case "Pod":
-                uid = pod_uid(self._settings.cluster_id, key.namespace, key.name)
-                facts, problems = pod_facts(obj, self._shape) if isinstance(obj, Pod) else (None, ())
-                yield self.pods, uid, facts
-                if problems or uid in self.problems.values:
-                    yield self.problems, uid, problems or None
             case "Node":
                 node = obj if isinstance(obj, Node) else None
                 yield self.localities, key.name, None if node is None else node_locality(node)
@@ -183,10 +185,10 @@ class Inputs:
 
     def _shape(self, pod: Pod) -> PodShape:
         """Return the shape of a Pod; all similar Pods share one copy."""
-        parts = (pod.metadata.namespace, pod.metadata.labels, pod.spec.containers, pod.spec.init_containers)
-        identity = tuple(map(id, parts))
+        parts = (pod.metadata.labels, pod.metadata.namespace, pod.spec.containers, pod.spec.init_containers)
+        identity = id(pod.metadata.labels)
         known = self._by_parts.get(identity)
-        if known is not None:
+        if known is not None and known[1] == parts:
             return known[0]
         shape = pod_shape(pod)
         if len(self._shapes) >= POD_SHAPES.value:

@@ -44,13 +44,9 @@ from peerd.derive.local.workload_entries import WorkloadEntries
 from peerd.derive.policy.policies import Policies
 from peerd.derive.problems import fault, keyed
 from peerd.model.address import Workload
-from peerd.model.changes import (
-    Change,
-)
+from peerd.model.changes import Change
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import (
-    FederatedName,
-)
+from peerd.model.federation import FederatedName
 from peerd.model.generated import Generate, Generated
 from peerd.model.mesh import Settings
 
@@ -249,9 +245,9 @@ class World:
             gateways=gateways,
             weights=weights,
             imported=inputs.imported_workloads,
-            workloads=self.local_workloads,
+            own=own_addresses,
+            slices=slices.wire,
             entries=(workloads.first, entries.first),
-            node_ips=inputs.node_ips,
             allocated=inputs.allocated,
         )
         own = GatewayConfig(

@@ -1,6 +1,5 @@
 """Who may have a certificate for which identity (wire-contract §5.4)."""
 
-from collections import Counter
 from collections.abc import Collection, Iterable
 
 from peerd.model.changes import Change, ObjectChange
@@ -28,7 +27,7 @@ class PodIndex:
     def __init__(self) -> None:
         self.synced = False
         self._pods: dict[ObjectKey, PodFacts] = {}
-        self._running: Counter[tuple[str, str, str]] = Counter()
+        self._running: dict[tuple[str, str, str], int] = {}
 
     def apply(self, changes: Iterable[Change]) -> None:
         """Apply changes of Pods, and ignore all others."""
@@ -54,7 +53,8 @@ class PodIndex:
         if facts is not None:
             self._pods[key] = facts
             if not facts.failed:
-                self._running[facts.node, key.namespace, facts.service_account] += 1
+                place = (facts.node, key.namespace, facts.service_account)
+                self._running[place] = self._running.get(place, 0) + 1
 
 
 def _facts(pod: Pod) -> PodFacts:

@@ -65,6 +65,8 @@ class KnownObjects:
     def missing(self) -> list[ObjectKey]:
         """Known objects that are not in the list so far."""
         listed = self._listed if self._listed is not None else self._numbers.keys()
+        if len(listed) == len(self._numbers):  # every listed object is known
+            return []
         return [key for key in self._numbers if key not in listed]
 
     def end_list(self, version: str) -> None:

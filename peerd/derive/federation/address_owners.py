@@ -9,14 +9,12 @@ from heapq import nsmallest
 
 from peerd.derive.federation.gateways import NetworkGateways
 from peerd.derive.federation.global_services import GlobalServices
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import Mesh
+from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.model.address import NetworkAddress, Workload
 from peerd.model.federation import NetworkGateway
 from peerd.model.record import Record
-
-ENTRY = "/networking.istio.io/"
-"""Part of the uid of a workload that comes from a WorkloadEntry or ServiceEntry."""
 
 
 class Claimant(Record, frozen=True, order=True):
@@ -48,20 +46,16 @@ class AddressOwners:
         global_services: GlobalServices,
         gateways: NetworkGateways,
         candidates: Collection[tuple[str, str], Candidate],
-        workloads: tuple[Collection[str, Workload], ...],
+        own: OwnAddresses,
+        slices: Collection[str, Workload],
         entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
-        node_ips: Input[str, tuple[bytes, ...]],
         allocated: Collection[bytes, str],
     ) -> None:
         self._entries = entries
         self._mesh = mesh
         self._services = global_services.by_address
-        self._workloads = engine.index(
-            "local workloads by address",
-            workloads,
-            lambda _uid, workload: () if ENTRY in workload.uid else workload.addresses,
-        )
-        self._nodes = engine.index("nodes by address", node_ips, lambda _name, ips: ips)
+        self._own = own
+        self._slices = engine.index("slice workloads by address", slices, lambda _uid, each: each.addresses)
         self._allocated = allocated
         self._gateways = engine.index("configured gateways by address", gateways.table, _configured)
         # Sums, because thousands of endpoints may have one address: each change then costs the same.
@@ -85,8 +79,8 @@ class AddressOwners:
         entries = (ctx.get(first, address) for first in self._entries)
         return bool(
             any(entry is not None and entry[0] < claimant.created for entry in entries)
-            or any(workload.network == address.network for workload in ctx.find(self._workloads, ip))
-            or (is_on_our_network and ctx.find(self._nodes, ip))
+            or any(workload.network == address.network for workload in ctx.find(self._slices, ip))
+            or (is_on_our_network and (ctx.find(self._own.pods, ip) or ctx.find(self._own.nodes, ip)))
             or ctx.find(self._services, address)
             or (is_on_our_network and ctx.get(self._allocated, ip) is not None)
             or ctx.find(self._gateways, address)

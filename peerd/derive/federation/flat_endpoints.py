@@ -18,6 +18,7 @@ from peerd.derive.federation.remote_endpoints import fill_locality
 from peerd.derive.federation.weights import Weight, Weights
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
+from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.problems import keyed, warning
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
@@ -40,9 +41,9 @@ class FlatEndpoints:
         gateways: NetworkGateways,
         weights: Weights,
         imported: Input[tuple[str, str], Workload],
-        workloads: tuple[Collection[str, Workload], ...],
+        own: OwnAddresses,
+        slices: Collection[str, Workload],
         entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
-        node_ips: Input[str, tuple[bytes, ...]],
         allocated: Collection[bytes, str],
     ) -> None:
         self._global_services = global_services
@@ -56,9 +57,9 @@ class FlatEndpoints:
             global_services=global_services,
             gateways=gateways,
             candidates=candidates,
-            workloads=workloads,
+            own=own,
+            slices=slices,
             entries=entries,
-            node_ips=node_ips,
             allocated=allocated,
         )
         self.gateways = engine.derive_many("gateway workloads", gateways.table, self._gateway)

@@ -203,12 +203,12 @@ class Engine:
     def work(self, should_yield: Callable[[], bool] = lambda: False) -> bool:
         """Run the batch until it is done (True) or *should_yield* returns true (False; then call this again).
 
-        *should_yield* is called after every fourth step. A step takes microseconds.
+        *should_yield* is called after every eighth step. A step takes microseconds.
         """
         if self._steps is None:
             queue, self._queue, self._finished = self._queue, [], False
             self._steps = self._run(queue)
-        for _ in islice(self._steps, 0, None, 4):
+        for _ in islice(self._steps, 0, None, 8):
             if should_yield():
                 return False
         self._finished = True

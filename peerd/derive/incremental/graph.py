@@ -330,7 +330,10 @@ class Memo(Tracked[K, V]):
 
     def _evaluate(self, argument: K) -> V:
         # A memo may ask only memos made before it, never itself, so its one context is free here.
-        return cast("V", self._call(argument, self._function, argument))
+        try:
+            return self._function(self._begin(argument), argument)
+        finally:
+            self._remember(argument)
 
     def unwatched(self, key: K) -> None:
         """Check after the batch whether *key* is still needed."""

@@ -189,29 +189,28 @@ class Tracked(Collection[K, V]):
         self._lookups: dict[Any, _Lookups] = {}
         self._context = Context(self)
 
-    def _call(self, key: Any, function: Callable[..., Any], *arguments: Any) -> Any:
-        """Call `function(context, *arguments)`, and store what it read as the look-ups of *key*.
+    def _begin(self, key: Any) -> Context:
+        """Return the context for a run of *key*.
 
-        This also happens if it raises, so that it is called again when something that it read changes.
+        Call `_remember` after the run, also after an exception: it must run again when its inputs change.
         """
         context = self._context
         context._key, context._lookups = key, []  # noqa: SLF001 - a context belongs to its collection
         self.engine.runs += 1
-        try:
-            return function(context, *arguments)
-        finally:
-            self._remember(key, tuple(context._lookups))  # noqa: SLF001
+        return context
 
     def _guarded(self, key: Any, function: Callable[..., Any], record: Any, nothing: Any) -> Any:
-        """Like `_call`, but an exception becomes a fault of this key alone, and the result is *nothing*."""
+        """Run *function*. An exception becomes a fault of this key alone, and the result is *nothing*."""
         faults = self.engine.faults
         try:
-            result = self._call(key, function, key, record)
+            result = function(self._begin(key), key, record)
         except FlowError:
             raise
         except Exception as problem:  # noqa: BLE001 - one object must not stop the world
             faults[self.name, key] = problem
             return nothing
+        finally:
+            self._remember(key)
         if faults:
             faults.pop((self.name, key), None)
         return result
@@ -221,13 +220,14 @@ class Tracked(Collection[K, V]):
         self._forget(key)
         self.engine.faults.pop((self.name, key), None)
 
-    def _remember(self, key: Any, lookups: _Lookups) -> None:
-        before = self._lookups.get(key, ())
+    def _remember(self, key: Any) -> None:
+        """Store what the last run read as the look-ups of *key*."""
+        before, lookups = self._lookups.get(key, ()), tuple(self._context._lookups)  # noqa: SLF001
         if before == lookups:
             return
         pairs = iter(lookups)  # without copies: most keys are new
-        for edge, looked_at in zip(pairs, pairs, strict=True):
-            edge.add(looked_at, key)
+        for edge in pairs:
+            edge.add(next(pairs), key)
         if lookups:
             self._lookups[key] = lookups
         else:

@@ -54,7 +54,9 @@ class Claims:
         self._gateways = engine.index("gateways by address", gateways, _gateway_place)
         machines = engine.index("WorkloadEntries by address", workload_entries, _places)
         self._machines = engine.derive("first WorkloadEntries by address", machines, _first_two)
-        used = engine.aggregate("used prefixes", (pods, node_ips), _prefixes)
+        # In two steps: most Pods change only one sum.
+        longest = engine.aggregate("longest used prefixes", (pods, node_ips), _longest_prefixes)
+        used = engine.aggregate("used prefixes", (longest,), _prefixes)
         self._used = engine.derive("prefixes in use", used, _is_used)
 
     def is_operators(self, ctx: Context, namespace: str) -> bool:
@@ -162,12 +164,13 @@ def _first_two(_ctx: Context, _place: bytes, group: tuple[WorkloadEntry, ...]) -
     return tuple((created, namespace) for namespace, created in list(oldest.items())[:2])
 
 
-def _prefixes(_key: str, owner: "PodFacts | tuple[bytes, ...]") -> Iterable[tuple[bytes, int]]:
-    return [
-        (address[:length], 1)
-        for address in (owner if isinstance(owner, tuple) else owner.addresses)
-        for length in _PREFIXES.get(len(address), ())
-    ]
+def _longest_prefixes(_key: str, owner: "PodFacts | tuple[bytes, ...]") -> Iterable[tuple[bytes, int]]:
+    addresses = owner if isinstance(owner, tuple) else owner.addresses
+    return [(address[: _PREFIXES[len(address)][-1]], 1) for address in addresses]
+
+
+def _prefixes(longest: bytes, _total: Total) -> Iterable[tuple[bytes, int]]:
+    return [(longest[:length], 1) for length in _PREFIXES[4 if len(longest) < 4 else 16]]
 
 
 def _is_used(_ctx: Context, prefix: bytes, total: Total) -> bytes | None:

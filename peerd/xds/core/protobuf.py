@@ -127,14 +127,19 @@ def version_of(payload: bytes) -> str:
 
 def frame(name: str, version: str, header: bytes, payload: bytes) -> bytes:
     """Encode a resource as field 2 of a DeltaDiscoveryResponse. *header* is the type (`any_header`)."""
-    name_bytes = name.encode()
-    version_bytes = version.encode()
-    value = _VALUE + varint(len(payload))
-    any_length = len(header) + len(value) + len(payload)
-    start = _VERSION + varint(len(version_bytes)) + version_bytes + _RESOURCE + varint(any_length)
-    end = _NAME + varint(len(name_bytes)) + name_bytes
-    length = varint(len(start) + any_length + len(end))
-    return b"".join((_RESOURCES, length, start, header, value, payload, end))
+    name_bytes, version_bytes = name.encode(), version.encode()
+    first, second, third = _between(header, len(version_bytes), len(payload), len(name_bytes))
+    return b"".join((first, version_bytes, second, payload, third, name_bytes))
+
+
+@lru_cache(maxsize=1 << 12)
+def _between(header: bytes, version: int, payload: int, name: int) -> tuple[bytes, bytes, bytes]:
+    """Return the bytes of a frame before its version, its payload and its name, which have these lengths."""
+    value = header + _VALUE + varint(payload)
+    first = _VERSION + varint(version)
+    second = _RESOURCE + varint(len(value) + payload) + value
+    third = _NAME + varint(name)
+    return _RESOURCES + varint(len(first + second + third) + version + payload + name) + first, second, third
 
 
 def decode_frame(data: bytes) -> DecodedFrame:

@@ -168,7 +168,8 @@ class ResourceStore:
         committed, closing = self._committed[url], self._closing[url]
         if resource is not None:
             collection.index(resource)
-        collection.unindex(staged.get(name), resource, committed.get(name), closing.get(name))
+        if name in staged:
+            collection.unindex(staged[name], resource, committed.get(name), closing.get(name))
         gathered = name in committed or name in closing
         if resource is not None and not gathered and collection.holds(resource):
             staged.pop(name, None)  # already published: undo a staged change, if there is one
