@@ -21,6 +21,7 @@ from peerd.limits import API_ANSWER_BYTES, API_LINE_BYTES, hit
 
 _RELOAD_SECONDS = 1.0  # credentials that were read less long ago are not read again
 _CONNECT_SECONDS = 10.0
+_BUFFER_BYTES = 64 << 10  # the library's 2 MiB do not fit into the processor's cache
 _PODS = "/api/v1/pods"
 _HEADERS = {
     "Accept": "application/json",
@@ -309,7 +310,13 @@ class HttpTransport:
 
         async def send() -> aiohttp.ClientResponse:
             return await self._credentials.request(
-                method, path, params=query, headers=headers, data=body or None, timeout=limits
+                method,
+                path,
+                params=query,
+                headers=headers,
+                data=body or None,
+                timeout=limits,
+                read_bufsize=_BUFFER_BYTES,
             )
 
         try:
