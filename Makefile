@@ -7,8 +7,8 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 DEMO_STAMP := $(VENV)/.demo-installed
 PIP := $(BIN)/python -m pip install --disable-pip-version-check --progress-bar off
-# Three for two cores, because tests of whole clusters wait a lot.
-WORKERS ?= 3
+# Four for two cores, because tests of whole clusters wait a lot.
+WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -77,7 +77,7 @@ unit: $(STAMP)
 TESTED_SEEDS := 150
 TESTED_FROM := 20261121
 simulation: $(STAMP)
-	nice $(BIN)/python -m tests.simulation.simulate --seeds $(TESTED_SEEDS) --from $(TESTED_FROM) --workers $(WORKERS) --complete
+	nice $(BIN)/python -m tests.simulation.simulate --seeds $(TESTED_SEEDS) --from $(TESTED_FROM) --workers 2 --complete
 
 SEEDS ?= 100
 FROM ?= 0
