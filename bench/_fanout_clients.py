@@ -26,7 +26,7 @@ class Client:
         self.first: set[str] = set()
 
     async def run(self, versions: list[bytes]) -> None:
-        stream = await self._channel.open(DELTA_METHOD)
+        stream = await self._channel.open(DELTA_METHOD, self._load.metadata)
         for type_url in (ADDRESS, AUTHORIZATION):
             request = discovery.DeltaDiscoveryRequest(type_url=type_url)
             request.node.id = NODE_ID
@@ -66,6 +66,7 @@ class Load:
 
     def __init__(self, roots: bytes) -> None:
         self._roots = roots
+        self.metadata: dict[str, str] = {}
         self._channels: list[GrpcChannel] = []
         self._tasks: list[asyncio.Task[None]] = []
         self.ages: list[float] = []
@@ -101,13 +102,12 @@ class Load:
         self._ready, self._wanted, self._first_bytes = 0, count, 0
         self._all_ready.clear()
         versions = (self.versions or []) if command.get("resume") else []
+        self.metadata = command.get("metadata", {})
         start = time.monotonic()
         batch = command.get("batch", count)
         for begin in range(0, count, batch):
             for _ in range(begin, min(count, begin + batch)):
-                channel = GrpcChannel(
-                    address, roots=self._roots or None, server_name="istiod.istio-system.svc"
-                )
+                channel = GrpcChannel(address, roots=self._roots, server_name="istiod.istio-system.svc")
                 self._channels.append(channel)
                 self._tasks.append(asyncio.ensure_future(self._run(Client(self, channel), versions)))
             while self._ready < min(count, begin + batch):  # noqa: ASYNC110 (one counter, many steps)

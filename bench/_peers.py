@@ -192,6 +192,7 @@ class Peers:
                 asyncio.ensure_future(self._follow(stream, session)),
                 asyncio.ensure_future(self._beat(beats)),
             ]
+        gc.freeze()
 
     @staticmethod
     async def _follow(stream: ClientStream, session: PeerSession) -> None:

@@ -1,19 +1,21 @@
 """One peerd with everything it is made for: 50,000 Pods, 1,000 ztunnels, 1,999 peers with 100 services each.
 
-One service of a peer changes each second. Measured are the time until a ztunnel here knows it, peerd's share
-of a core, and the longest time for which its event loop answered nobody. The 100 names are the same in all
-peers. Other sizes: `python -m bench.all_at_once 1000 20 10` for so many Pods, ztunnels and peers.
+Each peer has a link in both directions, and the 100 names are the same in all peers. One service of a peer
+changes each second. Measured are the time until the last ztunnel knows it, peerd's share of a core, and the
+longest time for which its event loop answered nobody. All other ztunnels use TLS. Other sizes:
+`python -m bench.all_at_once 1000 20 10` for so many Pods, ztunnels and peers.
 """
 
 import asyncio
+import gc
 import http.client
 import json
 import os
-import subprocess
 import sys
 import tempfile
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from bench import _kube_cluster as cluster
@@ -22,6 +24,7 @@ from bench._processes import Helper
 from bench.figures import Figures
 from bench.peering import GATEWAY, SEED, SERVICES, Latencies, resident, serve
 from bench.startup import cpu_seconds, free_ports, make_cas, wait_ready
+from peerd.identity.local_tokens import make_issuer, service_account_token
 
 ZTUNNELS, PEERS = 1_000, 1_999
 CHANGES = 120  # one a second
@@ -66,49 +69,47 @@ def write_cluster(source: Path, pods: int) -> None:
         os.utime(path, (0, 1))  # it rested long ago: no wait for a writer
 
 
-async def measure(
-    figures: Figures,
-    process: subprocess.Popen[bytes],
-    ports: tuple[int, int],
-    peers: Helper,
-    sizes: tuple[int, int],
-) -> None:
-    """Connect the ztunnels, then change one service a second.
-
-    *ports* are those of HTTP and of plaintext xDS, *sizes* the numbers of workloads and ztunnels.
-    """
-    (web, plain), (workloads, ztunnels) = ports, sizes
-    ztunnel = Latencies(plain)
+async def synced(port: int, workloads: int) -> tuple[Latencies, asyncio.Future[None]]:
+    """Return a ztunnel once it has so many workloads, and its task."""
+    ztunnel = Latencies(port)
     following = asyncio.ensure_future(ztunnel.run())
     await ztunnel.until(workloads, 900, following)
-    with tempfile.TemporaryDirectory() as folder:
-        (Path(folder) / "roots.pem").touch()  # without roots, in plaintext
-        others = Helper("bench._fanout_clients", folder, nice=10)
-        try:
-            target = f"127.0.0.1:{plain}"
-            await asyncio.to_thread(others.ask, "connect", address=target, count=1)  # learns the versions
-            await asyncio.to_thread(
-                others.ask, "connect", address=target, count=ztunnels - 2, batch=_BATCH, resume=True
-            )
-            await asyncio.sleep(10)
-            figures.begin()
-            holds, before, began = Holds(web), cpu_seconds(process.pid), time.monotonic()
-            holds.start()
-            told = await asyncio.to_thread(peers.ask, "change", rate=1, seconds=CHANGES, seed=SEED)
-            await asyncio.sleep(2)
-            holds.stop()
-            used = (cpu_seconds(process.pid) - before) / (time.monotonic() - began)
-        finally:
-            others.stop()
-    took = ztunnel.milliseconds(told["sent"])
-    figures.figure("changes-seen", len(took) / len(told["sent"]) * 100, "%", at_least=100.0)
+    return ztunnel, following
+
+
+async def measure(
+    figures: Figures,
+    pid: int,
+    peers: Helper,
+    *,
+    web: int,
+    plain: int,
+    workloads: int,
+    connect_others: Callable[[], None],
+) -> None:
+    """Connect the ztunnels, then change one service a second. *web* and *plain* are peerd's ports."""
+    _, first = await synced(plain, workloads)
+    await asyncio.to_thread(connect_others)
+    ztunnel, last = await synced(plain, workloads)  # the newest stream gets each change last
+    gc.freeze()  # or this process delays what it measures
+    await asyncio.sleep(10)
+    figures.begin()
+    holds, before, began = Holds(web), cpu_seconds(pid), time.monotonic()
+    holds.start()
+    sent = (await asyncio.to_thread(peers.ask, "change", rate=1, seconds=CHANGES, seed=SEED))["sent"]
+    await asyncio.sleep(2)
+    holds.stop()
+    used = (cpu_seconds(pid) - before) / (time.monotonic() - began)
+    took = ztunnel.milliseconds(sent)
+    figures.figure("changes-seen", len(took) / len(sent) * 100, "%", at_least=100.0)
     figures.quantile("change-p50", took, 0.5, "ms")
     figures.quantile("change-p99", took, 0.99, "ms", within=100.0)
     figures.figure("cpu", used * 100, "%core", within=30.0)
     figures.quantile("longest-hold", holds.milliseconds, 1.0, "ms", within=50.0)
-    figures.figure("rss", resident(process.pid), "MiB")
-    following.cancel()
-    await asyncio.gather(following, return_exceptions=True)
+    figures.figure("rss", resident(pid), "MiB")
+    first.cancel()
+    last.cancel()
+    await asyncio.gather(first, last, return_exceptions=True)
 
 
 def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS) -> int:
@@ -118,7 +119,19 @@ def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS)
         root = Path(folder)
         make_cas(root)
         write_cluster(root / "manifests-all", pods)
-        helper = Helper("bench._peers")
+        issuer = make_issuer()
+        (root / "jwks.json").write_bytes(issuer.jwks)
+        os.environ["PEERD_JWKS_FILE"] = str(root / "jwks.json")
+        (root / "roots.pem").symlink_to(root / "certs" / "bench" / "root-cert.pem")
+        helper, others = Helper("bench._peers"), Helper("bench._fanout_clients", folder, nice=10)
+
+        def connect_others() -> None:
+            helper.ask("dial", root=str(root / "certs"), peers=peers, port=peer)
+            token = service_account_token(issuer, "istio-system", "ztunnel", time.time())
+            options = {"address": f"127.0.0.1:{xds}", "metadata": {"authorization": f"Bearer {token}"}}
+            others.ask("connect", count=1, **options)  # it learns the versions
+            others.ask("connect", count=ztunnels - 3, batch=_BATCH, resume=True, **options)
+
         process = None
         try:
             helper.ask("serve", root=str(root / "certs"), peers=peers, names=SERVICES, distinct=False)
@@ -126,12 +139,23 @@ def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS)
             xds, peer, web, plain = free_ports(4)
             process = serve(root, links, "all", (xds, peer, web, plain))
             wait_ready(process, web, 600.0)
-            asyncio.run(measure(figures, process, (web, plain), helper, (pods + peers * SERVICES, ztunnels)))
+            asyncio.run(
+                measure(
+                    figures,
+                    process.pid,
+                    helper,
+                    web=web,
+                    plain=plain,
+                    workloads=pods + peers * SERVICES,
+                    connect_others=connect_others,
+                )
+            )
         finally:
             if process is not None:
                 process.kill()
                 process.wait()
             helper.stop()
+            others.stop()
     return figures.finish()
 
 

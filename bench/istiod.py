@@ -24,23 +24,23 @@ from bench.startup import cpu_seconds, free_ports, make_cas
 from tests.support import rbac
 from tests.support.apiserver import ApiServer
 
-ROUNDS = 2  # with 50,000 Pods, each takes three minutes
+STARTS = 5
 FEW, MANY = 20, 1_000  # ztunnels
 SLOW, FAST = 20, 100  # changed Pods in a round: one a second, ten a second
 MESH = "rootNamespace: istio-system\ntrustDomain: cluster.local\n"
 _ALONE = "PEERD_BENCH_ALONE"
 
-Found = dict[str, list[float]]
+Samples = dict[str, list[float]]
 ROWS = {
-    "change": (0.5, "ms"),  # until one of few ztunnels knows a changed Pod: one a second, median
-    "change-fast": (0.99, "ms"),  # ten a second, 99th percentile
-    "change-many": (0.5, "ms"),  # one a second, each of many ztunnels, over TLS
-    "message-cpu": (0.5, "us"),  # processor time of each of these messages
-    "ready": (0.5, "s"),  # cold start until ready
-    "ready-cpu": (0.5, "s"),  # processor time of it
-    "memory": (0.5, "MiB"),  # after the first ztunnel
+    "change": (0.5, "ms", 0.15),  # until one of few ztunnels knows a changed Pod: one a second, median
+    "change-fast": (0.99, "ms", 0.01),  # ten a second, 99th percentile
+    "change-many": (0.5, "ms", 0.4),  # one a second, each of many ztunnels, over TLS
+    "message-cpu": (0.5, "us", 0.6),  # processor time of each of these messages
+    "ready": (0.5, "s", 0.4),  # cold start until ready
+    "ready-cpu": (0.5, "s", 0.3),  # processor time of it
+    "memory": (0.5, "MiB", 0.2),  # after the first ztunnel
 }
-"""What is compared: the quantile of all samples, and their unit."""
+"""What is compared: the quantile of all samples, their unit, and the greatest share of istiod's."""
 
 
 class Comparison:
@@ -54,30 +54,35 @@ class Comparison:
         self._token = server.token("istio-system", "ztunnel", audiences=["istio-ca"])
         self._states = count()
         self._changed = 0
-        self.found: dict[str, Found] = {name: {row: [] for row in ROWS} for name in ("peerd", "istiod")}
+        self.samples: dict[str, Samples] = {name: {row: [] for row in ROWS} for name in ("peerd", "istiod")}
 
     async def turn(self, name: str, pods: int, ztunnels: int = 0) -> None:
         """Run one of them with few ztunnels, or with many."""
-        found = self.found[name]
+        rows = self.samples[name]
         running = await asyncio.to_thread(self._start, name)
         try:
             if ztunnels:
-                await self._many(running, found, pods, ztunnels)
+                await self._many(running, rows, pods, ztunnels)
             else:
-                await self._few(running, found, pods)
+                await self._few(running, rows, pods)
         finally:
             await asyncio.to_thread(running.stop)
-        last = {row: round(samples[-1], 2) for row, samples in found.items() if samples}
+        last = {row: round(samples[-1], 2) for row, samples in rows.items() if samples}
         print(f"{name}, {pods} Pods: {last}", flush=True)
+
+    def cold_start(self, name: str) -> None:
+        running = self._start(name)
+        running.stop()
+        self.samples[name]["ready"].append(running.ready_seconds)
+        self.samples[name]["ready-cpu"].append(running.ready_cpu)
+        print(f"{name}: ready after {running.ready_seconds:.1f} s, CPU {running.ready_cpu:.1f} s", flush=True)
 
     def _start(self, name: str) -> Running:
         if name == "peerd":
             return run_peerd(self._root, self._peerd, next(self._states))
         return run_istiod(self._program, self._root, self._admin)
 
-    async def _few(self, running: Running, found: Found, pods: int) -> None:
-        found["ready"].append(running.ready_seconds)
-        found["ready-cpu"].append(running.ready_cpu)
+    async def _few(self, running: Running, rows: Samples, pods: int) -> None:
         with contextlib.ExitStack() as stack:
             ztunnels = [Arrivals(running.plain) for _ in range(FEW)]
             for ztunnel in ztunnels:
@@ -86,13 +91,13 @@ class Comparison:
                     await ztunnel.first.wait()
                 if ztunnel is ztunnels[0]:
                     await asyncio.sleep(2)
-                    found["memory"].append(running.mib("VmRSS"))
+                    rows["memory"].append(running.mib("VmRSS"))
             await asyncio.sleep(5)
             size = (pods, min(cluster.SERVICES, pods))
             for row, number, rate in (("change", SLOW, 1.0), ("change-fast", FAST, 10.0)):
-                found[row] += await changes(self._api, ztunnels[0], self._next(number), rate, size)
+                rows[row] += await changes(self._api, ztunnels[0], self._next(number), rate, size)
 
-    async def _many(self, running: Running, found: Found, pods: int, ztunnels: int) -> None:
+    async def _many(self, running: Running, rows: Samples, pods: int, ztunnels: int) -> None:
         load = Helper("bench._tls_ztunnels", str(self._root / "certs" / "bench" / "root-cert.pem"))
         try:
             options = {"port": running.tls, "count": ztunnels, "token": self._token}
@@ -110,8 +115,8 @@ class Comparison:
             load.stop()
         took = [(each - written[name]) * 1000 for name in written for each in arrived.get(name, ())]
         print(f"{len(took)} messages about {SLOW} changes came to {ztunnels} ztunnels", flush=True)
-        found["change-many"] += took
-        found["message-cpu"].append(used / len(took) * 1e6)
+        rows["change-many"] += took
+        rows["message-cpu"].append(used / len(took) * 1e6)
 
     def _next(self, number: int) -> range:
         self._changed += number
@@ -138,7 +143,7 @@ def run_istiod(program: str, root: Path, kubeconfig: Path) -> Running:
     return Running(command, web, plain, tls, {**os.environ, **environment})
 
 
-async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, int]) -> dict[str, Found]:
+async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, int]) -> dict[str, Samples]:
     """Run both in turn. *size*: Pods, and ztunnels where there are many."""
     pods, ztunnels = size
     few = min(cluster.SERVICES, pods)
@@ -146,17 +151,19 @@ async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, 
         await cluster.fill(api, few, few, few)
         comparison = Comparison(server, api, root, program)
         # Each of many ztunnels begins with all Pods: with 50,000 that would take most of an hour.
-        for name in comparison.found:
+        for name in comparison.samples:
             await comparison.turn(name, few, ztunnels)
         await cluster.add_pods(api, range(few, pods), few)
-        for _ in range(ROUNDS):
-            for name in comparison.found:
-                await comparison.turn(name, pods)
-        return comparison.found
+        for name in comparison.samples:
+            await comparison.turn(name, pods)
+        for _ in range(STARTS):
+            for name in comparison.samples:
+                await asyncio.to_thread(comparison.cold_start, name)
+        return comparison.samples
 
 
 def main(pods: int = cluster.PODS, ztunnels: int = MANY) -> int:
-    """Run it; 1 where peerd needs more than istiod."""
+    """Run it; 1 where a bar was missed."""
     program = os.environ.get("ISTIOD", "")
     if not os.access(program, os.X_OK):
         print("set ISTIOD to the path of Istio's program pilot-discovery", file=sys.stderr)
@@ -169,12 +176,12 @@ def main(pods: int = cluster.PODS, ztunnels: int = MANY) -> int:
     figures = Figures("istiod")
     with cluster.api_server() as server, tempfile.TemporaryDirectory(prefix="bench-") as folder:
         make_cas(Path(folder))
-        found = asyncio.run(compare(server, Path(folder), program, (pods, ztunnels)))
+        samples = asyncio.run(compare(server, Path(folder), program, (pods, ztunnels)))
     print(f"{pods} Pods; {ztunnels} ztunnels, with {min(cluster.SERVICES, pods)} Pods, where there are many")
-    for row, (share, unit) in ROWS.items():
-        ours, theirs = (quantile(found[name][row], share) for name in ("peerd", "istiod"))
+    for row, (share, unit, bar) in ROWS.items():
+        ours, theirs = (quantile(samples[name][row], share) for name in ("peerd", "istiod"))
         figures.figure(
-            f"{row}-over-istiod", ours / theirs, f"x ({ours:.4g} to {theirs:.4g} {unit})", at_most=1.0
+            f"{row}-over-istiod", ours / theirs, f"x ({ours:.4g} to {theirs:.4g} {unit})", at_most=bar
         )
     return figures.finish()
 
