@@ -273,9 +273,12 @@ NAMES_PER_STREAM = Limit("names_per_stream", 50_000, "names",
 REQUEST_BYTES = Limit("request_bytes", 64 * _MIB, "bytes",
     "The stream ends.",
     "After a reconnect a client sends the names of all its resources, 80 bytes each: 800,000 fit.")
-CONTROL_FRAMES = Limit("control_frames", 5_000, "frames in 30 s",
+COMPRESSED_BYTES = Limit("compressed_request_bytes", 4 * _MIB, "bytes",
+    "The stream ends.",
+    "The full size of a compressed request: other work waits for it. Istio's programs compress none.")
+CONTROL_FRAMES = Limit("control_frames", 5_000, "frames",
     "The connection is closed.",
-    "Pings, resets, refused calls and other HTTP/2 frames without messages. Data that we send allows more.")
+    "Pings, resets and refused calls of one connection in 15 s (peers: 30 s). Data that we send allows more.")
 RESPONSE_BYTES = Limit("response_bytes", 190 * _MIB, "bytes",
     "The response continues in another message.",
     "ztunnel accepts messages of at most 200 MiB (D9).")

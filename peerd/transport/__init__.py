@@ -1,5 +1,5 @@
 """Carries streams of bytes with metadata and a peer certificate. `base.py` has the contract.
 
-grpc.aio serves ztunnels, and HTTP/2 by `h2` connects peers. Tests and the simulation use an in-memory
-transport. One conformance suite (tests/conformance/test_transport.py) checks them all.
+Our own HTTP/2 serves all ports and connects peers; other clients use grpc.aio. Tests also have a transport
+in memory. One conformance suite (tests/conformance/test_transport.py) checks them all.
 """

@@ -34,6 +34,7 @@ FOR_ZTUNNELS = Http2Options(
     max_message=REQUEST_BYTES,
     max_headers=2 * TOKEN_BYTES.value,
     max_streams=1_000,
+    keepalive=15.0,  # a dead ztunnel is noticed within 40 s
     keepalive_timeout=10.0,
     max_age=1800.0,  # as in istiod's chart: ztunnels spread over new replicas
     mutual_tls=False,
@@ -143,9 +144,8 @@ class Http2Server:
             raise
 
     def _accept(self, stream: Http2Stream, headers: Mapping[str, str]) -> None:
-        is_grpc = headers[":method"] == "POST" and headers.get("content-type", "").startswith(
-            "application/grpc"
-        )
+        content = headers.get("content-type", "")
+        is_grpc = headers[":method"] == "POST" and content.startswith("application/grpc")
         handler = self._handlers.get(stream.method) if is_grpc else Http2Stream.answer_plain_http
         if handler is None:
             stream.finish(StatusCode.UNIMPLEMENTED, f"unknown method {stream.method[:200]}")
@@ -260,6 +260,7 @@ async def _run(handler: Callable[[Http2Stream], Awaitable[None]], stream: Http2S
         await handler(stream)
     except StreamClosed as closed:
         stream.finish(closed.code, closed.message)
+        closed.__traceback__ = closed.__context__ = None  # they would keep the stream in a cycle
     except asyncio.CancelledError:
         stream.finish(StatusCode.UNAVAILABLE, "the server is stopping")
         raise

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import cast
@@ -16,7 +17,7 @@ from peerd.transport.http2_frames import DATA, HEAD, MAX_NUMBER, Code, Http2Erro
 from peerd.transport.http2_stream import Http2Stream
 from peerd.transport.tasks import Turns
 
-_TURN_US = 1000  # estimated work after which a connection lets others go first
+_TURN_US = 1000  # estimated work within a second, after which a connection lets others go first
 _REQUIRED = (":method", ":scheme", ":path")
 
 
@@ -80,6 +81,7 @@ class Http2Connection(asyncio.Protocol):
         self._preface = b"" if self.is_client else frames.PREFACE  # the part that has not arrived yet
         self._unread = b""
         self._work = 0  # microseconds since its last turn; -1 while it waits for the next
+        self._turn_began = time.monotonic()
         self._receive_window = options.connection_window
         self._consumed = 0  # bytes that the next WINDOW_UPDATE returns
         self._decoder = Decoder(options.max_headers)
@@ -104,9 +106,8 @@ class Http2Connection(asyncio.Protocol):
         settings = (
             (frames.INITIAL_WINDOW_SIZE, options.stream_window),
             (frames.MAX_HEADER_LIST_SIZE, options.max_headers),
-            (frames.ENABLE_PUSH, 0)
-            if self.is_client
-            else (frames.MAX_CONCURRENT_STREAMS, options.max_streams),
+            (frames.MAX_CONCURRENT_STREAMS, options.max_streams),
+            (frames.ENABLE_PUSH, 0),
         )
         self.write(
             (frames.PREFACE if self.is_client else b"")
@@ -197,6 +198,8 @@ class Http2Connection(asyncio.Protocol):
                 self._transport.close()
         while self._timers:
             self._timers.popitem()[1].cancel()
+        if self._transport is not None:
+            self._later(self.options.keepalive, self.abort)  # the far end may never read the rest
         for stream in list(self.streams.values()):
             stream.interrupt(self.failure)
 
@@ -225,6 +228,9 @@ class Http2Connection(asyncio.Protocol):
                 break
             cost = 4 + size // 500 if kind == DATA else 10 + size // 3 + len(self.streams) // 10
             if self._work and self._work + cost > _TURN_US and self._transport is not None:
+                if time.monotonic() > self._turn_began + 1:
+                    self._work, self._turn_began = 1, time.monotonic()
+                    continue
                 self._work = -1
                 self._transport.pause_reading()
                 self._turns.wait(self._take_turn)
@@ -235,7 +241,7 @@ class Http2Connection(asyncio.Protocol):
         self._unread = data[start:]
 
     def _take_turn(self) -> None:
-        self._work = 0
+        self._work, self._turn_began = 0, time.monotonic()
         self.data_received(b"")
         if self._work >= 0 and self._transport is not None:
             self._transport.resume_reading()
@@ -301,6 +307,7 @@ class Http2Connection(asyncio.Protocol):
         is_new, ends = stream_id > self._last_id, bool(first_flags & frames.END_STREAM)
         self._last_id = max(self._last_id, stream_id)
         self._work += 100 + min(len(block), 300)  # one byte can stand for a whole header
+        self._allowed_frames -= len(block) // 1000
         pseudo = (":status",) if self.is_client else (*_REQUIRED, ":authority")
         headers = frames.read_headers(self._decoder, block, pseudo)
         if stream := self.streams.get(stream_id):
@@ -365,9 +372,8 @@ class Http2Connection(asyncio.Protocol):
             self._later(options.keepalive_timeout, self._check_alive)
         else:
             seconds = options.keepalive + options.keepalive_timeout
-            self.end(
-                StreamClosed(StatusCode.UNAVAILABLE, f"{self.remote} was silent for {seconds:.0f} seconds")
-            )
+            reason = f"{self.remote} was silent for {seconds:.0f} seconds"
+            self.end(StreamClosed(StatusCode.UNAVAILABLE, reason))
             self.abort()
 
     def _retire(self) -> None:

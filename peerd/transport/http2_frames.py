@@ -30,6 +30,7 @@ _OF_CONNECTION = {SETTINGS, PING, GOAWAY}
 _VALID_SETTINGS = {ENABLE_PUSH: range(2), MAX_FRAME_SIZE: range(MAX_PAYLOAD, 1 << 24)}
 _NAME = re.compile(rb":?[!-9;-@\[-~]+")
 _LINE_END = re.compile(rb"[\0\r\n]")
+_THREE_RESIZES = re.compile(rb"([\x20-\x3e]|\x3f[\x80-\xff]*[\x00-\x7f]){3}")  # RFC 7541 §4.2 allows two
 _HTTP1_ONLY = {"connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"}
 
 
@@ -125,6 +126,8 @@ def read_headers(decoder: Decoder, block: bytes, pseudo: tuple[str, ...]) -> dic
 
     Raises Http2Error if the block cannot be decoded, and StreamError if a header is malformed (§8.2, §8.3).
     """
+    if _THREE_RESIZES.match(block):
+        raise Http2Error("too many changes of the header table's size", Code.COMPRESSION_ERROR)
     try:
         fields = decoder.decode(block, raw=True)
     except (HPACKError, ValueError) as error:

@@ -8,7 +8,7 @@ from struct import Struct
 from typing import TYPE_CHECKING, NoReturn
 from urllib.parse import quote, unquote
 
-from peerd.limits import hit
+from peerd.limits import COMPRESSED_BYTES, Limit, hit
 from peerd.transport import http2_frames as frames
 from peerd.transport.base import Shortcut, StatusCode, StreamClosed
 from peerd.transport.http2_frames import Code, Http2Error, StreamError, frame
@@ -78,10 +78,10 @@ class Http2Stream:
             if self._closed is not None:
                 raise self._closed
             if self._far_end_done:
-                if self._status is not None or self._buffer:
-                    raise self._status or StreamClosed(
-                        StatusCode.INTERNAL, "the stream ended within a message"
-                    )
+                if self._status is not None:
+                    raise self._status
+                if self._buffer:
+                    raise StreamClosed(StatusCode.INTERNAL, "the stream ended within a message")
                 return None
             await self._more_data(shortcut)
         self._consume(self._held - len(self._buffer))
@@ -192,7 +192,8 @@ class Http2Stream:
 
     def interrupt(self, reason: StreamClosed) -> None:
         """End the stream. A handler that neither receives nor sends would not notice, so it is cancelled."""
-        if self.handler is not None and self._receiver is None and not self._sending.locked():
+        receives = self._receiver is not None and not self._receiver.done()
+        if self.handler is not None and not receives and not self._sending.locked():
             self.handler.cancel()
         self._closed = self._closed or reason
         self._release()
@@ -237,7 +238,7 @@ class Http2Stream:
         compressed, length = _PREFIX.unpack_from(self._buffer)
         if compressed and self.metadata.get("grpc-encoding") not in {"gzip", "deflate"}:
             self._refuse(StatusCode.UNIMPLEMENTED, "compressed messages are not supported")
-        self._check_size(length)
+        self._check_size(length, self._connection.options.max_message)
         if len(self._buffer) < (end := _PREFIX.size + length):
             return None
         message = bytes(memoryview(self._buffer)[_PREFIX.size : end])
@@ -246,15 +247,15 @@ class Http2Stream:
 
     def _decompress(self, message: bytes) -> bytes:
         decompressor = zlib.decompressobj(32 + zlib.MAX_WBITS)  # with either header
+        limit = min(self._connection.options.max_message, COMPRESSED_BYTES, key=lambda each: each.value)
         with suppress(zlib.error):
-            message = decompressor.decompress(message, self._connection.options.max_message.value + 1)
-        self._check_size(len(message))
+            message = decompressor.decompress(message, limit.value + 1)
+        self._check_size(len(message), limit)
         if not decompressor.eof:
             self._refuse(StatusCode.INTERNAL, "a compressed message is damaged")
         return message
 
-    def _check_size(self, size: int) -> None:
-        limit = self._connection.options.max_message
+    def _check_size(self, size: int, limit: Limit) -> None:
         if size > limit.value:
             hit(limit)
             reason = f"a message of {size} bytes is over the limit of {limit.value}"
@@ -276,9 +277,7 @@ class Http2Stream:
         pieces = 0
         while data:
             if self._ended_here:
-                raise (
-                    self._closed or self._status or StreamClosed(StatusCode.CANCELLED, "the stream has ended")
-                )
+                raise (self._closed or self._status or StreamClosed(StatusCode.CANCELLED, "it has ended"))
             if (size := min(len(data), self._room())) <= 0:
                 self._sender = asyncio.get_running_loop().create_future()
                 await self._sender

@@ -162,6 +162,7 @@ class DeltaStream:
                 if self.machine.comparing:
                     async with self._large_requests:
                         await self._compare()
+            del message  # it may have megabytes, and only ACKs may follow
             self.wake()
 
     async def _compare(self) -> None:

@@ -5,6 +5,7 @@ They are grpcio's synchronous client with the messages and stubs of `xds-protos`
 
 import asyncio
 import queue
+import tracemalloc
 
 import grpc
 import pytest
@@ -14,7 +15,7 @@ from google.protobuf import json_format
 
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DEBUG_SYNCZ, DELTA_METHOD
 from peerd.xds.core.messages import Node, delta_request, parse_delta_request
-from tests.support.ads import running_ads
+from tests.support.ads import receive, running_ads, stream_to
 from tests.support.delta import drop, policy, put, resource
 
 WORLD = [put("w", b"1", aliases=("n/10.0.0.1",), groups=("node/node-a",)), policy("ns/p", b"2")]
@@ -86,6 +87,19 @@ class GrpclibClient:
 @pytest.fixture(params=[SyncClient, GrpclibClient])
 def make_client(request):
     return request.param
+
+
+async def test_the_server_frees_a_large_request_although_only_acks_follow():
+    request = first_request(AUTHORIZATION, initial_resource_versions={"ns/p": "1" * 4_000_000})
+    async with running_ads(WORLD) as ads, stream_to(ads.address, DELTA_METHOD) as stream:
+        tracemalloc.start()
+        try:
+            await stream.send(request.SerializeToString())
+            await receive(stream)
+            kept = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(True, "*/http2_stream.py")])
+        finally:
+            tracemalloc.stop()
+    assert sum(trace.size for trace in kept.traces) < 100_000
 
 
 async def test_a_foreign_client_follows_changes_refuses_and_resumes(make_client):

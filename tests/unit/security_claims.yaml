@@ -44,7 +44,7 @@
     - tests/unit/state/test_directory.py::test_it_is_made_with_its_parents_for_the_owner_only
     - tests/unit/state/test_journal.py::test_the_file_is_for_its_owner_only
 - statement: >-
-    | `--xds-addr` (15012), TLS 1.3 | a service account of this cluster with a valid token | *ztunnel*: the
+    | `--xds-addr` (15012), TLS 1.2 or 1.3 | a service account of this cluster with a valid token | *ztunnel*: the
     account is in `--trusted-ztunnel-accounts` | read all addresses and policies; get certificates for
     accounts with a Pod on its own node |
   tests:

@@ -130,18 +130,22 @@ async def test_a_request_that_is_not_grpc_gets_an_explanation(server):
     raw.writer.close()
 
 
-async def test_a_handler_that_waits_for_something_else_ends_with_its_stream():
+@pytest.mark.parametrize("reads", [False, True])
+async def test_a_handler_that_waits_for_something_else_ends_with_its_stream(reads):
     """Otherwise a client could open and reset streams, and leave any number of handlers behind."""
     handlers = asyncio.Queue()
 
-    async def wait(_stream):
+    async def wait(stream):
         handlers.put_nowait(asyncio.current_task())
+        if reads:
+            await stream.receive()
         await asyncio.Event().wait()
 
     server = Http2Server("127.0.0.1:0", {ECHO: wait})
     channel = Http2Channel(*split_address(await server.start()))
     stream = await channel.open(ECHO)
     handler = await handlers.get()
+    await stream.send(b"request")
     await stream.cancel()
     await asyncio.wait([handler], timeout=30)
     assert handler.cancelled()
@@ -179,6 +183,9 @@ class Client(asyncio.Transport):
     def close(self):
         pass
 
+    def abort(self):
+        pass
+
     async def last_error(self):
         """Return the code of the last answer: in capitals if it ends the connection, not only a stream."""
         while self.paused:  # noqa: ASYNC110 (no event)
@@ -212,6 +219,7 @@ WRONG = {
         lambda: request() + request(3, flags=0) + frame(DATA, 0, 1, b"x"),
         "PROTOCOL_ERROR",
     ),
+    "many table sizes": (lambda: frame(HEADERS, 4, 1, b"\x20" * 16_000), "COMPRESSION_ERROR"),
     "no path": (lambda: request(1, REQUEST[:2]), "protocol_error"),
     "two paths": (lambda: request(1, [REQUEST[2], *REQUEST]), "protocol_error"),
     "a line end in a header": (lambda: request(1, [*REQUEST, ("a", "b\nc")]), "protocol_error"),
@@ -247,6 +255,14 @@ async def test_busy_connections_take_turns_and_a_quiet_one_is_answered_at_once()
     for client in busy:
         await client.last_error()
         assert len(client.answers) == 2 + 1000
+
+
+async def test_a_connection_that_sends_little_each_second_never_waits():
+    client = Client(b"")
+    for _ in range(200):
+        client.server._turn_began -= 0.1
+        client.server.data_received(frame(PING, 0, 0, bytes(8)))
+    assert not client.paused
 
 
 _PAYLOADS = st.sampled_from([0, 1, 4, 5, 6, 8, 12]).flatmap(

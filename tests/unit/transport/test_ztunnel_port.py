@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from peerd.limits import REQUEST_BYTES, TOKEN_BYTES, hits
+from peerd.limits import COMPRESSED_BYTES, REQUEST_BYTES, TOKEN_BYTES, hits
 from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.grpcaio import GrpcChannel
@@ -44,6 +44,14 @@ async def test_a_request_over_the_limit_ends_its_stream_also_if_it_is_compressed
             await call(b"x" * 1001)
         assert await call(b"y" * 1000) == b"y" * 1000
     assert hits(REQUEST_BYTES) == before + 1
+    await server.close(0)
+
+
+async def test_a_compressed_request_has_a_lower_limit():
+    server = echo_server()
+    async with grpc.aio.insecure_channel(await server.start(), compression=grpc.Compression.Gzip) as channel:
+        with pytest.raises(grpc.RpcError, match=f"over the limit of {COMPRESSED_BYTES.value}"):
+            await channel.unary_unary(METHOD)(bytes(2 * COMPRESSED_BYTES.value))
     await server.close(0)
 
 
