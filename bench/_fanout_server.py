@@ -153,11 +153,11 @@ class Bare:
             self._streams -= 1
 
     async def _serve(self, stream: Any) -> None:
-        for _ in range(2):  # as from ztunnel, one request a type
+        for type_url in (AUTHORIZATION, ADDRESS):  # as from ztunnel, one request a type
             request = await stream.read()
             if self._parse and request:
                 dict(self._request.FromString(request).initial_resource_versions)
-            await self._send(stream, response(b""))
+            await self._send(stream, response(b"", type_url))
             await stream.read()
         while True:
             turn: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
@@ -183,8 +183,8 @@ class Bare:
         return {"pushes": self._pushes, "bytes": self._bytes, "streams": self._streams}
 
 
-def response(body: bytes) -> bytes:
-    return body + numbered_field(4, ADDRESS.encode()) + numbered_field(5, b"bench-1000-1001")
+def response(body: bytes, type_url: str = ADDRESS) -> bytes:
+    return body + numbered_field(4, type_url.encode()) + numbered_field(5, b"bench-1000-1001")
 
 
 def open_files() -> int:

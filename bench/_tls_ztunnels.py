@@ -1,4 +1,4 @@
-"""Many ztunnels over TLS, one connection each, for bench/istiod: what comes is noted and accepted.
+"""Many ztunnels over TLS, one connection each: what comes is noted and accepted.
 
 Real ztunnels have machines of their own. These share one with the control plane that is measured, so they do
 as little as they can: HTTP/2 frames by hand, without a gRPC library, which would need more time than the
@@ -6,10 +6,12 @@ control plane.
 """
 
 import asyncio
+import gc
 import ssl
 import sys
 import time
 from collections import defaultdict
+from collections.abc import Iterator
 from typing import cast
 
 from hpack import Encoder
@@ -17,6 +19,7 @@ from hpack import Encoder
 from bench._processes import Command, serve, usage
 from peerd.api.envoy import discovery_pb2 as discovery
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD
+from peerd.transport.tls_protocol import connect
 from peerd.xds.core.messages import Node, delta_ack, delta_request
 
 SERVER = "istiod.istio-system.svc"
@@ -61,10 +64,16 @@ def opening(token: str) -> bytes:
     )
 
 
-class Ztunnel(asyncio.Protocol):
-    """One connection. *arrived* gets the moments (monotonic) at which each resource came."""
+def acknowledge(content: bytes) -> tuple[str, bytes]:
+    """Return the type of a response, and its ACK."""
+    response = discovery.DeltaDiscoveryResponse.FromString(content)
+    return response.type_url, message(delta_ack(response.type_url, response.nonce))
 
-    def __init__(self, begin: bytes, arrived: dict[str, list[float]]) -> None:
+
+class Ztunnel(asyncio.Protocol):
+    """One connection. *arrived* gets each response after the first ones, with its moment (monotonic)."""
+
+    def __init__(self, begin: bytes, arrived: list[tuple[float, bytes]]) -> None:
         self._begin = begin
         self._arrived = arrived
         self._frames = b""
@@ -88,8 +97,7 @@ class Ztunnel(asyncio.Protocol):
         self._frames = data[start:]
 
     def connection_lost(self, error: Exception | None) -> None:
-        if not self._transport.is_closing():
-            print(f"a ztunnel's connection ended: {error}", file=sys.stderr)
+        print(f"a ztunnel's connection ended: {error}", file=sys.stderr)
 
     def _take(self, kind: int, flags: int, payload: bytes) -> None:
         if kind == _DATA:
@@ -102,13 +110,12 @@ class Ztunnel(asyncio.Protocol):
 
     def _accept(self, content: bytes) -> None:
         now = time.monotonic()
-        response = discovery.DeltaDiscoveryResponse.FromString(content)
-        self._transport.write(message(delta_ack(response.type_url, response.nonce)))
+        type_url, ack = acknowledge(content)
+        self._transport.write(ack)
         if self.ready.is_set():
-            for each in response.resources:
-                self._arrived[each.name].append(now)
+            self._arrived.append((now, content))
         else:
-            self._asked.discard(response.type_url)
+            self._asked.discard(type_url)
             if not self._asked:
                 self.ready.set()
 
@@ -119,21 +126,37 @@ class Load:
     def __init__(self, roots: str) -> None:
         self._tls = ssl.create_default_context(cafile=roots)
         self._tls.set_alpn_protocols(["h2"])
-        self._arrived: dict[str, list[float]] = defaultdict(list)
+        self._tls.check_hostname = False
+        self._arrived: list[tuple[float, bytes]] = []
 
     async def handle(self, command: Command) -> Command:
         if command["op"] == "connect":
             begin = opening(command["token"])
             for _ in range(command["count"]):
                 await self._connect(begin, command["port"])
+            gc.freeze()
         elif command["op"] == "arrivals":
-            return {"arrivals": self._arrived}
+            moments = defaultdict(list)
+            for moment, resource in self._take():
+                moments[resource.name].append(moment)
+            return {"arrivals": moments}
+        elif command["op"] == "ages":  # in bench/fanout, a resource begins with the moment when it was made
+            return {
+                "ages": [
+                    at * 1e3 - int.from_bytes(each.resource.value[:8]) / 1e6 for at, each in self._take()
+                ]
+            }
         return usage()
 
+    def _take(self) -> Iterator[tuple[float, discovery.Resource]]:
+        while self._arrived:
+            moment, content = self._arrived.pop()
+            for resource in discovery.DeltaDiscoveryResponse.FromString(content).resources:
+                yield moment, resource
+
     async def _connect(self, begin: bytes, port: int) -> None:
-        _, ztunnel = await asyncio.get_running_loop().create_connection(
-            lambda: Ztunnel(begin, self._arrived), "127.0.0.1", port, ssl=self._tls, server_hostname=SERVER
-        )
+        ztunnel = Ztunnel(begin, self._arrived)
+        await connect(ztunnel, "127.0.0.1", port, self._tls, handshake_timeout=60)
         async with asyncio.timeout(60):
             await ztunnel.ready.wait()
 

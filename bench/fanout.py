@@ -25,7 +25,6 @@ SECONDS = 6
 STREAMS = 1_000
 WINDOW_MS = 10.0
 MIB = 1024 * 1024
-BATCH = 50  # connections made at once, so that the handshakes of a part do not time out on a small machine
 
 PARTS = ("cpu", "latency", "reconnect", "versions", "cold")
 
@@ -41,9 +40,9 @@ def server(kind: str, folder: str) -> Iterator[tuple[Helper, str]]:
 
 
 @contextmanager
-def load(folder: str, *, nice: int = 0) -> Iterator[Helper]:
+def load(folder: str, module: str = "bench._fanout_clients", *, nice: int = 0) -> Iterator[Helper]:
     """A running load process."""
-    helper = Helper("bench._fanout_clients", folder, nice=nice)
+    helper = Helper(module, folder, nice=nice)
     try:
         yield helper
     finally:
@@ -58,13 +57,13 @@ def cpu(figures: Figures, folder: str) -> None:
     with (
         server("peerd", folder) as peerd,
         server("bare", folder) as bare,
-        load(folder) as to_peerd,
-        load(folder) as to_bare,
+        load(f"{folder}/roots.pem", "bench._tls_ztunnels") as to_peerd,
+        load(f"{folder}/roots.pem", "bench._tls_ztunnels") as to_bare,
     ):
         ends = {"peerd": (peerd, to_peerd), "bare": (bare, to_bare)}
         for name, ((helper, address), clients) in ends.items():
             before = helper.ask("usage")["rss"]
-            clients.ask("connect", address=address, count=STREAMS, batch=BATCH)
+            clients.ask("connect", port=int(address.rpartition(":")[2]), count=STREAMS, token="")
             helper.ask("churn", rate=1, seconds=2)  # warm
             clients.ask("ages")
             memory[name] = (helper.ask("usage")["rss"] - before) / STREAMS / 1024
