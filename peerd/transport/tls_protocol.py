@@ -148,7 +148,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
             if not self._established:
                 self._tls.do_handshake()
                 self._start()
-            while self._incoming.pending or self._tls.pending():
+            while self._incoming.pending:
                 data = self._tls.read(_RECORD)
                 if not data:
                     self._far_end_closed()

@@ -116,11 +116,13 @@ class DeltaStream:
     def wake(self) -> None:
         """Send the next response, if there is one and the writer is idle; never raises."""
         idle = self._idle
-        if idle is None or idle.done():
+        if self.machine.is_idle or idle is None or idle.done():
             return
         try:
             while (outgoing := self.next_response()) is not None and self.try_send(outgoing):
                 self.machine.written(self._clock.monotonic())
+                if self.machine.is_idle:
+                    return
         except Exception as error:  # noqa: BLE001 (it ends this stream; the caller goes on with others)
             self.end(_closed(error))
             return

@@ -42,6 +42,7 @@ class MergeWindow:
         self._seconds = seconds
         self._timer: asyncio.TimerHandle | None = None
         self._closing: asyncio.Task[None] | None = None
+        self._now: Callable[[], float] = lambda: 0.0
         self._opened_at = 0.0
         self._opening_times: dict[int, float] = {}  # by revision, of the last windows
         store.when_opened(self._opened)
@@ -56,7 +57,7 @@ class MergeWindow:
     def age(self, revision: int) -> float | None:
         """Return the seconds since the first change of the window *revision*, or None for an old one."""
         opened = self._opening_times.get(revision)
-        return None if opened is None else asyncio.get_running_loop().time() - opened
+        return None if opened is None else self._now() - opened
 
     def publish(self) -> None:
         """Close the window: at once, or in slices if it has many changes."""
@@ -93,7 +94,8 @@ class MergeWindow:
         self._wake(iter(list(self._streams())))
 
     def _opened(self) -> None:
-        self._opened_at = asyncio.get_running_loop().time()
+        self._now = asyncio.get_running_loop().time  # to find the loop takes a system call
+        self._opened_at = self._now()
         self._start_timer()
 
     def _start_timer(self) -> None:

@@ -69,8 +69,8 @@ class DeltaServer:
         "_unserved",
         "_write_deadline",
         "_writing",
-        "_writing_since",
         "node",
+        "writing_since",
     )
 
     def __init__(
@@ -97,7 +97,7 @@ class DeltaServer:
         self._ordered: tuple[Subscription, ...] = ()
         self._unserved: dict[str, bool] = {}  # types that we do not serve -> whether an answer is due
         self._writing: tuple[Subscription | None, str] | None = None
-        self._writing_since = 0.0
+        self.writing_since = 0.0  # when the last response was given out to be written
         self._started = False
         # There is nothing to send at this revision, even after more ACKs: the usual case.
         self._idle_at = -1
@@ -203,13 +203,13 @@ class DeltaServer:
         return self._order.wake_at
 
     @property
-    def writing_since(self) -> float:
-        """When the last response was given out to be written."""
-        return self._writing_since
+    def is_idle(self) -> bool:
+        """Whether `next` has nothing to do, as after most responses and ACKs."""
+        return self._idle_at == self._source.revision
 
     def writing(self, now: float) -> None:
         """Restart the write deadline: the last response had to wait and is written only now."""
-        self._writing_since = now
+        self.writing_since = now
 
     def written(self, now: float) -> None:
         """Note that the transport has sent the last response."""
@@ -221,7 +221,7 @@ class DeltaServer:
 
     def check(self, now: float) -> None:
         """Raise OverdueError if the client is too slow to read or to answer (decision D8)."""
-        if self._writing is not None and now - self._writing_since > self._write_deadline.value:
+        if self._writing is not None and now - self.writing_since > self._write_deadline.value:
             hit(self._write_deadline)
             raise OverdueError(f"a response was not read within {self._write_deadline.value} s")
         for subscription in self._ordered:
@@ -344,7 +344,7 @@ class DeltaServer:
     def _send(self, subscription: Subscription, *, first: bool, now: float) -> Outgoing:
         frame, subscription.queue = subscription.queue[0], subscription.queue[1:]
         subscription.sending(frame)
-        self._writing, self._writing_since = (subscription, frame.nonce), now
+        self._writing, self.writing_since = (subscription, frame.nonce), now
         return Outgoing(subscription.type_url, frame, first)
 
     def _next_unserved(self, now: float) -> Outgoing | None:
@@ -353,7 +353,7 @@ class DeltaServer:
             if due:
                 self._unserved[type_url] = False
                 message = numbered_field(4, type_url.encode()) + numbered_field(5, b"unserved")
-                self._writing, self._writing_since = (None, ""), now
+                self._writing, self.writing_since = (None, ""), now
                 return Outgoing(type_url, Frame("unserved", message, 0, 0, 0), first=False)
         return None
 

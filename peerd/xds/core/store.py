@@ -42,7 +42,8 @@ class ResourceStore:
         self._closing: dict[str, dict[str, Resource | None]] = {url: {} for url in self._collections}
         self._head = 0
         self._closing_head = 0
-        self._published = 0
+        self.revision = 0
+        """The revision of the last closed window, which streams see."""
         self._response_bytes = response_bytes
         self._on_open: list[Callable[[], None]] = []
 
@@ -55,11 +56,6 @@ class ResourceStore:
     def head(self) -> int:
         """The newest committed revision."""
         return self._head
-
-    @property
-    def revision(self) -> int:
-        """The revision of the last closed window, which streams see."""
-        return self._published
 
     @property
     def open(self) -> bool:
@@ -136,11 +132,11 @@ class ResourceStore:
         prepared = {}
         for url, collection in self._collections.items():
             prepared[url] = yield from collection.prepare(self._closing[url])
-        self._published = self._closing_head
+        self.revision = self._closing_head
         changes = {}
         for url, collection in self._collections.items():
             coming = (self._staged[url], self._committed[url])
-            if published := collection.publish(self._published, prepared[url], coming):
+            if published := collection.publish(self.revision, prepared[url], coming):
                 changes[url] = published
         self._closing = {url: {} for url in self._collections}
         return changes

@@ -3,6 +3,8 @@
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 
+import msgspec
+
 from peerd.limits import REJECTIONS_PER_STREAM, hit
 from peerd.model.record import Record
 from peerd.model.resource import Frame, Resource
@@ -48,15 +50,15 @@ TRANSITIONS: dict[tuple[State, Event], State] = {
 }
 
 
-class Outstanding:
+_LIVE = State.LIVE  # to look it up in its class takes as long as a call
+
+
+class Outstanding(msgspec.Struct, gc=False):
     """A response that the client has not ACKed or NACKed yet."""
 
-    __slots__ = ("again", "base", "written")
-
-    def __init__(self, base: int, again: tuple[str, ...]) -> None:
-        self.base = base  # the client's cursor before this response
-        self.written: float | None = None  # when; None while it is being written
-        self.again = again  # names that were sent again although the client may have rejected them
+    base: int  # the client's cursor before this response
+    again: tuple[str, ...]  # names that were sent again although the client may have rejected them
+    written: float | None = None  # when; None while it is being written
 
 
 class Rejection(Record, frozen=True):
@@ -197,7 +199,7 @@ class Subscription:
         """Return whether there is nothing to send up to *revision*, and if so, move the cursor there."""
         log = self.source.log
         if (
-            self.state is not State.LIVE
+            self.state is not _LIVE
             or log.newest > self.cursor
             or (self._lags and (self.late or log.newest_removal > self.removed))
             or self.queue
@@ -283,9 +285,8 @@ class Subscription:
     def _answer(self, nonce: str) -> bool:
         if nonce not in self.outstanding:
             return False
-        for earlier, outstanding in list(self.outstanding.items()):
-            del self.outstanding[earlier]
-            for name in outstanding.again:
+        for earlier in [*self.outstanding]:
+            for name in self.outstanding.pop(earlier).again:
                 self.rejections.pop(name, None)
             if earlier == nonce:
                 break
