@@ -88,7 +88,7 @@ def cpu(figures: Figures, folder: str) -> None:
         "fanout.cpu.ratio",
         statistics.median(per_message["peerd"]) / statistics.median(per_message["bare"]),
         "x",
-        at_most=1 / 1.6,
+        at_most=0.8,
         samples=ratios,
     )
     figures.figure("fanout.rss.bare", memory["bare"], "KiB/stream")

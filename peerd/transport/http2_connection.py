@@ -18,6 +18,7 @@ from peerd.transport.http2_stream import Http2Stream
 from peerd.transport.tasks import Turns
 
 _TURN_US = 1000  # estimated work within a second, after which a connection lets others go first
+_HEAD_BYTES = HEAD.size
 _REQUIRED = (":method", ":scheme", ":path")
 
 
@@ -176,7 +177,7 @@ class Http2Connection(asyncio.Protocol):
         """Send one DATA frame, which must fit into `send_window`."""
         self.send_window -= len(data)
         self._allowed_frames += 8  # the far end may answer with window updates, a ping and its next call
-        self.write(frame(DATA, 0, stream_id, data))
+        self.write(HEAD.pack(len(data) << 8, 0, stream_id) + data)
 
     def consume(self, size: int) -> None:
         """Let the far end send *size* more bytes."""
@@ -218,12 +219,12 @@ class Http2Connection(asyncio.Protocol):
             if not self._preface.startswith(data[:start]):
                 raise Http2Error("the client does not speak HTTP/2")
             self._preface = self._preface[start:]
-        while len(data) >= start + HEAD.size and self.failure is None:
+        while len(data) >= start + _HEAD_BYTES and self.failure is None:
             first, flags, stream_id = HEAD.unpack_from(data, start)
             size, kind = first >> 8, first & 0xFF
             if size > frames.MAX_PAYLOAD:
                 raise Http2Error(f"a frame of {size} bytes", Code.FRAME_SIZE_ERROR)
-            end = start + HEAD.size + size
+            end = start + _HEAD_BYTES + size
             if len(data) < end:
                 break
             cost = 4 + size // 500 if kind == DATA else 10 + size // 3 + len(self.streams) // 10

@@ -59,6 +59,7 @@ class Http2Stream:
         # Sending.
         self._send_window = connection.far_settings.get(frames.INITIAL_WINDOW_SIZE, frames.FIRST_WINDOW)
         self._sending = asyncio.Lock()
+        self._senders = 0  # tasks in `send`
         self._sender: asyncio.Future[None] | None = None
         self._headers_sent = False
         self._ended_here = False
@@ -88,7 +89,10 @@ class Http2Stream:
         return message
 
     async def send(self, message: bytes) -> None:
-        if not self.try_send(message):
+        if self.try_send(message):
+            return
+        self._senders += 1
+        try:
             async with self._sending:
                 if not self._headers_sent:
                     self.send_headers(_RESPONSE)
@@ -96,13 +100,16 @@ class Http2Stream:
                 start = _PIECE - _PREFIX.size
                 await self._write(_PREFIX.pack(0, len(message)) + message[:start])
                 await self._write(memoryview(message)[start:])
+        finally:
+            self._senders -= 1
 
     def try_send(self, message: bytes) -> bool:
-        size = _PREFIX.size + len(message)
-        if size > self._room() or self._ended_here or not self._headers_sent or self._sending.locked():
+        size, connection = _PREFIX.size + len(message), self._connection
+        fits = size <= _PIECE and size <= self._send_window and size <= connection.send_window
+        if not fits or connection.socket_full or self._ended_here or self._senders or not self._headers_sent:
             return False
         self._send_window -= size
-        self._connection.send_data(self._id, _PREFIX.pack(0, len(message)) + message)
+        connection.send_data(self._id, _PREFIX.pack(0, len(message)) + message)
         return True
 
     async def half_close(self) -> None:
@@ -193,7 +200,7 @@ class Http2Stream:
     def interrupt(self, reason: StreamClosed) -> None:
         """End the stream. A handler that neither receives nor sends would not notice, so it is cancelled."""
         receives = self._receiver is not None and not self._receiver.done()
-        if self.handler is not None and not receives and not self._sending.locked():
+        if self.handler is not None and not receives and not self._senders:
             self.handler.cancel()
         self._closed = self._closed or reason
         self._release()
@@ -268,17 +275,13 @@ class Http2Stream:
         self._reset(Code.CANCEL, reason)
         raise reason
 
-    def _room(self) -> int:
-        """Return how many bytes may be sent in one frame now."""
-        connection = self._connection
-        return 0 if connection.socket_full else min(self._send_window, connection.send_window, _PIECE)
-
     async def _write(self, data: bytes | memoryview) -> None:
         pieces = 0
         while data:
             if self._ended_here:
                 raise (self._closed or self._status or StreamClosed(StatusCode.CANCELLED, "it has ended"))
-            if (size := min(len(data), self._room())) <= 0:
+            size = min(len(data), self._send_window, self._connection.send_window, _PIECE)
+            if size <= 0 or self._connection.socket_full:
                 self._sender = asyncio.get_running_loop().create_future()
                 await self._sender
                 continue

@@ -116,7 +116,7 @@ class DeltaStream:
     def wake(self) -> None:
         """Send the next response, if there is one and the writer is idle; never raises."""
         idle = self._idle
-        if self.machine.is_idle or idle is None or idle.done():
+        if idle is None or idle.done():
             return
         try:
             while (outgoing := self.next_response()) is not None and self.try_send(outgoing):
@@ -177,7 +177,8 @@ class DeltaStream:
         if ack is None or not self.machine.acknowledge(*ack, self._clock.monotonic()):
             return False
         self.received_bytes += len(message)
-        self.wake()
+        if not self.machine.is_idle:
+            self.wake()
         return True
 
     def receive(self, message: bytes) -> None:

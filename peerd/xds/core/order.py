@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from peerd.xds.core.subscription import State, Subscription
+from peerd.xds.core.subscription import LIVE, Subscription
 
 
 class Order:
@@ -22,9 +22,7 @@ class Order:
         before = self._subscriptions.get(rules.puts_after)
         if before is None:
             return self._patience_over(subscription, now)
-        return (
-            before.state is State.LIVE and not before.queue and before.cursor == subscription.source.revision
-        )
+        return before.state is LIVE and not before.queue and before.cursor == subscription.source.revision
 
     def removals_until(self, subscription: Subscription, now: float) -> int:
         """Return up to which revision separate removals may be sent, or -1."""
@@ -35,7 +33,7 @@ class Order:
         cause = self._subscriptions.get(rules.removals_after)
         if cause is None:
             return revision if self._patience_over(subscription, now) else -1
-        return cause.settled() if cause.state is State.LIVE else -1
+        return cause.settled() if cause.state is LIVE else -1
 
     def _patience_over(self, subscription: Subscription, now: float) -> bool:
         until = subscription.asked_at + subscription.rules.patience

@@ -26,11 +26,10 @@ from peerd.xds.core.protobuf import map_entry, numbered_field
 from peerd.xds.core.resume import Resuming
 from peerd.xds.core.rules import TypeRules
 from peerd.xds.core.source import Source
-from peerd.xds.core.subscription import Event, State, Subscription, TypeStatus
+from peerd.xds.core.subscription import DUE, LIVE, Event, State, Subscription, TypeStatus
 from peerd.xds.core.wildcard import release
 
 WILDCARD = "*"
-_SERVED = (State.DUE, State.LIVE)
 
 
 class Outgoing(Record, frozen=True):
@@ -174,7 +173,7 @@ class DeltaServer:
                 if subscription.passes(revision):
                     moved = moved or base != revision
                     continue
-                first = subscription.state is State.DUE
+                first = subscription.state is DUE
                 if not subscription.queue:
                     subscription.base = base
                     try:
@@ -360,16 +359,16 @@ class DeltaServer:
     def _frames(self, subscription: Subscription, now: float) -> tuple[Frame, ...]:
         """Return what can be sent for a subscription now, and move its cursor."""
         state = subscription.state
+        if state is LIVE:
+            return self._live(subscription, now) if self._order.predecessor_sent(subscription, now) else ()
         if state is State.ASKING:
             subscription.move(Event.ANSWERED)
             return self._notice(subscription, "w")
-        if state not in _SERVED or not self._order.predecessor_sent(subscription, now):
+        if state is not DUE or not self._order.predecessor_sent(subscription, now):
             return ()
-        if state is State.DUE:
-            frames = self._first(subscription)
-            subscription.move(Event.ANSWERED)
-            return frames
-        return self._live(subscription, now)
+        frames = self._first(subscription)
+        subscription.move(Event.ANSWERED)
+        return frames
 
     def _first(self, subscription: Subscription) -> tuple[Frame, ...]:
         if subscription.wildcard:

@@ -50,7 +50,7 @@ TRANSITIONS: dict[tuple[State, Event], State] = {
 }
 
 
-_LIVE = State.LIVE  # to look it up in its class takes as long as a call
+DUE, LIVE = State.DUE, State.LIVE  # for each response: a look-up in the class takes as long as a call
 
 
 class Outstanding(msgspec.Struct, gc=False):
@@ -199,7 +199,7 @@ class Subscription:
         """Return whether there is nothing to send up to *revision*, and if so, move the cursor there."""
         log = self.source.log
         if (
-            self.state is not _LIVE
+            self.state is not LIVE
             or log.newest > self.cursor
             or (self._lags and (self.late or log.newest_removal > self.removed))
             or self.queue
