@@ -26,7 +26,7 @@ class Client:
         self.first: set[str] = set()
 
     async def run(self, versions: list[bytes]) -> None:
-        stream = await self._channel.open(DELTA_METHOD, self._load.metadata)
+        stream = await self._channel.open(DELTA_METHOD)
         for type_url in (ADDRESS, AUTHORIZATION):
             request = discovery.DeltaDiscoveryRequest(type_url=type_url)
             request.node.id = NODE_ID
@@ -66,7 +66,6 @@ class Load:
 
     def __init__(self, roots: bytes) -> None:
         self._roots = roots
-        self.metadata: dict[str, str] = {}
         self._channels: list[GrpcChannel] = []
         self._tasks: list[asyncio.Task[None]] = []
         self.ages: list[float] = []
@@ -102,16 +101,11 @@ class Load:
         self._ready, self._wanted, self._first_bytes = 0, count, 0
         self._all_ready.clear()
         versions = (self.versions or []) if command.get("resume") else []
-        self.metadata = command.get("metadata", {})
         start = time.monotonic()
-        batch = command.get("batch", count)
-        for begin in range(0, count, batch):
-            for _ in range(begin, min(count, begin + batch)):
-                channel = GrpcChannel(address, roots=self._roots, server_name="istiod.istio-system.svc")
-                self._channels.append(channel)
-                self._tasks.append(asyncio.ensure_future(self._run(Client(self, channel), versions)))
-            while self._ready < min(count, begin + batch):  # noqa: ASYNC110 (one counter, many steps)
-                await asyncio.sleep(0.01)
+        for _ in range(count):
+            channel = GrpcChannel(address, roots=self._roots, server_name="istiod.istio-system.svc")
+            self._channels.append(channel)
+            self._tasks.append(asyncio.ensure_future(self._run(Client(self, channel), versions)))
         await asyncio.wait_for(self._all_ready.wait(), 300)
         return {"seconds": time.monotonic() - start, "first_bytes": self._first_bytes}
 

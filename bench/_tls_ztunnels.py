@@ -8,6 +8,7 @@ control plane.
 import asyncio
 import gc
 import ssl
+import struct
 import sys
 import time
 from collections import defaultdict
@@ -38,12 +39,11 @@ def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def message(content: bytes) -> bytes:
-    """One gRPC message. All that a client sends here fits the window that it has at first."""
-    return frame(_DATA, 0, 1, b"\0" + len(content).to_bytes(4) + content)
+    return b"\0" + len(content).to_bytes(4) + content
 
 
 def opening(token: str) -> bytes:
-    """All that a client sends at first: windows that never fill, and a request for each type."""
+    """What a client sends before its requests: windows that never fill, and headers."""
     headers = (
         (":method", "POST"),
         (":scheme", "https"),
@@ -59,7 +59,6 @@ def opening(token: str) -> bytes:
             frame(_SETTINGS, 0, 0, b"\0\4" + _LARGEST.to_bytes(4)),
             frame(_WINDOW, 0, 0, (_LARGEST - 65_535).to_bytes(4)),
             frame(_HEADERS, _END_HEADERS, 1, Encoder().encode(headers)),
-            *(message(delta_request(url, node=_NODE)) for url in (ADDRESS, AUTHORIZATION)),
         )
     )
 
@@ -73,9 +72,11 @@ def acknowledge(content: bytes) -> tuple[str, bytes]:
 class Ztunnel(asyncio.Protocol):
     """One connection. *arrived* gets each response after the first ones, with its moment (monotonic)."""
 
-    def __init__(self, begin: bytes, arrived: list[tuple[float, bytes]]) -> None:
+    def __init__(self, begin: bytes, requests: bytes, arrived: list[tuple[float, bytes]]) -> None:
         self._begin = begin
         self._arrived = arrived
+        self._unsent = memoryview(requests)
+        self._windows = [65_535, 65_535]  # of the connection and of its stream
         self._frames = b""
         self._messages = b""
         self._asked = {ADDRESS, AUTHORIZATION}
@@ -85,6 +86,7 @@ class Ztunnel(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.WriteTransport", transport)
         self._transport.write(self._begin)
+        self._send()
 
     def data_received(self, data: bytes) -> None:
         data, start = self._frames + data, 0
@@ -92,14 +94,14 @@ class Ztunnel(asyncio.Protocol):
             end = start + 9 + int.from_bytes(data[start : start + 3])
             if len(data) < end:
                 break
-            self._take(data[start + 3], data[start + 4], data[start + 9 : end])
+            self._take(data[start + 3], data[start + 4], data[start + 8], data[start + 9 : end])
             start = end
         self._frames = data[start:]
 
     def connection_lost(self, error: Exception | None) -> None:
         print(f"a ztunnel's connection ended: {error}", file=sys.stderr)
 
-    def _take(self, kind: int, flags: int, payload: bytes) -> None:
+    def _take(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
         if kind == _DATA:
             self._messages += payload
             while len(self._messages) >= (end := 5 + int.from_bytes(self._messages[1:5])) > 5:
@@ -107,11 +109,25 @@ class Ztunnel(asyncio.Protocol):
                 self._messages = self._messages[end:]
         elif kind in {_SETTINGS, _PING} and not flags & _ACK:
             self._transport.write(frame(kind, _ACK, 0, payload if kind == _PING else b""))
+            if kind == _SETTINGS:
+                self._windows[1] += dict(struct.iter_unpack(">HI", payload)).get(4, 65_535) - 65_535
+                self._send()
+        elif kind == _WINDOW:
+            self._windows[stream] += int.from_bytes(payload)
+            self._send()
+
+    def _send(self, more: bytes = b"") -> None:
+        """Send as much as the server's windows allow."""
+        data = memoryview(bytes(self._unsent) + more) if more else self._unsent
+        while (size := min(len(data), 16_000, *self._windows)) > 0:
+            self._transport.write(frame(_DATA, 0, 1, bytes(data[:size])))
+            data, self._windows = data[size:], [each - size for each in self._windows]
+        self._unsent = data
 
     def _accept(self, content: bytes) -> None:
         now = time.monotonic()
         type_url, ack = acknowledge(content)
-        self._transport.write(ack)
+        self._send(ack)
         if self.ready.is_set():
             self._arrived.append((now, content))
         else:
@@ -132,8 +148,10 @@ class Load:
     async def handle(self, command: Command) -> Command:
         if command["op"] == "connect":
             begin = opening(command["token"])
+            requests = message(delta_request(ADDRESS, node=_NODE, versions=command.get("versions")))
+            requests += message(delta_request(AUTHORIZATION, node=_NODE))
             for _ in range(command["count"]):
-                await self._connect(begin, command["port"])
+                await self._connect(begin, requests, command["port"])
             gc.freeze()
         elif command["op"] == "arrivals":
             moments = defaultdict(list)
@@ -154,8 +172,8 @@ class Load:
             for resource in discovery.DeltaDiscoveryResponse.FromString(content).resources:
                 yield moment, resource
 
-    async def _connect(self, begin: bytes, port: int) -> None:
-        ztunnel = Ztunnel(begin, self._arrived)
+    async def _connect(self, begin: bytes, requests: bytes, port: int) -> None:
+        ztunnel = Ztunnel(begin, requests, self._arrived)
         await connect(ztunnel, "127.0.0.1", port, self._tls, handshake_timeout=60)
         async with asyncio.timeout(60):
             await ztunnel.ready.wait()

@@ -8,9 +8,9 @@ longest time for which its event loop answered nobody. All other ztunnels use TL
 
 import asyncio
 import gc
-import http.client
 import json
 import os
+import socket
 import sys
 import tempfile
 import threading
@@ -25,20 +25,21 @@ from bench.figures import Figures
 from bench.peering import GATEWAY, SEED, SERVICES, Latencies, resident, serve
 from bench.startup import cpu_seconds, free_ports, make_cas, wait_ready
 from peerd.identity.local_tokens import make_issuer, service_account_token
+from peerd.transport.http2_frames import PING, PREFACE, SETTINGS, frame
 
 ZTUNNELS, PEERS = 1_000, 1_999
 CHANGES = 120  # one a second
 PAUSE = 0.01  # seconds between two questions to the event loop
 _FILE_OBJECTS = 10_000
-_BATCH = 20  # ztunnels that connect at once
 
 
 class Holds(threading.Thread):
-    """Asks peerd's event loop all the time, and notes the longest time for which it did not answer."""
+    """Pings peerd's event loop all the time, and notes the longest time for which it did not answer."""
 
     def __init__(self, port: int) -> None:
         super().__init__(daemon=True)
-        self._connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
+        self._connection = socket.create_connection(("127.0.0.1", port), timeout=60)
+        self._connection.sendall(PREFACE + frame(SETTINGS, 0, 0))
         self._stopping = threading.Event()
         self.milliseconds: list[float] = []
 
@@ -46,8 +47,11 @@ class Holds(threading.Thread):
         """Ask until `stop`."""
         while not self._stopping.wait(PAUSE):
             asked = time.perf_counter()
-            self._connection.request("GET", "/ready")
-            self._connection.getresponse().read()
+            self._connection.sendall(frame(PING, 0, 0, b"are you?"))
+            while not (answer := self._connection.recv(4096)).endswith(b"are you?"):
+                if not answer:
+                    self.milliseconds.append(float("inf"))
+                    return
             self.milliseconds.append((time.perf_counter() - asked) * 1000)
 
     def stop(self) -> None:
@@ -82,19 +86,18 @@ async def measure(
     pid: int,
     peers: Helper,
     *,
-    web: int,
     plain: int,
     workloads: int,
-    connect_others: Callable[[], None],
+    connect_others: Callable[[dict[str, str]], None],
 ) -> None:
-    """Connect the ztunnels, then change one service a second. *web* and *plain* are peerd's ports."""
-    _, first = await synced(plain, workloads)
-    await asyncio.to_thread(connect_others)
+    """Connect the ztunnels, then change one service a second. *plain* is peerd's port without TLS."""
+    ztunnel, first = await synced(plain, workloads)
+    await asyncio.to_thread(connect_others, ztunnel.versions)
     ztunnel, last = await synced(plain, workloads)  # the newest stream gets each change last
     gc.freeze()  # or this process delays what it measures
     await asyncio.sleep(10)
     figures.begin()
-    holds, before, began = Holds(web), cpu_seconds(pid), time.monotonic()
+    holds, before, began = Holds(plain), cpu_seconds(pid), time.monotonic()
     holds.start()
     sent = (await asyncio.to_thread(peers.ask, "change", rate=1, seconds=CHANGES, seed=SEED))["sent"]
     await asyncio.sleep(2)
@@ -122,15 +125,13 @@ def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS)
         issuer = make_issuer()
         (root / "jwks.json").write_bytes(issuer.jwks)
         os.environ["PEERD_JWKS_FILE"] = str(root / "jwks.json")
-        (root / "roots.pem").symlink_to(root / "certs" / "bench" / "root-cert.pem")
-        helper, others = Helper("bench._peers"), Helper("bench._fanout_clients", folder, nice=10)
+        helper = Helper("bench._peers")
+        others = Helper("bench._tls_ztunnels", str(root / "certs" / "bench" / "root-cert.pem"))
 
-        def connect_others() -> None:
+        def connect_others(versions: dict[str, str]) -> None:
             helper.ask("dial", root=str(root / "certs"), peers=peers, port=peer)
             token = service_account_token(issuer, "istio-system", "ztunnel", time.time())
-            options = {"address": f"127.0.0.1:{xds}", "metadata": {"authorization": f"Bearer {token}"}}
-            others.ask("connect", count=1, **options)  # it learns the versions
-            others.ask("connect", count=ztunnels - 3, batch=_BATCH, resume=True, **options)
+            others.ask("connect", port=xds, count=ztunnels - 2, token=token, versions=versions)
 
         process = None
         try:
@@ -144,18 +145,19 @@ def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS)
                     figures,
                     process.pid,
                     helper,
-                    web=web,
                     plain=plain,
                     workloads=pods + peers * SERVICES,
                     connect_others=connect_others,
                 )
             )
+            arrivals = sum(map(len, others.ask("arrivals")["arrivals"].values()))
+            figures.figure("messages", arrivals / (ztunnels - 2), "for each ztunnel", at_least=CHANGES)
         finally:
+            others.stop()
             if process is not None:
                 process.kill()
                 process.wait()
             helper.stop()
-            others.stop()
     return figures.finish()
 
 

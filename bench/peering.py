@@ -59,11 +59,13 @@ class Latencies(Ztunnel):
     def __init__(self, port: int) -> None:
         super().__init__(port)
         self.workloads: set[str] = set()
+        self.versions: dict[str, str] = {}
         self.seen: dict[tuple[str, int], float] = {}
 
     def take(self, response: DeltaResponse, now: float) -> None:
         """Keep what it says of workloads."""
         for resource in response.resources:
+            self.versions[resource.name] = resource.version
             record = decode_address(resource.payload)
             if isinstance(record, Workload) and record.services:
                 self.workloads.add(resource.name)
