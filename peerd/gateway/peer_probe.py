@@ -7,6 +7,7 @@ not check what is behind the gateway. Every replica sends probes, because its zt
 import asyncio
 import random
 from collections.abc import Awaitable, Callable, Iterable
+from heapq import nsmallest
 
 import structlog
 
@@ -183,7 +184,9 @@ class GatewayProbes:
     def start_due(self) -> None:
         """Start the probes that are due now."""
         now = self._clock.monotonic()
-        for way, state in sorted(self._states.items(), key=lambda each: (each[1].due, each[0])):
+        for way, state in nsmallest(
+            _AT_ONCE + 1, self._states.items(), key=lambda each: (each[1].due, each[0])
+        ):
             if state.due > now:
                 return
             if len(self._running) >= _AT_ONCE or self._bucket.wait(now) > 0:

@@ -185,8 +185,8 @@ class Dialer:
     async def _update_ages(self) -> None:
         while True:
             now = self._clock.time()
-            for key in list(self._remotes):
-                if key not in self._unlinking:
+            for key in self._importer.ageing(now):
+                if key in self._remotes and key not in self._unlinking:
                     self._update_age(key, now)
             await asyncio.sleep(self._rules.interval / 15)
 

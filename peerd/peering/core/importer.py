@@ -303,6 +303,17 @@ class Importer:
         self._storage.set_heartbeat(key, now)
         self._set_freshness(peer, Freshness.FRESH)
 
+    def ageing(self, now: float) -> list[ObjectKey]:
+        """Return the peers that need `update_freshness`. Most are fresh, and stay so."""
+        stale_after = self._rules.stale_after
+        return [
+            key
+            for key, peer in self._peers.items()
+            if peer.freshness is not Freshness.FRESH
+            or peer.given_up
+            or not 0 <= now - peer.last_heartbeat < min(stale_after, peer.remote.expire_after or stale_after)
+        ]
+
     def update_freshness(self, key: ObjectKey, now: float) -> Freshness:
         """Bring the peer's freshness up to date and return it. Expiry withdraws the imports."""
         peer = self._peers[key]
