@@ -12,13 +12,22 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import pairwise
 from pathlib import Path
 
+from bench._fanout_server import resource
 from bench._processes import Command, Helper
 from bench.figures import Figures, quantile
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.ca_create import ensure_self_signed
 from peerd.identity.own_certificate import server_certificate, server_names
+from peerd.limits import ACK_OVERDUE_S
+from peerd.model.resource import ADDRESS
+from peerd.xds.core.messages import delta_request, parse_delta_request
+from peerd.xds.core.names import Interest
+from peerd.xds.core.rules import TypeRules
+from peerd.xds.core.server import DeltaServer
+from peerd.xds.core.store import ResourceStore
 
 ROUNDS = 5
 SECONDS = 6
@@ -26,7 +35,7 @@ STREAMS = 1_000
 WINDOW_MS = 10.0
 MIB = 1024 * 1024
 
-PARTS = ("cpu", "latency", "reconnect", "versions", "cold")
+PARTS = ("cpu", "latency", "reconnect", "versions", "differing", "cold")
 
 
 @contextmanager
@@ -172,6 +181,31 @@ def versions(figures: Figures, folder: str) -> None:
     ratio = statistics.median(costs["peerd"]) / statistics.median(costs["parsing"])
     figures.figure("fanout.versions.ratio", ratio, "x", at_most=2.0)
     figures.quantile("fanout.versions.other.p99", ages, 0.99, "ms", within=60.0)
+
+
+def differing(figures: Figures, _folder: str) -> None:
+    """50,000 resources, and a client with other versions of half of them: the longest step of its resume."""
+    store = ResourceStore((ADDRESS,), "bench")
+    store.commit(resource(f"pod-{number}", number.to_bytes(200)) for number in range(50_000))
+    store.close_window()
+    held = {
+        name: each.version
+        for name in store.collection(ADDRESS).names()
+        if (each := store.collection(ADDRESS).get(name))
+    }
+    request = delta_request(ADDRESS, versions=held | dict.fromkeys([*held][::2], "other"))
+    longest = []
+    for _ in range(ROUNDS):
+        machine = DeltaServer(
+            store, {ADDRESS: TypeRules()}, Interest(), ack_overdue=ACK_OVERDUE_S, write_deadline=ACK_OVERDUE_S
+        )
+        moments = [time.process_time()]
+        machine.receive(parse_delta_request(request), 0)
+        moments += (time.process_time() for _ in machine.compare())
+        answer = machine.next(0)
+        longest.append(max(b - a for a, b in pairwise([*moments, time.process_time()])) * 1000)
+        assert answer is not None and answer.frame.resources == 25_000  # noqa: PT018
+    figures.quantile("fanout.differing.hold", longest, 0.5, "ms", within=20.0)
 
 
 def cold(figures: Figures, folder: str) -> None:

@@ -131,7 +131,7 @@ async def measure(server: ApiServer, root: Path, figures: Figures, pods: int) ->
                 await asyncio.to_thread(peerd.stop)
         try:
             figures.quantile("ready", [each.ready_seconds for each in starts], 1.0, "s", within=10.0)
-            figures.quantile("ready-cpu", [each.ready_cpu for each in starts], 0.5, "s")
+            figures.quantile("ready-cpu", [each.ready_cpu for each in starts], 0.5, "s", within=5.0)
             figures.figure("ready-rss", peerd.mib("VmRSS"), "MiB", at_most=500.0)
             figures.figure("start-requests", len(begun(server.audit.requests(rbac.USER, mark))), "requests")
             await serve(server, api, peerd, figures, (pods, services))

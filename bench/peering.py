@@ -30,6 +30,7 @@ SERVICES = 100
 RATE = 200
 SECONDS = 20.0
 SEED = 7
+_HEARTBEAT_SECONDS = 15
 
 HEAD = """\
 apiVersion: v1
@@ -126,7 +127,10 @@ async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, b
         before, at = cpu_seconds(process.pid), time.monotonic()
         sent = await asyncio.to_thread(helper.ask, "change", rate=RATE, seconds=SECONDS, seed=SEED)
         used = (cpu_seconds(process.pid) - before) / (time.monotonic() - at)
-        await asyncio.sleep(2)
+        before = cpu_seconds(process.pid)
+        await asyncio.sleep(_HEARTBEAT_SECONDS)
+        resting = (cpu_seconds(process.pid) - before) / _HEARTBEAT_SECONDS
+        figures.figure(f"cpu-change-{kind}", (used - resting) / RATE * 1000, "ms", within=0.7)
         figures.figure(f"cpu-{kind}", used * 100, "%core", within=30.0 if bars else None)
         took = ztunnel.milliseconds(sent["sent"])
         figures.figure(f"changes-seen-{kind}", len(took) / len(sent["sent"]) * 100, "%", at_least=95.0)
