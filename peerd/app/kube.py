@@ -101,7 +101,11 @@ async def connect(config: ServeConfig, clock: Clock, random: Random) -> Kube:
             str(error),
             "run in a Pod with a service account, or write kube:PATH with a kubeconfig",
         ) from error
-    return await join(HttpTransport(credentials), config, clock, random)
+    try:
+        return await join(HttpTransport(credentials), config, clock, random)
+    except BaseException:
+        await credentials.close()
+        raise
 
 
 async def join(transport: ApiTransport, config: ServeConfig, clock: Clock, random: Random) -> Kube:

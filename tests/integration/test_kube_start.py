@@ -35,7 +35,7 @@ def events(process):
 def end(process):
     process.send_signal(signal.SIGTERM)
     try:
-        process.communicate(timeout=_PATIENCE)
+        assert "Unclosed" not in process.communicate(timeout=_PATIENCE)[0]
     finally:
         process.kill()
         process.wait()
