@@ -1,4 +1,4 @@
-"""`python -m bench` lists the benchmarks; with a NAME it runs that one, exit code 1 where it misses a bar."""
+"""`python -m bench` lists the benchmarks. With a NAME it runs one, and exits with 1 if a bar is missed."""
 
 import ast
 import importlib
@@ -21,7 +21,7 @@ def names() -> dict[str, str]:
 
 
 def run(arguments: list[str]) -> int:
-    """List, or run the one that is named; the exit code."""
+    """List the benchmarks, or run the named one. Return the exit code."""
     benchmarks = names()
     if not arguments:
         width = max(map(len, benchmarks), default=0)

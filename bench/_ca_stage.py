@@ -35,7 +35,7 @@ WEB = "spiffe://cluster.local/ns/shop/sa/web"
 
 
 class Changing:
-    """A source whose one Pod carries the moment of its last change as its app label."""
+    """A source with one Pod, whose app label is the time of its last change."""
 
     async def run(self, sink: Sink) -> None:
         """Feed *sink* until cancelled."""
@@ -67,7 +67,7 @@ def pod(namespace: str, name: str, account: str, address: str, app: str = "") ->
 
 
 async def serve(directory: Path) -> None:
-    """One peerd until standard input ends."""
+    """Run one peerd until standard input ends."""
     logging.configure("json", "error")  # to standard error: standard output is for the benchmark
     config = ServeConfig(
         source="memory",
@@ -90,12 +90,12 @@ async def serve(directory: Path) -> None:
 
 
 async def ask(directory: Path, address: str, count: int, rounds: int) -> None:
-    """*count* connections, and at each line a request on every one of them."""
+    """Open *count* connections. For each input line, send a request on all of them."""
     roots = (directory / "ca" / "root-cert.pem").read_bytes()
     token = (directory / "token").read_text()
     metadata = {"authorization": f"Bearer {token}", "clusterid": "bench"}
     request = encode_certificate_request(CertificateRequest(csr(), 3600, WEB))
-    # A number of its own in each channel's options keeps grpc from sharing one connection.
+    # A unique number in each channel's options stops grpc from sharing one connection.
     channels = [GrpcChannel(address, roots=roots, server_name=SERVER_NAME) for n in range(count)]
     gate = asyncio.Semaphore(20)
 
@@ -124,7 +124,7 @@ async def ask(directory: Path, address: str, count: int, rounds: int) -> None:
 
 
 def csr() -> str:
-    """As ztunnel makes it."""
+    """Make a certificate request as ztunnel does."""
     return (
         x509.CertificateSigningRequestBuilder()
         .subject_name(x509.Name([]))
@@ -139,5 +139,5 @@ if __name__ == "__main__":
     if sys.argv[1] == "serve":
         uvloop.run(serve(Path(sys.argv[2])))  # as `peerd serve` does
     else:
-        os.nice(10)  # the callers stand for other machines; on this one they must not take the server's core
+        os.nice(10)  # real callers run on other machines, so these must not take the server's core
         asyncio.run(ask(Path(sys.argv[2]), sys.argv[3], int(sys.argv[4]), int(sys.argv[5])))

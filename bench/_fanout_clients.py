@@ -18,7 +18,7 @@ LARGE = 100_000
 
 
 class Client:
-    """One stream: answers everything, keeps how old what it received was."""
+    """One stream. It answers every response, and records its latency."""
 
     def __init__(self, load: "Load", channel: GrpcChannel) -> None:
         self._load = load
@@ -58,7 +58,7 @@ class Client:
 
     @staticmethod
     def _type(count: int) -> str:
-        return AUTHORIZATION if count == 1 else ADDRESS  # peerd's order; the bare server does not look
+        return AUTHORIZATION if count == 1 else ADDRESS  # peerd's order; the bare server ignores it
 
 
 class Load:

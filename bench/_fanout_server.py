@@ -29,7 +29,7 @@ from peerd.xds.debug import DebugTypes
 
 HEADER = any_header(ADDRESS)
 PUSHED = 330  # bytes of one push, as measured on istiod
-STATIC = 200  # payload bytes of a resource that only lies there: a Pod's
+STATIC = 200  # payload bytes of a resource that never changes; the size of a Pod
 
 
 def resource(name: str, payload: bytes, type_url: str = ADDRESS) -> ResourceChange:
@@ -48,7 +48,7 @@ async def anybody(_stream: Stream) -> Caller:
 
 
 class Peerd:
-    """The real thing, without what is in front of the store."""
+    """peerd's real ADS server and store, without sources and derivation."""
 
     def __init__(self, **store: int) -> None:
         self.store = ResourceStore((AUTHORIZATION, ADDRESS), "bench", **store)
@@ -92,7 +92,7 @@ class Peerd:
             self.store.commit([resource(f"churn-{next(self._numbers) % 50:02d}", stamped(self._size))])
 
     def replace(self) -> None:
-        """One of fifty goes and another comes, as Pods do; now and then a policy too."""
+        """Replace one of fifty resources, as a rollout replaces Pods. Sometimes change a policy too."""
         number = next(self._numbers)
         changes = [
             ResourceChange(ADDRESS, f"churn-{number - 50}", None),
@@ -115,7 +115,7 @@ class Peerd:
 
 
 class Bare:
-    """The least a server on grpc.aio can do: write what is due, read its ACK."""
+    """A minimal grpc.aio server: it sends each response and reads its ACK."""
 
     def __init__(self, *, parse: bool) -> None:
         self._waiting: list[asyncio.Future[bytes]] = []
@@ -143,7 +143,7 @@ class Bare:
         return f"127.0.0.1:{port}"
 
     async def fill(self, count: int) -> None:
-        """Nothing to hold."""
+        """Do nothing: this server has no store."""
 
     async def handle(self, _requests: Any, stream: Any) -> None:
         self._streams += 1
@@ -230,7 +230,7 @@ class Control:
                 forget_peak()
             case "collect":
                 gc.collect()
-                ctypes.CDLL(None).malloc_trim(0)  # what is free but kept for later use is not held
+                ctypes.CDLL(None).malloc_trim(0)  # do not count free memory that malloc keeps
         return {
             **usage(),
             **self._stage.counts(),
@@ -245,7 +245,7 @@ class Control:
         for turn in range(turns):
             await asyncio.sleep(max(0.0, start + turn / rate - time.monotonic()))
             self._stage.push(merge)
-        await asyncio.sleep(max(1.0, 1 / rate))  # what is still under way
+        await asyncio.sleep(max(1.0, 1 / rate))  # wait for messages in flight
         after = {**usage(), **self._stage.counts()}
         return {key: after[key] - before[key] for key in ("cpu", "pushes", "bytes")}
 

@@ -1,4 +1,4 @@
-"""The peerd of bench/gateway: a whole one, whose API server is this process, and who tells of ACKs."""
+"""The peerd of bench/gateway. This process plays its API server and reports Envoy's ACKs."""
 
 import asyncio
 import time
@@ -22,7 +22,7 @@ TYPES = (CLUSTER, ENDPOINT)
 
 
 class Pushed:
-    """A source that tells what it is given, at once: an API server's watch without the wire before it."""
+    """A source that passes changes on at once, like a watch without a network."""
 
     def __init__(self, objects: Sequence[ObjectChange]) -> None:
         self._first = objects
@@ -38,7 +38,7 @@ class Pushed:
         await asyncio.Event().wait()
 
     def event(self, changes: Sequence[ObjectChange]) -> None:
-        """An event of the watch."""
+        """Deliver a watch event."""
         assert self._sink is not None
         self._sink.apply(changes)
 
@@ -51,7 +51,6 @@ class Server:
         self._source = Pushed(())
 
     async def handle(self, command: Command) -> Command:
-        """One command."""
         match command["op"]:
             case "start":
                 self._source = Pushed([put(kind, tree) for kind, tree in objects(command)])
@@ -69,7 +68,7 @@ class Server:
         raise ValueError(command["op"])
 
     async def _event(self, changes: Sequence[ObjectChange]) -> Command:
-        """Apply changes; the seconds until Envoy had ACKed all that follows from them, and what was sent."""
+        """Apply changes. Return the seconds until Envoy's last ACK, and what was sent."""
         before, pushes = self._bytes(), self._pushes()
         began = time.time()
         self._source.event(changes)
@@ -77,7 +76,7 @@ class Server:
         return {"seconds": acked - began, "bytes": self._bytes() - before}
 
     async def _settled(self, began: float, pushes: dict[str, int]) -> float:
-        """When the last ACK came, once nothing has been owed for 20 ms: two merge windows."""
+        """Wait until nothing is pending for 20 ms (two merge windows). Return the time of the last ACK."""
         async with asyncio.timeout(120):
             quiet = time.monotonic()
             while True:
@@ -104,7 +103,7 @@ class Server:
 
 
 def put(kind: str, tree: dict[str, Any]) -> ObjectChange:
-    """An object as it is watched."""
+    """Return the change that a watch reports for an object."""
     obj = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
     return ObjectChange(kind, obj.key, obj)
 
@@ -158,7 +157,6 @@ def exported(name: str, number: int, address: str) -> Iterator[tuple[str, dict[s
 
 
 def a_pod(name: str, number: int, address: str, *, ready: bool) -> dict[str, Any]:
-    """A Pod of a service."""
     return {
         "metadata": {
             "name": f"{name}-{number}",

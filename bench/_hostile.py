@@ -1,4 +1,4 @@
-"""Hostile peers for `bench.hostile`: one of a kind at a time, as fast as it can be."""
+"""Hostile peers for `bench.hostile`. One kind runs at a time, at full speed."""
 
 import asyncio
 import itertools
@@ -23,10 +23,10 @@ from tests.support.hostile import INFO, Behaviour, Hostile, exporting, summaries
 from tests.support.peering import renamed, service, workload
 
 HOST = "127.21.0.1"
-NETWORK = "bench"  # that of the peerd under test, so that Pods are believed
-FLAPS = 100  # a second
+NETWORK = "bench"  # the network of the peerd under test, so that it imports Pods
+FLAPS = 100  # per second
 _INFO = renamed(INFO, network=NETWORK)
-_PART = 2_000  # resources a message
+_PART = 2_000  # resources per message
 
 
 async def wrong_type(peer: Hostile) -> None:
@@ -42,14 +42,14 @@ async def same_name_twice(peer: Hostile) -> None:
 
 
 async def after_its_end(peer: Hostile) -> None:
-    """Goodbye, and the whole of a sync."""
+    """End the stream, then send a full sync anyway."""
     await peer.introduce(_INFO)
     peer.stream.finish(StatusCode.OK, "")  # type: ignore[attr-defined]
     await _flood(peer, FEDERATED_SERVICE, encode_federated_service(service("s0000000")).frame, 1_000_000)
 
 
 async def huge_names(peer: Hostile) -> None:
-    """30 kB each, a hundred a message, for ever."""
+    """Send names of 30 kB for ever, a hundred per message."""
     await peer.introduce(_INFO)
     frame = encode_federated_service(service("x" * 30_000 + "0000000")).frame
     for _ in itertools.count():
@@ -69,7 +69,7 @@ async def million_pods(peer: Hostile) -> None:
 
 
 async def flood_of_changes(peer: Hostile) -> None:
-    """In sync first, so that its rate counts."""
+    """Complete the sync, so that the rate limit applies. Then send changes for ever."""
     await peer.introduce(_INFO)
     await peer.nothing_of(SEGMENT, ADDRESS, FEDERATED_SERVICE)
     either = [[each.frame for each in summaries(*(service(f"s{n}", k) for n in range(100)))] for k in (1, 2)]
@@ -78,14 +78,14 @@ async def flood_of_changes(peer: Hostile) -> None:
 
 
 async def _flood(peer: Hostile, type_url: str, frame: bytes, count: int, *, part: int = _PART) -> None:
-    """*count* resources like *frame*, with other numbers for its seven zeros."""
+    """Send *count* copies of *frame*, each with its own number in place of the seven zeros."""
     for start in range(0, count, part):
         numbers = range(start, min(count, start + part))
         await peer.say(type_url, *(frame.replace(b"0000000", b"%07d" % number) for number in numbers))
 
 
 async def large(peer: Hostile) -> None:
-    """An honest one, as large as peers may be, in sync: what is measured is how it goes."""
+    """Sync as an honest peer of the maximum size. The benchmark measures its removal."""
     await peer.introduce(_INFO)
     await peer.nothing_of(SEGMENT)
     names = [f"s{number}" for number in range(PEER_RESOURCES.value)]
@@ -128,7 +128,6 @@ class Peers:
         self._count = 0
 
     async def handle(self, command: Command) -> Command:
-        """One command."""
         match command["op"]:
             case "begin":
                 await self.begin(Path(command["root"]), command["kind"], command["port"])
@@ -143,14 +142,14 @@ class Peers:
         return {}
 
     async def begin(self, root: Path, kind: str, port: int) -> None:
-        """Be a peer of that *kind* from now on: one that is dialled, or one that dials *port*."""
+        """Start a peer of that *kind*. It either waits for peerd's dial, or dials *port*."""
         self._count = 0
         self._met.clear()
         of_1970 = kind == "clock-of-1970"
         own = tls(root, "hostile", 86_400.0 if of_1970 else None)
         if kind in DIALLED:
             if of_1970:
-                self._met.set()  # nobody gets as far as a stream
+                self._met.set()  # the handshake fails, so no stream will open
             handlers = {DELTA_METHOD: self._serving(DIALLED[kind]), HEARTBEAT_METHOD: _echo}
             self._server = Http2Server(f"{HOST}:{PORT}", handlers, tls=own)
             await self._server.start()
@@ -159,7 +158,7 @@ class Peers:
             self._dialling = asyncio.ensure_future(dial(port, own))
 
     async def end(self) -> None:
-        """Be none any more."""
+        """Stop the hostile peer."""
         if self._server is not None:
             await self._server.close(0)
         if self._dialling is not None:
@@ -185,7 +184,7 @@ class Peers:
         return data
 
     async def _flap(self, port: int, own: FixedTls) -> None:
-        """A connection and a stream, a hundred times a second, each dropped at once."""
+        """Open and drop a connection with a stream, a hundred times a second."""
         loop, flaps = asyncio.get_running_loop(), set[asyncio.Task[None]]()
         start = loop.time()
         for number in itertools.count():
@@ -204,7 +203,7 @@ class Peers:
         await channel.close()
 
     async def _never_ack(self, port: int, own: FixedTls) -> None:
-        """Beats, reads, asks for everything, and again when it is cut off."""
+        """Send heartbeats, subscribe to everything and read, but never ACK. Reconnect when cut off."""
         while True:
             channel = Http2Channel("127.0.0.1", port, tls=own)
             try:

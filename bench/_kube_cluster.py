@@ -39,7 +39,7 @@ def api_server() -> Iterator[ApiServer]:
 
 @asynccontextmanager
 async def session(server: ApiServer) -> AsyncIterator[aiohttp.ClientSession]:
-    """A session of the admin's."""
+    """Open a session as the administrator."""
     tls = ssl.create_default_context(cafile=str(server.ca))
     tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
     tls.load_cert_chain(server.root / "admin.pem", server.root / "admin.key")
@@ -82,7 +82,7 @@ def pod_name(number: int) -> str:
 
 
 def namespace_of(number: int, services: int) -> str:
-    """Of a Pod: that of its Service."""
+    """Return a Pod's namespace, which is that of its Service."""
     return f"team-{number % services % NAMESPACES}"
 
 
@@ -92,7 +92,7 @@ async def _each(
     act: Callable[[aiohttp.ClientSession, dict[str, Any]], Any],
 ) -> None:
     async def work() -> None:
-        for manifest in manifests:  # shared: each takes the next
+        for manifest in manifests:  # the workers share this iterator
             await act(api, manifest)
 
     await asyncio.gather(*(work() for _ in range(_AT_ONCE)))

@@ -37,7 +37,7 @@ class Machine:
         self._measuring: asyncio.Task[None] | None = None
 
     async def handle(self, command: Command) -> Command:
-        """`begin` forgets what was measured; `slowness` tells how many times longer the work takes since."""
+        """`begin` resets the samples. `slowness` returns the slowdown factor since then."""
         if command["op"] == "begin":
             self._took.clear()
             self._measuring = self._measuring or asyncio.ensure_future(self._measure_always())

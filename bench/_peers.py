@@ -45,7 +45,7 @@ from peerd.transport.tls import FixedTls, TlsMaterial
 IDENTITY = "spiffe://cluster.local/ns/istio-system/sa/peerd"
 PORT = 15012
 TOLD = 200
-"""How many clusters each peer tells of, if clusters link themselves."""
+"""How many clusters each peer announces, with automatic links."""
 
 
 def address(number: int) -> str:
@@ -54,7 +54,7 @@ def address(number: int) -> str:
 
 
 def tls(root: Path, cluster: str, clock: float | None = None) -> FixedTls:
-    """A cluster's CA and its control plane's certificate, made when its *clock* said so (Unix seconds)."""
+    """Make a cluster's CA and its control plane's certificate, issued at *clock* (Unix seconds)."""
     issuer = load_root(root)
     now = time.time()
     files = make_cluster_ca(issuer, cluster, now)
@@ -79,7 +79,7 @@ def service(cluster: int, name: str, healthy: int) -> FederatedService:
 
 
 def member(cluster: int) -> Member:
-    """What the others say of a cluster."""
+    """Return a cluster as other members announce it."""
     entrance = DataPlaneAddress("IPAddress", address(cluster), 15008, PORT)
     identity = parse_spiffe_id(IDENTITY)
     return Member(
@@ -94,7 +94,7 @@ def member(cluster: int) -> Member:
 
 
 class SameExports(PeerExports):
-    """Shows every peer the same, which takes a quarter of the time to prepare."""
+    """Gives all peers the same exports. That makes the setup four times faster."""
 
     def __init__(self, epoch: str, lineage: str) -> None:
         super().__init__(epoch, lineage)
@@ -114,7 +114,6 @@ class Peers:
         self.held: list[object] = []
 
     async def handle(self, command: Command) -> Command:
-        """One command."""
         match command["op"]:
             case "serve":
                 root = Path(command["root"])
@@ -179,7 +178,7 @@ class Peers:
         return sent
 
     async def dial(self, root: Path, peers: int, port: int) -> None:
-        """Hold *peers* connections to the peerd under test, each in sync's first step, with heartbeats."""
+        """Keep *peers* connections to peerd open, with heartbeats. Each stays at the start of its sync."""
         for number in range(peers):
             channel = Http2Channel("127.0.0.1", port, tls=tls(root, f"in{number}"))
             hello = Hello(f"in{number}", "one")
@@ -223,6 +222,6 @@ async def _open(channel: Http2Channel, hello: Hello) -> ClientStream:
 
 
 if __name__ == "__main__":
-    # Answers go to standard output, so nothing else may.
+    # Standard output is reserved for answers.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
     serve(Peers().handle)

@@ -1,4 +1,4 @@
-"""Helper processes of a benchmark: they take one JSON command a line on stdin and answer with one a line."""
+"""Helper processes of a benchmark. Commands (stdin) and answers (stdout) are lines of JSON."""
 
 import asyncio
 import json
@@ -19,7 +19,7 @@ Command = dict[str, Any]
 class Helper:
     """A process that runs `python -m MODULE ARGUMENTS`; `ask` waits for its answer.
 
-    *nice* keeps load, which would be on other machines, from taking the processor from what is measured.
+    *nice* lowers the priority of load generators, so that they do not slow down the measured process.
     """
 
     def __init__(self, module: str, *arguments: str, nice: int = 0) -> None:
@@ -62,7 +62,7 @@ class Helper:
 
 def serve(handle: Callable[[Command], Awaitable[Command]]) -> None:
     """Run a helper until its stdin ends."""
-    # stdout is for answers, and the log of what clients do here on purpose is nobody's.
+    # stdout is for answers. Clients cause errors on purpose here, so their log is not needed.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
 
     async def run() -> None:
@@ -73,13 +73,13 @@ def serve(handle: Callable[[Command], Awaitable[Command]]) -> None:
             answer = await handle(json.loads(line))
             sys.stdout.write(json.dumps(answer) + "\n")
             sys.stdout.flush()
-        os._exit(0)  # streams in full flight are not this benchmark's business
+        os._exit(0)  # do not wait for open streams
 
     uvloop.run(run())
 
 
 def usage() -> Command:
-    """CPU seconds of this process, its resident bytes now and at most since `forget_peak`."""
+    """Return this process's CPU seconds, its resident bytes, and their peak since `forget_peak`."""
     times = os.times()
     status = Path("/proc/self/status").read_text()
     fields = dict(line.split(":", 1) for line in status.splitlines() if line.startswith("Vm"))

@@ -1,4 +1,4 @@
-"""The load of bench/soak: clients that come, go, dawdle, refuse, fall silent and ask for single names."""
+"""The load of bench/soak: clients that reconnect, read slowly, NACK, go silent or subscribe on demand."""
 
 import asyncio
 import itertools
@@ -62,7 +62,7 @@ class Load:
         for message in client.start():
             await stream.send(message)
         for received in itertools.count(1):
-            if kind == "slow":  # the first answer does not fit into windows: the server waits in its write
+            if kind == "slow":  # the first response exceeds the HTTP/2 windows, so the server blocks
                 await asyncio.sleep(self._random.uniform(0, 5))
             if (message := await stream.receive()) is None:
                 return
@@ -71,7 +71,7 @@ class Load:
             if kind == "slow":
                 await asyncio.sleep(self._random.uniform(0, 5))
             if kind == "mute" and received > 10:
-                continue  # until the server has enough of it
+                continue  # until the server ends the stream
             await stream.send(self._answer(kind, client, response))
             if kind == "asking" and response.type_url == ADDRESS:
                 await self._ask(client, stream)
@@ -83,7 +83,7 @@ class Load:
         return client.accept(response)
 
     async def _ask(self, client: DeltaClient, stream: Any) -> None:
-        """Names that are there, that come and go, and that never are; some are no longer wanted."""
+        """Subscribe to permanent, short-lived and unknown names, and unsubscribe from some."""
         await asyncio.sleep(self._random.uniform(0.1, 1))
         names = [f"churn-{self._random.randrange(20_000)}" for _ in range(3)]
         static = self._random.randrange(5_000)

@@ -1,4 +1,4 @@
-"""Many ztunnels over TLS, one connection each: what comes is noted and accepted.
+"""Many ztunnels over TLS, one connection each. They record and ACK every response.
 
 Real ztunnels have machines of their own. These share one with the control plane that is measured, so they do
 as little as they can: HTTP/2 frames by hand, without a gRPC library, which would need more time than the

@@ -29,7 +29,7 @@ from peerd.transport.http2_frames import PING, PREFACE, SETTINGS, frame
 
 ZTUNNELS, PEERS = 1_000, 1_999
 CHANGES = 120  # one a second
-PAUSE = 0.01  # seconds between two questions to the event loop
+PAUSE = 0.01  # seconds between two pings of the event loop
 _FILE_OBJECTS = 10_000
 
 
@@ -44,7 +44,7 @@ class Holds(threading.Thread):
         self.milliseconds: list[float] = []
 
     def run(self) -> None:
-        """Ask until `stop`."""
+        """Ping until `stop`."""
         while not self._stopping.wait(PAUSE):
             asked = time.perf_counter()
             self._connection.sendall(frame(PING, 0, 0, b"are you?"))
@@ -70,7 +70,7 @@ def write_cluster(source: Path, pods: int) -> None:
         items = objects[start : start + _FILE_OBJECTS]
         path = source / f"cluster-{start}.json"
         path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-        os.utime(path, (0, 1))  # it rested long ago: no wait for a writer
+        os.utime(path, (0, 1))  # peerd reads an old file without waiting for more writes
 
 
 async def synced(port: int, workloads: int) -> tuple[Latencies, asyncio.Future[None]]:
@@ -94,7 +94,7 @@ async def measure(
     ztunnel, first = await synced(plain, workloads)
     await asyncio.to_thread(connect_others, ztunnel.versions)
     ztunnel, last = await synced(plain, workloads)  # the newest stream gets each change last
-    gc.freeze()  # or this process delays what it measures
+    gc.freeze()  # otherwise garbage collection here adds to the latency
     await asyncio.sleep(10)
     figures.begin()
     holds, before, began = Holds(plain), cpu_seconds(pid), time.monotonic()
@@ -116,7 +116,7 @@ async def measure(
 
 
 def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS) -> int:
-    """Run it; 1 where a bar was missed."""
+    """Return 1 if a bar was missed."""
     figures = Figures("all-at-once", SEED)
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)

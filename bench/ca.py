@@ -1,4 +1,4 @@
-"""Signatures a second beside raw cryptography, and what a storm of certificate requests costs a push.
+"""Signatures per second compared with raw cryptography, and push latency in a storm of requests.
 
 Raw is the same certificate made with `cryptography` alone: parse the request, check its signature, build,
 sign, PEM. The storm is 1,000 connected ztunnels that all ask at once, ten times; a client in another process
@@ -39,7 +39,7 @@ IDLE_SECONDS = 1.5
 
 
 def main() -> int:
-    """Both parts; 1 where a bar is missed."""
+    """Run both parts. Return 1 if a bar was missed."""
     figures = Figures("ca")
     for name, use_rsa in (("ec", False), ("rsa", True)):
         _signatures(figures, name, use_rsa=use_rsa)
@@ -59,7 +59,7 @@ def _signatures(figures: Figures, name: str, *, use_rsa: bool) -> None:
     bundle = parse_bundle(files, Path("bench"), now)
     request = csr()
     ours, raw = [], []
-    for _ in range(BATCHES):  # interleaved, so that whatever else the machine does falls on both
+    for _ in range(BATCHES):  # interleaved, so that other load affects both equally
         ours.append(_each(lambda: sign_request(bundle, request, WEB, 3600, now)))
         raw.append(_each(lambda: _raw(bundle, request, now)))
     ratios = [one / other for one, other in zip(ours, raw, strict=True)]
@@ -144,7 +144,7 @@ async def _storm(figures: Figures, directory: Path) -> None:
     await _line(callers)
 
     quiet, storms = [], []
-    for _ in range(STORMS):  # by turns, so that whatever else the machine does falls on both
+    for _ in range(STORMS):  # interleaved, so that other load affects both equally
         await asyncio.sleep(0.5)
         quiet.append((time.monotonic_ns(), time.monotonic_ns() + int(IDLE_SECONDS * 1e9)))
         await asyncio.sleep(IDLE_SECONDS)

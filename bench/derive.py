@@ -1,7 +1,7 @@
 """50,000 Pods, 1,000 Services, 1,000 Nodes: from JSON bytes to encoded resources, then one change at a time.
 
-The stage is built from the application's own parts (World, Pipeline, ResourceStore) in a process of its own,
-one for each size, so that its memory is its own.
+It uses peerd's own World, Pipeline and ResourceStore. Each size runs in a separate process, so that its
+memory can be measured.
 """
 
 import asyncio
@@ -198,9 +198,9 @@ class _Clock:
 
 
 async def holds_of(work: Coroutine[Any, Any, None]) -> tuple[list[float], list[float]]:
-    """Run *work* beside a task that only wants its turn: how long it waited each time, in ms.
+    """Run *work*, and return how long another task waited for each of its turns, in ms.
 
-    By the clock, and in CPU time of this thread: the difference is other processes' doing.
+    Both wall time and this thread's CPU time are given. Other processes cause the difference.
     """
     waits: list[float] = []
     burnt: list[float] = []
@@ -266,7 +266,7 @@ async def measure(pods: int) -> dict[str, Any]:
     holds: list[float] = []
     burnt: list[float] = []
     for turn in range(GATEWAY_TURNS):
-        # Adding it, and every other time taking it away again: each touches every workload.
+        # Add and remove the link in turn. Both changes affect every workload.
         link = put(GATEWAY, REMOTE_GATEWAY)
         change = link if turn % 2 == 0 else ObjectChange(GATEWAY.name, link.key, None)
         waits, cpu = await holds_of(stage.run([change]))
@@ -324,7 +324,7 @@ def main() -> int:
     figures.figure("transformations_more_than_at_1000", more, "runs", at_most=0.0)
     ratio = quantile(large["changes"], 0.5) / quantile(small["changes"], 0.5)
     figures.figure("one_change_ratio_to_1000", ratio, "x", at_most=2.0)
-    # The median of five: other processes of the machine hold the loop as well.
+    # Use the median of five, because other processes also delay the loop.
     figures.quantile("gateway_longest_hold", large["holds"], 0.5, "ms", within=20.0)
     figures.quantile("gateway_longest_hold_cpu", large["burnt"], 0.5, "ms")
     figures.figure("gateway_reached", float(large["gateway_reached"]), "yes", at_least=1.0)

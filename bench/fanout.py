@@ -73,7 +73,7 @@ def cpu(figures: Figures, folder: str) -> None:
         for name, ((helper, address), clients) in ends.items():
             before = helper.ask("usage")["rss"]
             clients.ask("connect", port=int(address.rpartition(":")[2]), count=STREAMS, token="")
-            helper.ask("churn", rate=1, seconds=2)  # warm
+            helper.ask("churn", rate=1, seconds=2)  # warm up
             clients.ask("ages")
             memory[name] = (helper.ask("usage")["rss"] - before) / STREAMS / 1024
         for _ in range(ROUNDS):
@@ -125,7 +125,7 @@ def latency(figures: Figures, folder: str) -> None:
             seconds = 20 if rate == 1 else 8
             peerd.ask("churn", rate=rate, seconds=seconds)
             ages = to_peerd.ask("ages")["ages"]
-            # The window merges: past 100 changes a second the bare server says several at once too.
+            # peerd merges changes above 100 per second, so the bare server must merge them too.
             messages = min(rate, 90)
             bare.ask("churn", rate=messages, seconds=seconds, merge=max(1, rate // messages))
             base = quantile(to_bare.ask("ages")["ages"], 0.99)
@@ -134,7 +134,7 @@ def latency(figures: Figures, folder: str) -> None:
 
 
 def reconnect(figures: Figures, folder: str) -> None:
-    """5,000 resources, 1,000 clients at once with true versions: what the server sends."""
+    """Measure what is sent when 1,000 up-to-date clients reconnect at once, with 5,000 resources."""
     with server("peerd", folder) as (helper, address), load(folder) as clients:
         helper.ask("fill", count=5_000)
         first = clients.ask("connect", address=address, count=1)["first_bytes"]
@@ -149,7 +149,7 @@ def reconnect(figures: Figures, folder: str) -> None:
 
 
 def versions(figures: Figures, folder: str) -> None:
-    """50,000 resources, 50 clients at once with true versions, beside a stream that is pushed to."""
+    """Reconnect 50 up-to-date clients at once, with 50,000 resources, while another stream gets pushes."""
     costs: dict[str, list[float]] = {"peerd": [], "parsing": []}
     ages: list[float] = []
     with (
@@ -184,7 +184,7 @@ def versions(figures: Figures, folder: str) -> None:
 
 
 def differing(figures: Figures, _folder: str) -> None:
-    """50,000 resources, and a client with other versions of half of them: the longest step of its resume."""
+    """Measure the longest step of a resume in which half of 50,000 resources differ."""
     store = ResourceStore((ADDRESS,), "bench")
     store.commit(resource(f"pod-{number}", number.to_bytes(200)) for number in range(50_000))
     store.close_window()
@@ -209,7 +209,7 @@ def differing(figures: Figures, _folder: str) -> None:
 
 
 def cold(figures: Figures, folder: str) -> None:
-    """50,000 resources, 200 clients that hold nothing: how much memory that takes."""
+    """Measure the memory needed to send 50,000 resources to 200 new clients."""
     with server("peerd", folder) as (helper, address), load(folder) as clients:
         helper.ask("fill", count=50_000)
         time.sleep(1)
@@ -222,7 +222,7 @@ def cold(figures: Figures, folder: str) -> None:
 
 
 def main(parts: tuple[str, ...] = PARTS) -> int:
-    """Run *parts*; 1 where a bar was missed."""
+    """Run *parts*. Return 1 if a bar was missed."""
     # The cheapest settings of grpcio: without them, a message costs a third more.
     os.environ["GRPC_EXPERIMENTS"] = "-event_engine_listener,-event_engine_client"
     figures = Figures("fanout")

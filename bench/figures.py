@@ -5,7 +5,7 @@ seed and the machine go to `bench/results/<benchmark>.json`, so that a figure ca
 
 Machines differ, so a bar in seconds or per cent of a core is given as `within`. It is for the machine of
 docs/sizing.md. If a fixed piece of work (`bench/_machine.py`) needs twice as much processor time in the same
-phase, the bar is twice as high. It is never lower, because a part of many times is waiting, such as the merge
+phase, the bar is twice as high. It is never lower, because many times include fixed waits, such as the merge
 window.
 """
 

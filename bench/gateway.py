@@ -1,9 +1,9 @@
-"""Bytes and time of a change until Envoy's ACK with 10,000 exported services; what requests through it cost.
+"""A gateway with 10,000 exported services: bytes and time until Envoy ACKs a change, and request costs.
 
-A whole peerd, whose API server is its own process, and a real Envoy run by `peerd gateway`. Services come
-one by one, endpoints change one by one; a figure is the time from the event of the watch until Envoy has
-ACKed all that follows from it, its own questions for endpoints included. Tunnels and bytes through it are
-shown beside those of a static configuration with one service: no bar, for they measure Envoy and the client.
+It runs a whole peerd with an in-process source, and a real Envoy under `peerd gateway`. Services are added
+and endpoints changed one by one. Each time runs from the watch event to Envoy's last ACK, including its
+requests for endpoints. Tunnel latency and throughput are compared with a static Envoy with one service. They
+have no bar, because they measure Envoy and the client.
 """
 
 import asyncio
@@ -186,7 +186,7 @@ class Run:
         figures.figure("envoy-idle", (_cpu(child) - before) / IDLE_SECONDS * 100, "%core")
 
     def changes(self, figures: Figures) -> None:
-        """Services come, endpoints come and go."""
+        """Measure adding services, and adding and removing endpoints."""
         seconds: list[float] = []
         sizes: list[int] = []
         for number in range(ADDED):
@@ -213,7 +213,7 @@ class Run:
         figures.quantile("endpoint-change-ack-p99", seconds, 0.99, "ms", within=100.0)
 
     async def traffic(self, figures: Figures) -> None:
-        """Tunnels and bytes through both, in turn, so that a busy moment hits both alike."""
+        """Measure tunnels and throughput of both Envoys in turn, so that other load affects both."""
         server = await asyncio.start_server(_echo, self._pod, 15008)
         self._start_static()
         latency: dict[str, list[float]] = {"peerd": [], "static": []}

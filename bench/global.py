@@ -1,10 +1,9 @@
 """200,000 services of 2,000 peers, under distinct names and under the same 100: then one change at a time.
 
-The stage is built from the application's own parts (World, Pipeline, ResourceStore) in a process of its own,
-one for each case, so that its memory is its own. Each peer has a network and a gateway of its own and says
-two identities of each service: one that all clusters share, and one of its own. In the second case this
-cluster has the 100 Services as well, so that 2,001 clusters agree, or not, on each name. A change is measured
-from the importer's record to the encoded resources.
+It uses peerd's own World, Pipeline and ResourceStore. Each case runs in a separate process, so that its
+memory can be measured. Each peer has its own network and gateway. It exports two identities for each service:
+one shared by all clusters, and its own. In the second case this cluster has the 100 Services too, so each
+name merges 2,001 clusters. A change is timed from the importer's record to the encoded resources.
 """
 
 # ruff: noqa: N999 (its name is the word users type: `make bench NAME=global`)
@@ -58,7 +57,7 @@ def key(peer: int) -> ObjectKey:
 
 
 def gateway(peer: int) -> bytes:
-    """That Gateway, with an address and an HBONE listener."""
+    """The link to a peer, with an address and an HBONE listener."""
     addresses = [{"type": "IPAddress", "value": f"198.18.{peer >> 8}.{peer & 255}"}]
     return msgspec.json.encode(
         {
@@ -99,7 +98,7 @@ def own_service(number: int) -> bytes:
 
 
 def federated(case: str, peer: int, number: int, *, healthy: int = 3, extra: str = "") -> FederatedService:
-    """What a peer says of one service."""
+    """A peer's summary of one service."""
     name = _name(case, peer, number)
     identities = {
         f"spiffe://cluster.local/ns/shop/sa/{who}" for who in (name, f"{name}-of-{peer}", extra) if who
@@ -118,7 +117,7 @@ def federated(case: str, peer: int, number: int, *, healthy: int = 3, extra: str
 
 
 def view(peer: int) -> PeerView:
-    """A peer in touch."""
+    """The view of a fresh peer."""
     return PeerView(
         key(peer),
         PeerInfo(f"cluster-{peer}", f"net-{peer}", "cluster.local", f"lineage-{peer}"),
@@ -136,7 +135,7 @@ class Stage:
         self._taken: set[bytes] = set()
 
     async def run(self, changes: Sequence[Change]) -> None:
-        """Submit changes and wait until they are in the store, and what followed from them."""
+        """Submit changes, and wait until they and all follow-up changes are in the store."""
         running = asyncio.create_task(self.pipeline.run())
         self.pipeline.submit(changes)
         quiet = asyncio.create_task(self.pipeline.idle())
@@ -181,7 +180,7 @@ def _changes(case: str) -> Iterator[Change]:
 
 
 def one_change(stage: Stage, peer: int, service: FederatedService, resources: int) -> float:
-    """Milliseconds from a changed import to the encoded resources, which must be so many."""
+    """Return milliseconds from a changed import to the encoded resources, and check their number."""
     before = time.perf_counter()
     stage.world.apply([ImportChange(key(peer), service.resource_name, service)])
     stage.world.work()
@@ -212,7 +211,7 @@ async def measure(case: str) -> dict[str, Any]:
     if sample is None or b"-of-0" not in sample.frame:
         raise AssertionError("the services of peers are not served")
     picks = [divmod(pick, SERVICES) for pick in chance.sample(range(PEERS * SERVICES), CHANGES)]
-    # The global Service; in the second case the local one, whose name is taken over, too.
+    # The global service changes. With the same names, so does the local one (takeover).
     services = 2 if case == SAME else 1
     capacity = [
         one_change(stage, peer, federated(case, peer, number, healthy=4 + turn), 1)
@@ -252,7 +251,7 @@ def reading(*, changed: bool) -> float:
         for _ in range(_AT_ONCE):
             check_resource(FEDERATED_SERVICE, name, second, info, local, known=known)
         times.append(time.process_time() - before)
-    return min(times) / _AT_ONCE * 1_000_000  # the others were disturbed
+    return min(times) / _AT_ONCE * 1_000_000  # slower runs include noise
 
 
 def _in_own_process(case: str) -> dict[str, Any]:

@@ -51,11 +51,11 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 
 GROWTH = 10
-SLOWER = 30  # linear time gives 10, its square 100
+SLOWER = 30  # linear growth gives 10, quadratic growth 100
 LONGEST_STEP = 0.3  # seconds in which the event loop serves nobody
-ANSWER = 1.0  # seconds, what a probe waits
-MEMORY = 768  # MiB, what the chart gives a small cluster's peerd
-SHORTEST = 0.000_5  # what is faster is not told from noise
+ANSWER = 1.0  # seconds: the timeout of a probe
+MEMORY = 768  # MiB: the chart's value for a small cluster
+SHORTEST = 0.000_5  # shorter times are only noise
 
 Seconds = Mapping[str, float]
 Labels = Mapping[str, str]
@@ -65,7 +65,7 @@ class Row(NamedTuple):
     """One input.
 
     `measure` takes a size and gives the seconds of each thing that is timed. `world` makes the objects of a
-    size for a real peerd; None where the row is of something else.
+    size for a real peerd; None if the input is not objects.
     """
 
     name: str
@@ -139,12 +139,12 @@ def derived(
     world: Callable[[int], Iterable[ObjectChange]],
     change: Callable[[int], ObjectChange],
 ) -> Row:
-    """A row of objects, which a real peerd is given as well."""
+    """Make a row whose input is objects. A real peerd gets them too."""
     return Row(name, users_bring, timed(world, lambda turn: [change(turn)]), world)
 
 
 class _Derivation:
-    """A world and what is encoded of it, as the application does it."""
+    """Derives and encodes a world, as the application does."""
 
     def __init__(self) -> None:
         self._world = World(Settings())
@@ -152,7 +152,7 @@ class _Derivation:
         self._allocated = 0
 
     def seconds(self, changes: Iterable[Change]) -> tuple[float, float]:
-        """Seconds of all that follows from *changes*, and of its longest step, in which nobody has a turn."""
+        """Return the seconds to process *changes*, and those of the longest blocking step."""
         given = list(changes)
         gc.collect()
         steps = [0.0]
@@ -239,7 +239,7 @@ def endpoint(number: int, *, healthy: bool = True) -> Change:
 
 
 def application(number: int) -> dict[str, str]:
-    """Labels of one of many applications, of which all share one."""
+    """Return an application's labels: its own `app`, and a `tier` that all share."""
     return {"app": f"app-{number}", "tier": "backend"}
 
 
@@ -365,7 +365,7 @@ class Watched:
         self.answers: list[float] = []
 
     def until_ready(self, seconds: float) -> float:
-        """Ask ten times a second until it is ready; returns how much memory it took at most, in MiB."""
+        """Poll `/ready` ten times a second until it succeeds. Return the peak memory in MiB."""
         end = time.monotonic() + seconds
         try:
             while time.monotonic() < end:
@@ -394,7 +394,7 @@ def _manifest(change: ObjectChange) -> bytes:
 
 
 def _written(value: Any) -> Any:
-    """A tree without the fields that nobody wrote."""
+    """Return the tree without empty fields."""
     if isinstance(value, dict):
         fields = {key: _written(each) for key, each in value.items()}
         return {key: each for key, each in fields.items() if each not in ("", 0, None, [], {})}

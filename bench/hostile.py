@@ -1,10 +1,9 @@
-"""A healthy peer's changes on their way to a ztunnel: alone, and beside a hostile peer of each kind.
+"""Latency from a healthy peer to a ztunnel, with and without a hostile peer of each kind.
 
-One real `peerd serve`, a healthy peer with 100 services that changes 100 times a second, a ztunnel-like
-client, and in a process of their own the hostile ones (bench/_hostile.py), each as fast as it can. Before
-each of them the same is measured without it, when nothing is left of the one before. The last kind is honest,
-as large as a peer may be, and unlinked while the healthy one is measured. Some kinds only:
-`python -m bench.hostile flaps million-pods`.
+It runs a real `peerd serve`, a healthy peer with 100 services and 100 changes per second, and a ztunnel-like
+client. The hostile peers (bench/_hostile.py) run at full speed in another process. The baseline is measured
+before each kind, once the previous one is fully removed. The last kind is an honest peer of the maximum size,
+which is unlinked during the measurement. Some kinds only: `python -m bench.hostile flaps million-pods`.
 """
 
 import asyncio
@@ -30,9 +29,9 @@ DIALLING = ("never-acks", "flaps")
 KINDS = (*(kind for kind in DIALLED if kind != UNLINKED), *DIALLING, UNLINKED)
 RATE = 100
 SECONDS = 8.0
-LONGEST = 10  # times the p99 alone: as one batch, what is unlinked held up everything for seconds
+LONGEST = 10  # times the baseline p99; withdrawing a peer in one batch would block for seconds
 SEED = 11
-REST = 0.03  # of a core
+REST = 0.03  # peerd is idle below this share of a core
 HOSTILE = """\
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
@@ -50,7 +49,7 @@ spec:
 
 
 class Bench:
-    """One peerd with its healthy peer; `measure` one kind after the other."""
+    """One peerd and its healthy peer, measured with each kind of hostile peer in turn."""
 
     def __init__(self, root: Path, figures: Figures) -> None:
         self._root = root
@@ -63,7 +62,6 @@ class Bench:
         self._process: subprocess.Popen[bytes]
 
     async def run(self, kinds: tuple[str, ...]) -> None:
-        """All of them."""
         certs = str(self._root / "certs")
         self._healthy.ask("serve", root=certs, peers=1, names=SERVICES, distinct=True)
         manifests = HEAD + GATEWAY % (0, 0, 0, address(0), PORT)
@@ -74,7 +72,7 @@ class Bench:
             ztunnel = Latencies(self._plain)
             following = asyncio.ensure_future(ztunnel.run())
             await ztunnel.until(SERVICES, 60, following)
-            await self._latencies(ztunnel)  # the first one pays for what is made once
+            await self._latencies(ztunnel)  # warm up
             self._alone = await self._served()
             for kind in kinds:
                 await self._measure(kind, ztunnel)
@@ -114,9 +112,9 @@ class Bench:
             self._figures.figure(f"{kind}-left-meanwhile", await self._served() - self._alone, "resources")
 
     async def _rests(self, done: Callable[[int], bool]) -> None:
-        """Until *done* holds of the number of resources served, and nothing is left to do.
+        """Wait until peerd is idle and *done* accepts the number of served resources.
 
-        Else the next one's "alone" would not be: what goes takes longer to go than its Gateway.
+        Withdrawing imports continues after their Gateway is deleted, and would distort the next baseline.
         """
         async with asyncio.timeout(300):
             while True:
@@ -127,7 +125,7 @@ class Bench:
                     return
 
     async def _served(self) -> int:
-        """Resources of type Address, as the process itself says."""
+        """Return the number of Address resources that peerd reports."""
         url = f"http://127.0.0.1:{self._http}/metrics"
         page = await asyncio.to_thread(lambda: urllib.request.urlopen(url, timeout=30).read().decode())
         lines = [each for each in page.splitlines() if each.startswith('peerd_resources{type="wds"}')]
@@ -148,7 +146,7 @@ class Bench:
 
 
 def main(kinds: tuple[str, ...] = KINDS) -> int:
-    """Every kind, or those that are named."""
+    """Measure the named kinds, or all."""
     figures = Figures("hostile", SEED)
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)

@@ -1,4 +1,4 @@
-"""What a user feels, peerd beside a real istiod on the same API server: 0.5 means that peerd needs half.
+"""peerd compared with a real istiod on the same API server: 0.5 means that peerd needs half as much.
 
 ISTIOD names the program `pilot-discovery`. Both run in turn with the same clients. Everything runs in a
 network of its own without a way out, because istiod may look for a cloud's metadata server: that needs root.
@@ -40,11 +40,11 @@ ROWS = {
     "ready-cpu": (0.5, "s", 0.3),  # processor time of it
     "memory": (0.5, "MiB", 0.2),  # after the first ztunnel
 }
-"""What is compared: the quantile of all samples, their unit, and the greatest share of istiod's."""
+"""For each figure: its quantile, its unit, and the highest allowed ratio of peerd to istiod."""
 
 
 class Comparison:
-    """Runs one after the other on one API server."""
+    """Runs peerd and istiod in turn on one API server."""
 
     def __init__(self, server: ApiServer, api: aiohttp.ClientSession, root: Path, program: str) -> None:
         self._api = api
@@ -57,7 +57,7 @@ class Comparison:
         self.samples: dict[str, Samples] = {name: {row: [] for row in ROWS} for name in ("peerd", "istiod")}
 
     async def turn(self, name: str, pods: int, ztunnels: int = 0) -> None:
-        """Run one of them with few ztunnels, or with many."""
+        """Run one control plane with few ztunnels, or with many."""
         rows = self.samples[name]
         running = await asyncio.to_thread(self._start, name)
         try:
@@ -144,7 +144,7 @@ def run_istiod(program: str, root: Path, kubeconfig: Path) -> Running:
 
 
 async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, int]) -> dict[str, Samples]:
-    """Run both in turn. *size*: Pods, and ztunnels where there are many."""
+    """Run both in turn. *size*: the number of Pods, and of ztunnels in the large round."""
     pods, ztunnels = size
     few = min(cluster.SERVICES, pods)
     async with cluster.session(server) as api:
@@ -163,7 +163,7 @@ async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, 
 
 
 def main(pods: int = cluster.PODS, ztunnels: int = MANY) -> int:
-    """Run it; 1 where a bar was missed."""
+    """Return 1 if a bar was missed."""
     program = os.environ.get("ISTIOD", "")
     if not os.access(program, os.X_OK):
         print("set ISTIOD to the path of Istio's program pilot-discovery", file=sys.stderr)

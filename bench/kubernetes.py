@@ -30,7 +30,7 @@ QUIET_SECONDS = 30.0
 REST_SECONDS = 5.0
 RATES = ((1.0, 60), (10.0, 1000))  # changes a second, and how many
 _WRITES = frozenset({"create", "update", "patch", "delete", "deletecollection"})
-_ASKING = frozenset({"tokenreviews", "subjectaccessreviews"})  # created, but nothing is kept of them
+_ASKING = frozenset({"tokenreviews", "subjectaccessreviews"})  # created, but never stored
 
 
 class Arrivals(Ztunnel):
@@ -42,7 +42,7 @@ class Arrivals(Ztunnel):
         self.first = asyncio.Event()
 
     def take(self, response: DeltaResponse, now: float) -> None:
-        """Keep the moment."""
+        """Record the arrival time."""
         self.seen.update(dict.fromkeys((each.name for each in response.resources), now))
         self.first.set()
 
@@ -81,7 +81,7 @@ class Running:
         self.ready_cpu = cpu_seconds(self.process.pid)
 
     def mib(self, what: str) -> float:
-        """`VmRSS` now, or `VmHWM`, the most there was."""
+        """Return `VmRSS` (current memory) or `VmHWM` (its peak)."""
         lines = Path(f"/proc/{self.process.pid}/status").read_text().splitlines()
         return int(next(line.split()[1] for line in lines if line.startswith(f"{what}:"))) / 1024
 
@@ -142,7 +142,7 @@ async def measure(server: ApiServer, root: Path, figures: Figures, pods: int) ->
 async def serve(
     server: ApiServer, api: aiohttp.ClientSession, peerd: Running, figures: Figures, size: tuple[int, int]
 ) -> None:
-    """What a ztunnel sees, and what it costs the API server. *size*: Pods, Services."""
+    """Measure latency to a ztunnel, and load on the API server. *size*: Pods, Services."""
     ztunnel = Arrivals(peerd.plain)
     with following(ztunnel):
         connected = time.monotonic()
@@ -173,7 +173,7 @@ async def serve(
             per_thousand = 1000 / count
             figures.figure(f"{name}-requests", len(seen) * per_thousand, "per-1000-changes")
             written = [each for each in seen if writes(each)]
-            # The Lease is renewed as time passes, whatever changes.
+            # The Lease is renewed on a timer, not because of changes.
             renewed = [each for each in written if each.resource == "leases"]
             figures.figure(f"{name}-lease-renewals", len(renewed) * per_thousand, "per-1000-changes")
             other = (len(written) - len(renewed)) * per_thousand
@@ -183,7 +183,7 @@ async def serve(
 
 
 async def at_rest(server: ApiServer) -> int:
-    """Wait until all is written that a new cluster wants (roots, entries, status); returns how much."""
+    """Wait until peerd's first writes (roots, entries, status) are done. Return their number."""
     count = 0
     while True:
         mark = server.audit.mark()
@@ -216,7 +216,7 @@ async def changes(
 
 
 def begun(requests: Sequence[Request]) -> list[Request]:
-    """One of each: a watch is in the log when it begins and again when it ends."""
+    """Remove duplicates: the audit log has each watch at its start and at its end."""
     return [each for each in requests if each.verb != "watch" or not each.finished]
 
 

@@ -90,7 +90,6 @@ class Cluster:
 
 
 def seconds_until(happened: Callable[[], bool]) -> float:
-    """Wait for it."""
     began = time.monotonic()
     while not happened():
         if time.monotonic() - began > _PATIENCE:
@@ -100,7 +99,6 @@ def seconds_until(happened: Callable[[], bool]) -> float:
 
 
 def main(count: int = CLUSTERS) -> int:
-    """Run the whole story."""
     figures = Figures("mesh")
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
@@ -112,7 +110,7 @@ def main(count: int = CLUSTERS) -> int:
             )
         first = Cluster(root, 1, None)
         clusters = [first, *(Cluster(root, number, first) for number in range(2, count + 1))]
-        watched = clusters[min(_WATCHED, count - 3) - 1]  # things happen to the last three
+        watched = clusters[min(_WATCHED, count - 3) - 1]  # the last three will be changed
         try:
             for cluster in clusters:
                 cluster.start()
@@ -126,7 +124,7 @@ def main(count: int = CLUSTERS) -> int:
 
 
 def story(figures: Figures, clusters: list[Cluster], watched: Cluster) -> None:
-    """What happens to the clusters, as *watched* shows it."""
+    """Change the clusters, and measure when *watched* shows each change."""
 
     def all_linked(*, but: str = "") -> bool:
         """Every cluster shows that it is connected to all others."""
@@ -139,7 +137,7 @@ def story(figures: Figures, clusters: list[Cluster], watched: Cluster) -> None:
 
     before = sum(cpu_seconds(each.process.pid) for each in clusters)
     figures.figure("full-mesh", seconds_until(all_linked), "s", at_most=60.0)
-    # On a busy machine this says what the time does not.
+    # On a busy machine, CPU time is more reliable than wall time.
     used = sum(cpu_seconds(each.process.pid) for each in clusters) - before
     figures.figure("cpu-full-mesh", used, "core-s")
     left, renamed, cut = clusters[-1], clusters[-2], clusters[-3]

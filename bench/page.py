@@ -1,9 +1,9 @@
 """The page at / with 2,000 peers, 20,000 global names and 5,000 clients: how long it takes, and who waits.
 
 Two clusters serve each name. The tables are those of a real derivation, the server is the application's own.
-While the page is made, a task on the same event loop notes how late it wakes up: so long would a ztunnel or a
-heartbeat wait. Two comparisons: `/debug/names` of the same names, and a thread that only counts for half a
-second, which shows how late tasks wake up on this machine anyway. The bar for waiting is 50 ms above that.
+While the page is made, a task on the same event loop notes how late it wakes up: a ztunnel or a heartbeat
+would wait as long. Two comparisons: `/debug/names` of the same names, and a thread that only counts for half
+a second, which shows how late tasks wake up on this machine anyway. The bar for waiting is 50 ms above that.
 """
 
 import asyncio

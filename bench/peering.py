@@ -64,7 +64,7 @@ class Latencies(Ztunnel):
         self.seen: dict[tuple[str, int], float] = {}
 
     def take(self, response: DeltaResponse, now: float) -> None:
-        """Keep what it says of workloads."""
+        """Record the workloads of a response."""
         for resource in response.resources:
             self.versions[resource.name] = resource.version
             record = decode_address(resource.payload)
@@ -75,7 +75,7 @@ class Latencies(Ztunnel):
         self.workloads.difference_update(response.removed)
 
     async def until(self, count: int, seconds: float, following: asyncio.Future[None]) -> None:
-        """Until so many remote workloads are held; raises what *following* ends with before that."""
+        """Wait for that many remote workloads. If *following* fails first, raise its error."""
         async with asyncio.timeout(seconds):
             while len(self.workloads) < count:
                 if following.done():
@@ -88,9 +88,9 @@ class Latencies(Ztunnel):
                 waiting.cancel()
 
     def milliseconds(self, sent: Iterable[tuple[int, str, int, float]]) -> list[float]:
-        """How long those changes took that were seen: (peer, service, capacity, monotonic moment) of each.
+        """Return the latency of each change that arrived. A change is (peer, service, capacity, time).
 
-        One that the next one of its service overtook within a merge window is never seen.
+        Times are monotonic. A change never arrives if another replaces it in the same merge window.
         """
         return [
             (seen - when) * 1000
@@ -116,7 +116,7 @@ async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, b
         await ztunnel.until(peers * SERVICES, 600, following)
         figures.figure(f"resumed-{kind}", ztunnel.resumed, "streams")
         figures.figure(f"sync-{kind}", time.monotonic() - started, "s", within=90.0 if bars else None)
-        # On a busy machine this says what the time does not.
+        # On a busy machine, CPU time is more reliable than wall time.
         spent = cpu_seconds(process.pid) - started_cpu
         figures.figure(f"cpu-sync-{kind}", spent / (peers * SERVICES) * 1000, "ms for each service")
         most = 1536.0 if distinct else 1024.0
@@ -144,7 +144,7 @@ async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, b
 
 
 async def inbound(root: Path, figures: Figures, peers: int, *, bars: bool) -> None:
-    """Peers that dial this peerd, and only beat."""
+    """Measure peers that dial this peerd and send only heartbeats."""
     helper = Helper("bench._peers")
     xds, peer, http, plain = free_ports(4)
     process = serve(root, HEAD, f"in-{peers}", (xds, peer, http, plain))
@@ -182,7 +182,7 @@ def serve(root: Path, manifests: str, kind: str, ports: tuple[int, int, int, int
 
 
 def resident(pid: int) -> float:
-    """MiB."""
+    """Return the resident memory in MiB."""
     for line in Path(f"/proc/{pid}/status").read_text().splitlines():
         if line.startswith("VmRSS:"):
             return int(line.split()[1]) / 1024
@@ -190,7 +190,7 @@ def resident(pid: int) -> float:
 
 
 def main(sizes: tuple[int, ...] = SIZES) -> int:
-    """All sizes; the bars are those of the largest."""
+    """Measure all sizes. The bars are made for the largest."""
     figures = Figures("peering", SEED)
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)

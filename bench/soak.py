@@ -1,9 +1,8 @@
 """Ten minutes of churn, slow readers, reconnects and NACKs: memory and tasks return to where they were.
 
-Resources are replaced under new names all along, by a server whose change log is short, so that those who
-dawdle fall behind it. The server's memory is compared with what it was after a first, short round of the
-same, so that what is allocated once (pools, caches, interned strings) does not count, and after the allocator
-gave back what is free. SOAK_SECONDS shortens it.
+Resources are replaced under new names all the time. The change log is short, so slow clients fall behind it.
+The baseline for memory is taken after a short first round, so that one-time allocations (pools, caches,
+interned strings) do not count. Free memory is returned to the system first. SOAK_SECONDS shortens the run.
 """
 
 import os
@@ -19,12 +18,12 @@ SECONDS = float(os.environ.get("SOAK_SECONDS", "600"))
 WARM = min(60.0, SECONDS / 4)
 CLIENTS = 20  # of each of six kinds
 RESOURCES = 5_000
-CHANGES = 20  # a second
+CHANGES = 20  # per second
 MIB = 1024 * 1024
 
 
 def main() -> int:
-    """1 where memory or tasks stay behind."""
+    """Return 1 if memory or tasks leak."""
     figures = Figures("soak", seed=20_261_121)
     with tempfile.TemporaryDirectory() as folder:
         certificates(Path(folder))
@@ -46,7 +45,7 @@ def main() -> int:
 
 
 def round_of(helper: Helper, address: str, folder: str, seconds: float) -> tuple[Command, Command]:
-    """Load for *seconds*, then none; the server's and the load's figures."""
+    """Run the load for *seconds* and stop it. Return the figures of server and load."""
     load = Helper("bench._soak_clients", folder)
     try:
         load.ask("connect", address=address, count=CLIENTS)
@@ -56,6 +55,6 @@ def round_of(helper: Helper, address: str, folder: str, seconds: float) -> tuple
         counts = load.ask("close")
     finally:
         load.stop()
-    time.sleep(15)  # shared frames are forgotten, connections are seen to be gone
+    time.sleep(15)  # until the server drops shared frames and notices closed connections
     helper.ask("collect")
     return helper.ask("usage"), counts

@@ -82,7 +82,7 @@ def main() -> int:
     figures.figure("ready-over-import-grpc", quantile(without, 0.5) / baseline, "x", at_most=4.0)
     figures.quantile("ready-peers-off", off, 0.5, "s")
     figures.quantile("ready-peers-unreachable", unreached, 0.5, "s")
-    # The same objects, dialled or not: a wait on any of twenty dials would be far more.
+    # Both runs have the same objects. Waiting for even one dial would exceed this bar by far.
     figures.figure(
         "ready-unreachable-over-off", quantile(unreached, 0.5) / quantile(off, 0.5), "x", at_most=1.2
     )
@@ -92,7 +92,7 @@ def main() -> int:
 
 def make_cas(root: Path) -> None:
     """A root and one cluster's CA, with the command that users have. Every benchmark starts with this."""
-    # As `pip install` of a wheel does; an editable install in a machine that writes no bytecode has none.
+    # Compile bytecode, as `pip install` of a wheel does. An editable install may have none.
     compileall.compile_dir(Path(peerd.__file__).parent, quiet=1)
     run = [str(PEERD), "certs"]
     subprocess.run([*run, "root", "--dir", str(root / "certs")], check=True, stdout=subprocess.DEVNULL)
@@ -133,7 +133,7 @@ def start(root: Path, manifests: str, *flags: str, idle: float = 0.0) -> tuple[f
     shutil.rmtree(state, ignore_errors=True)
     source.mkdir(exist_ok=True)
     (source / "all.yaml").write_text(manifests)
-    os.utime(source / "all.yaml", (0, 1))  # it rested long ago: no wait for a writer
+    os.utime(source / "all.yaml", (0, 1))  # peerd reads an old file without waiting for more writes
     xds, peer, http = free_ports(3)
     command = [
         str(PEERD), "serve", "--source", f"dir:{source}", "--cluster-id", "bench",
@@ -148,7 +148,7 @@ def start(root: Path, manifests: str, *flags: str, idle: float = 0.0) -> tuple[f
         ready = time.perf_counter() - started
         share = 0.0
         if idle:
-            time.sleep(2.0)  # what the start left to do is done
+            time.sleep(2.0)  # let the remaining start-up work finish
             before = cpu_seconds(process.pid)
             time.sleep(idle)
             share = (cpu_seconds(process.pid) - before) / idle
@@ -167,7 +167,7 @@ def wait_ready(process: subprocess.Popen[bytes], port: int, seconds: float = 30.
         with contextlib.suppress(OSError):  # not listening yet, or 503
             urlopen(f"http://127.0.0.1:{port}/ready", timeout=1).close()
             return
-        time.sleep(max(0.005, elapsed / 100))  # each question costs what starts some of its time
+        time.sleep(max(0.005, elapsed / 100))  # each request slows the start down
     raise SystemExit(f"peerd serve was not ready within {seconds:.0f} s")
 
 

@@ -1,7 +1,7 @@
-"""Endpoints of a flat network written beside an istiod, on a real API server: how fast, how late, how dear.
+"""Speed, latency and cost of writing a flat network's endpoints for istiod, on a real API server.
 
-The writer as it runs in peerd, its own clock, its own watch; only derivation is played. A thousand Pods of a
-peer on our network are replaced all at once, then ten a second, then ten a second of them fail and come back.
+It uses peerd's real writer, clock and watch; only derivation is faked. A peer's 1,000 Pods are replaced all
+at once, then ten per second. Last, one Pod fails and returns ten times a second.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ _PATIENCE = 120.0
 
 
 class Cluster:
-    """What lies in the API server, as peerd's own watch tells it; a `peerd.sources.base.Sink`."""
+    """The API server's objects, as peerd's watch reports them; a `peerd.sources.base.Sink`."""
 
     def __init__(self, objects: KubeClient, clock: SystemClock) -> None:
         self.writer = Writer(objects, clock=clock, source=random.Random(SEED))
@@ -41,7 +41,7 @@ class Cluster:
         self._changed = asyncio.Event()
 
     def apply(self, changes: Sequence[ObjectChange]) -> None:
-        """Users' objects are nobody's here."""
+        """Ignore users' objects."""
 
     def apply_generated(self, changes: Sequence[GeneratedChange]) -> None:
         self.kept.observe(changes)
@@ -58,17 +58,17 @@ class Cluster:
             raise RuntimeError(f"{where}: {each}")
 
     def want(self, *changes: tuple[str, Generated | None]) -> None:
-        """As derivation says it."""
+        """Set the desired objects, as derivation would."""
         self.kept.update(changes)
 
     async def until(self, keys: set[str], gone: set[str] = frozenset()) -> float:  # type: ignore[assignment]
-        """Wait until *keys* were seen and *gone* are not there; when that was."""
+        """Wait until *keys* exist and *gone* do not. Return that time."""
         async with asyncio.timeout(_PATIENCE):
             while not all(self.seen.get(key) for key in keys) or any(self.seen.get(key) for key in gone):
                 self._changed.clear()
                 await self._changed.wait()
         now = time.monotonic()
-        await self.writer.idle()  # the watch may know before the answer is here
+        await self.writer.idle()  # the watch event may arrive before the write's response
         return now
 
     @property
@@ -121,11 +121,11 @@ async def measure(server: ApiServer, figures: Figures) -> None:
 
 
 async def all_at_once(cluster: Cluster, figures: Figures) -> None:
-    """A thousand come, then a thousand others in their place."""
+    """Create 1,000 endpoints, then replace them all."""
     first, second = (dict(map(pod, range(start, start + PODS))) for start in (0, PODS))
     cluster.want(*first.items())
     await cluster.until(set(first))
-    # The burst is saved up again.
+    # Let the rate limit refill its burst.
     await asyncio.sleep(2.0)
     writes, began, cpu = cluster.writes, time.monotonic(), time.process_time()
     cluster.want(*second.items(), *((key, None) for key in first))
@@ -135,13 +135,13 @@ async def all_at_once(cluster: Cluster, figures: Figures) -> None:
     figures.figure("replaced-writes", count / PODS, "writes/Pod", at_most=2.0)
     burst = 2 * KUBE_WRITES.value
     figures.figure("replaced-rate", (count - burst) / seconds, "writes/s", at_most=KUBE_WRITES.value)
-    # The limit itself takes 38 s; what is longer is the API server's time, or ours.
+    # The rate limit alone takes 38 s. The rest is spent in the API server or in peerd.
     figures.figure("replaced-seconds", seconds, "s", within=45.0)
     figures.figure("replaced-cpu", cpu / count * 1000, "ms/write")
 
 
 async def one_after_the_other(cluster: Cluster, figures: Figures) -> None:
-    """Ten Pods a second are replaced: until each new endpoint lies there, and is back in our watch."""
+    """Replace ten Pods per second. Measure until each new endpoint is written and seen in the watch."""
     samples: list[float] = []
     writes, began = cluster.writes, time.monotonic()
     waiting = []
@@ -163,7 +163,7 @@ async def one_after_the_other(cluster: Cluster, figures: Figures) -> None:
 
 
 async def fail_and_return(cluster: Cluster, figures: Figures) -> None:
-    """One Pod that fails and comes back ten times a second for a minute: its own bound, not the others'."""
+    """Let one Pod flap ten times a second for a minute. The write limit per object must apply."""
     key, entry = pod(3 * PODS)
     writes, began = cluster.writes, time.monotonic()
     for step in range(RATE * SECONDS):
