@@ -1,4 +1,4 @@
-"""Fixtures of all rooms: real API servers (tests/support/apiserver), certificates of a few clusters."""
+"""Fixtures for all suites: real API servers (tests/support/apiserver), certificates of a few clusters."""
 
 import gc
 import logging
@@ -21,15 +21,15 @@ from tests.support.apiserver import ApiServer, MissingError, find
 from tests.support.apiserver.binaries import Binaries
 from tests.support.go_build import EVERYTHING
 
-# The same examples each time, however slow the machine: a run is judged by what was changed. New ones are
-# looked for by `pytest --hypothesis-profile=search`.
+# Use the same examples each time, even on a slow machine, so that only code changes affect the result.
+# `pytest --hypothesis-profile=search` looks for new ones.
 settings.register_profile(
     "repeated", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
 )
 settings.register_profile("search", settings.get_profile("repeated"), derandomize=False, max_examples=1_000)
 settings.load_profile("repeated")
 
-# libyaml reads what tests compare with in a tenth of the time.
+# libyaml parses the tests' YAML ten times faster.
 yaml.SafeLoader = yaml.CSafeLoader  # type: ignore[misc, assignment]
 
 
@@ -39,7 +39,7 @@ def pytest_configure() -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Then collect as peerd does, without looking at thousands of loaded tests each time."""
+    """Collect garbage as peerd does, without scanning thousands of loaded tests each time."""
     freeze_objects()
 
 
@@ -56,7 +56,7 @@ def log_restored() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def api_binaries() -> Binaries:
-    """What to start, or one loud line why not."""
+    """The API server's programs. If they are missing, one line says why."""
     try:
         return find()
     except MissingError as missing:
@@ -83,7 +83,7 @@ def _second(_running: Callable[[], ApiServer]) -> ApiServer:
 
 @pytest.fixture
 def api_server(_first: ApiServer) -> Iterator[ApiServer]:
-    """A running API server with nothing in it but what it makes itself."""
+    """A running API server with only its built-in objects."""
     with _first.used():
         yield _first
 
@@ -110,7 +110,7 @@ def new_api_server(api_binaries: Binaries) -> Iterator[Callable[..., ApiServer]]
 
 
 def _start(stack: ExitStack, binaries: Binaries, **options: object) -> ApiServer:
-    # Its sockets' paths must stay short (108 characters), pytest's directories are not.
+    # Socket paths are limited to 108 characters, and pytest's directories are too long.
     root = Path(tempfile.mkdtemp(prefix="apiserver-"))
     stack.callback(shutil.rmtree, root, ignore_errors=True)
     server = ApiServer(root, binaries, **options)  # type: ignore[arg-type]

@@ -81,7 +81,7 @@ async def test_history_without_failures(either_api):
     assert (len(either_api.requests), len(either_api.writes)) == (REQUESTS, WRITES)
 
 
-# Only what reaches an API server can end otherwise on a real one.
+# A real API server can differ only for requests that reach it.
 @pytest.mark.parametrize(
     ("either_api", "failure"),
     [*(("in memory", each) for each in FAILURES), ("real", LOST)],

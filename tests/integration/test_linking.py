@@ -51,7 +51,7 @@ async def clusters(two_api_servers, mesh):
 
 
 async def test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves(clusters):
-    """By whichever replica it reaches. The Gateway looks as people write it, and theirs are not touched."""
+    """Any replica links back. Its Gateway looks like a manual one, and manual ones are not changed."""
     east, west = clusters
     mark = east.api.audit.mark()
     await east.start("east-0")

@@ -21,7 +21,7 @@ for address in sys.argv[1:]:
 
 @pytest.fixture
 def networks():
-    """A machine and its neighbour, who reaches all else through it."""
+    """A machine, and a neighbour that uses it as its router."""
     machine, neighbour = (f"peerd-{os.getpid()}-{name}" for name in ("machine", "neighbour"))
     for name in (machine, neighbour):
         ip("netns", "add", name)

@@ -116,7 +116,7 @@ async def test_from_standalone_to_beside_and_back(clusters):
     assert len(vips) == 2
     uid = (await east.until_written(ENTRY))[ENTRY]["metadata"]["uid"]
 
-    await east.mode("both")  # Names, addresses and endpoints are correct at every step.
+    await east.mode("both")  # 1: peerd and istiod both serve
     await east.until_istiod_tells(HOST, EAST, WEST)
     await east.until(lambda: _capacity(client, name) == 4, 30, "ztunnels that have not moved yet")
     assert east.seen_through_istiod()[LOCAL] == [EAST]

@@ -288,7 +288,7 @@ async def test_a_peer_that_flaps_a_hundred_times_a_second_is_dialled_with_growin
     async with east_with_healthy_peer() as (root, east, west), hostile(root, behave) as (address, _):
         key = east.link(address)
         await east.until(lambda: east.row(key).attempts >= 4, seconds=30)
-        # 0.05 s that double: far fewer than a hundred attempts in the same time
+        # The delay doubles from 0.05 s, so there are far fewer than a hundred attempts.
         assert opened < 30
         await healthy(east, west)
 

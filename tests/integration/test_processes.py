@@ -135,7 +135,7 @@ async def pair(tmp_path, monkeypatch):
 
 
 async def killed(cluster):
-    """SIGKILL, and the end of the process."""
+    """Send SIGKILL, and wait until the process has ended."""
     os.killpg(cluster.pid, signal.SIGKILL)
     assert await cluster.stop() == -signal.SIGKILL
 

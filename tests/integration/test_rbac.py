@@ -98,7 +98,7 @@ async def linked(east_api, west_api, root):
 
 
 async def exported(east, west):
-    """West's Service has a ServiceExport for a while. East has a ServiceImport as long."""
+    """West's Service has a ServiceExport for a while. Meanwhile, east has a ServiceImport."""
     export = kube_object("ServiceExport", "reviews", "shop")
     both = [(cluster.api.admin, {**export, "kind": "ServiceImport"}) for cluster in (east, west)]
     east.api.admin.create(namespace("shop"))

@@ -48,12 +48,12 @@ def everything(server):
 
 @pytest.fixture
 def cluster(api_server):
-    """A cluster of a user's, before peerd came."""
+    """A user's cluster before peerd is installed."""
     admin = api_server.admin
     for name in (SYSTEM, "shop"):
         admin.create(namespace(name))
     admin.apply(entry("theirs"), manager="kubectl")
-    # Somebody copied one of ours by hand, label and all: it is theirs.
+    # A user's copy of a generated object belongs to the user, even with our label.
     admin.apply(entry("copied", labels=LABELS), manager="kubectl")
     ports = {"ports": [{"name": "http", "port": 80}]}
     admin.apply(kube_object("Service", "cart", "shop", spec=ports), manager="kubectl")
@@ -66,7 +66,7 @@ def cluster(api_server):
     admin.apply(gateway, manager="kubectl")
     remote = kube_object("GatewayClass", "istio-remote")
     admin.apply({**remote, "spec": {"controllerName": "istio.io/unmanaged-gateway"}}, manager="istiod")
-    # What others called much as we call ours.
+    # Objects of other programs, with names like ours.
     admin.apply(lease("peerd-backup"), manager="backup")
     admin.apply(kube_object("ConfigMap", "istio-ca-root-cert", "default", data={"a": "b"}), manager="istiod")
     admin.apply(kube_object("Secret", "istio-ca-secret", "shop", data={"a": "Yg=="}), manager="kubectl")
@@ -116,7 +116,7 @@ def peerd_writes(server):
 
 
 def running(name):
-    """What a Gateway is run by, as far as an API server demands."""
+    """The objects that run a Gateway, with only the required fields."""
     budget = {"selector": {"matchLabels": {"app": name}}, "maxUnavailable": 1}
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
     yield kube_object("ServiceAccount", name, SYSTEM)
@@ -133,7 +133,7 @@ def lease(name):
 
 
 def peerd_keeps(server):
-    """What goes only when it is asked for."""
+    """The objects that only --purge deletes."""
     server.admin.apply(
         kube_object("Secret", "istio-ca-secret", SYSTEM, data={"ca-key.pem": "a2V5"}), manager=FIELD_MANAGER
     )
@@ -178,7 +178,7 @@ async def test_an_uninstall_leaves_the_cluster_as_it_was(cluster, purge):
     user = f"system:serviceaccount:{SYSTEM}:{hook[0]['metadata']['name']}"
     requests = cluster.audit.requests(user, since=mark)
     assert rbac.refused(requests) == []
-    # Pods and their control plane are another test's.
+    # Another test covers stopping the control plane's Pods.
     stopping = {"pods", "deployments/scale"}
     grants = [each for each in rbac.grants_of(hook) if each.resource not in stopping]
     assert [str(each) for each in rbac.unused(grants, requests)] == []
@@ -194,7 +194,7 @@ def _kept(tree):
 
 
 async def test_the_control_plane_is_stopped_first(cluster):
-    """While its Pods run nothing is taken back: they would write it again."""
+    """Nothing is removed while its Pods run, because they would write it again."""
     peerd_writes(cluster)
     cluster.admin.create(control_plane("peerd", 2))
     labels = {"app.kubernetes.io/name": "peerd", "app.kubernetes.io/instance": "peerd"}
@@ -213,7 +213,7 @@ async def test_the_control_plane_is_stopped_first(cluster):
 
 
 async def test_another_peerd_of_the_cluster_keeps_what_is_generated(cluster):
-    """A revision that is uninstalled beside one that serves takes nothing away from it."""
+    """Uninstalling one revision removes nothing that a running revision needs."""
     peerd_writes(cluster)
     cluster.admin.create(control_plane("peerd", 1))
     cluster.admin.create(control_plane("peerd-canary", 1))
@@ -264,7 +264,7 @@ async def clusters(two_api_servers, mesh):
 
 @pytest.mark.parametrize("purge", [False, True])
 async def test_after_real_clusters_were_linked_everything_is_as_before(clusters, purge):
-    """All that two peerds wrote of every kind, one uninstall takes back; the roots only if purged."""
+    """Uninstall removes everything that two peerds wrote. The roots are removed only with --purge."""
     east, west = clusters
     admin = east.api.admin
     admin.create(kube_object("ServiceEntry", "outside", "shop", spec=OUTSIDE))
@@ -274,7 +274,7 @@ async def test_after_real_clusters_were_linked_everything_is_as_before(clusters,
         await each.start(f"{each.name}-0")
 
     def written():
-        """What is there now and was not, by kind; of what was there already, what is said of it."""
+        """Check that peerd has created its objects, and written the status of existing ones."""
         now = everything(east.api)
         created = {tree["metadata"]["name"] for path, tree in now.items() if path not in before}
         changed = {tree["metadata"]["name"] for path, tree in now.items() if before.get(path, tree) != tree}

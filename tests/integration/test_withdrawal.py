@@ -41,7 +41,7 @@ class Source:
 
 
 class Cluster:
-    """One peerd that nobody answers, whose importer is fed by hand. `batches` are the addresses of each."""
+    """A peerd with silent peers; the test feeds its importer. `batches` has each batch's addresses."""
 
     def __init__(self, peerd, source):
         self.peerd = peerd
@@ -131,7 +131,7 @@ async def _healthy(cluster, changes):
 
 @contextlib.asynccontextmanager
 async def _beside(cluster):
-    """Everything in small batches, of which the other peer's changes have many; then nothing is left."""
+    """Check that batches are small, that many have the other peer's changes, and that nothing is left."""
     changes: list[int] = []
     healthy = asyncio.ensure_future(_healthy(cluster, changes))
     yield
@@ -154,7 +154,7 @@ async def _beside(cluster):
 
 
 async def test_a_large_peer_is_unlinked_in_small_batches(cluster):
-    """Its own gateway, too, goes after all that leads through it."""
+    """Its gateway is removed too, after all endpoints behind it."""
     async with _beside(cluster):
         cluster.source.sink.apply([ObjectChange("Gateway", LARGE, None)])
     its_gateway = "NetworkGateway/large-net/127.0.0.1/15008"

@@ -41,7 +41,7 @@ class SimCluster:
         self._seed = seed
         self._fabric = fabric
         self._issuers = 0
-        self._ca_name = name  # which a new name of the cluster does not change
+        self._ca_name = name  # stays the same when the cluster is renamed
         self.replicas = [
             Replica(
                 name if number == 1 else f"{name}-{number}",
@@ -59,7 +59,7 @@ class SimCluster:
 
     @property
     def local(self):
-        """What ztunnels dial."""
+        """The address that ztunnels dial."""
         return f"peerd.{self.name}"
 
     def apply(self, *changes):

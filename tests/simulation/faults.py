@@ -86,7 +86,7 @@ class Chaos:
 
 
 def some(candidates):
-    """Return what was found. If that is nothing, the event cannot happen."""
+    """Return *candidates*. Raise NotNow if there are none."""
     if not candidates:
         raise NotNow
     return candidates

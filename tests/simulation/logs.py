@@ -16,7 +16,7 @@ def watched_logs(fail, expected):
     """Report each logged error to *fail*, as a violation, unless *expected* says that it had to come.
 
     Meanwhile no garbage is collected, which would take a fifth of a seed's time. It is collected once in the
-    end, because only then does asyncio log errors that nobody has asked for.
+    end, because only then does asyncio log exceptions that were never retrieved.
     """
     before = structlog.get_config()
 

@@ -30,7 +30,7 @@ class Process:
 
     def __init__(self, name):
         self.name = name
-        self.paused = self.dead = self.stopped = False  # `stopped`: one of the others
+        self.paused = self.dead = self.stopped = False  # `stopped`: paused or dead
         self.rests = []  # start and end of each pause
         self.deferred = []
         self.tasks = {}

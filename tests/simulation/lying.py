@@ -124,7 +124,7 @@ async def check_noticed(world, liar, teller, viewer):
     links = [world.fabric.link(*each) for each in (way, way[::-1])]
     quiet = not any(link.cut or link.bytes_per_second for link in links)
     alone = max(viewer.disturbed_at, viewer.ready_at, teller.disturbed_at) < now - _NOTICED_WITHIN
-    alone = alone and not world.inherited and world.inherited_at < now  # otherwise its way is unknown
+    alone = alone and not world.inherited and world.inherited_at < now  # else the route is unknown
     judged = quiet and alone and viewer.running and teller.running
     if judged and world.validators.peers.noticed(viewer, teller.cluster.name, liar):
         world.history.checks[REFUSAL] += 1

@@ -104,7 +104,7 @@ class Host:
         return SimChannel(self, f"{host}:{port}")
 
     def probe(self, _tls=None):
-        """Return what finds a gateway behind each load balancer."""
+        """Return a probe function, which finds a gateway behind each load balancer."""
 
         async def ask(host, _port):
             there = self.fabric.names.get(host, [host])[0]

@@ -33,7 +33,7 @@ _RESUME_BYTES = 1024  # bytes in each direction when nothing has changed (decisi
 class PeerChecks(Checks):
     def __init__(self, *run):
         super().__init__(*run)
-        # By replica and by whether it is for peers of its own segment: when that was sent.
+        # When each export was sent, by replica and by whether it was for the own segment.
         self._exported_services = {}
         self._exported_pods = {}
         self.imported_at = {}
@@ -197,7 +197,7 @@ class PeerChecks(Checks):
             raise Violation(
                 COMPLETE, f"{replica.name} says it has all of {peer}, and of its Pods {sorted(pods)}"
             )
-        # Messages that arrived while the process was paused belong to later, and are counted already.
+        # Skip this after a pause: the byte count then includes later messages.
         if held and held == self._offered.get(way) and replica.disturbed_at <= opened:
             problem = f"{replica.name} and {peer} exchanged {self._bytes[way]} bytes, and nothing had changed"
             self.check(NOTHING_TWICE, max(self._bytes[way]) <= _RESUME_BYTES, problem)

@@ -137,7 +137,7 @@ class Replica:
     async def _boot(self, parts):
         with mock.patch.object(ca_watch, "load_bundle", lambda directory, *_, **__: _load_ca(directory)):
             peerd = Peerd(self.config(), parts)
-        peerd.identity.ca.watch = _unchanged  # a tenth of a seed's time
+        peerd.identity.ca.watch = _unchanged  # saves a tenth of a seed's time
         if self._prepare is not None:
             self._prepare(self, peerd)
         await peerd.start()
@@ -170,7 +170,7 @@ class Replica:
         self.written_until = min(self.loop.time(), self.disk.troubled_since()) - WRITE_LAG
         if silently and self.disk.lose_power():
             self.written_until -= WRITTEN_BACK
-        # Nothing is written in a pause, nor to a faulty disk: all of that is written late.
+        # A pause or a faulty disk delays all writes until it ends.
         for start, end in sorted([*self._pauses, *self.disk.troubled], reverse=True):
             if end + WRITE_LAG > self.written_until:
                 self.written_until = min(self.written_until, start - WRITE_LAG)

@@ -26,7 +26,7 @@ _PHASES = 2
 _PHASE_SECONDS = 150.0
 _BETWEEN = 7.0  # seconds between two events, on average
 _SIZES = (2,) * 8 + (3,) * 9 + (4,) * 3
-_LARGE = 0.015  # of the seeds have 6 to 10 clusters
+_LARGE = 0.015  # the share of seeds with 6 to 10 clusters
 
 
 @dataclass(frozen=True)

@@ -16,8 +16,8 @@ from tests.simulation import coverage, guarantees, linked
 from tests.simulation.faults import FAULTS, USERS
 from tests.simulation.seeds import make_ca, run_seed
 
-_MANY = 500  # from so many seeds on, everything that can happen must have happened
-_LINKED = 10  # every such seed also has a mesh of clusters that link themselves (linked.py)
+_MANY = 500  # a run of this many seeds must cover every event
+_LINKED = 10  # every tenth seed also runs a mesh with automatic links (linked.py)
 _DELIVERIES, _FAULTS = 500, 5  # of the median seed
 
 

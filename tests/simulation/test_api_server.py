@@ -17,7 +17,7 @@ _SEEDS = range(1, 9)
 
 
 class Brisk(Chaos):
-    """Faults that last only seconds, because guarantees limit the time of peerd only."""
+    """Faults that last only seconds, because the guarantees allow no time for a slow API server."""
 
     requests = ("unreachable", "500", "503", "504", "410", "401", "html", "cut")
     lines = ("cut", "garbage", "twice", "again", "swapped", "broken", "ended", "410", "500", "unknown")
@@ -72,7 +72,7 @@ def manifest(kind_name, value):
 
 
 def test_every_guarantee_holds_over_an_api_server_that_keeps_failing(tmp_path, monkeypatch):
-    """It really fails, in every way that it can."""
+    """The API server shows every kind of fault in this run."""
     expects_error = World.expects_error
 
     def expects_missing(world, process, event):

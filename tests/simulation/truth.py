@@ -12,7 +12,7 @@ _NEVER = -1.0
 
 @dataclass
 class Service:
-    """`shop/<name>` of one cluster. `generation`, a port of the Service, only grows, even over deletions."""
+    """`shop/<name>` of one cluster. `generation` is used as a port. It only grows, even after a deletion."""
 
     name: str
     scope: str = LOCAL

@@ -18,7 +18,7 @@ class Users:
         self.truth = truth
         self.validators = validators
         self._addresses = self._pods = 0
-        self.mirrors = {}  # clusters with a Gateway that leads to themselves, and to which peer it should
+        self.mirrors = {}  # by cluster whose Gateway leads to itself: the intended peer
         self.inherited = set()  # clusters whose old addresses others now have
         self.inherited_at = -1.0  # when one of them was last dialled there
         self._dead = {}  # by viewer and peer: addresses at which nobody answers

@@ -46,7 +46,7 @@ class Validators:
         if self.peers.imported_at.get(replica.name, 0.0) > until:
             replica.lagged_at = now
             if until < now - WRITE_LAG:
-                replica.forgot.append(now)  # perhaps everything that it knew of a peer
+                replica.forgot.append(now)  # it may have lost all imports of a peer
         self.peers.ended(replica.name, until)
 
     def delivered(self, parcel):

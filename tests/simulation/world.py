@@ -92,7 +92,7 @@ class World(Users):
         self.loop.set_exception_handler(self._loop_failed)
 
     def _connect(self, client, name, port=XDS_PORT):
-        """Return what opens a channel from a client to its cluster's peerd."""
+        """Return a function that opens a channel from a client to its cluster's peerd."""
         for replica in self.clusters[name].replicas:
             for source, target in ((client, replica.name), (replica.name, client)):
                 self.fabric.link(source, target).latency = (0.0001, 0.002)
@@ -157,7 +157,7 @@ class World(Users):
         self.note("world", f"quiet: all views equal after {now - began:.0f} s")
 
     def _differences(self):
-        """Return in words what is not as it must be in the end."""
+        """Describe each difference from the expected final state."""
         if stopped := [name for name, replica in self.replicas.items() if replica.peerd is None]:
             return [f"{name} does not run" for name in stopped]
         wrong = [

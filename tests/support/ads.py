@@ -18,7 +18,7 @@ SOON = 30.0
 
 
 async def anybody(_stream):
-    """Take everybody for the loopback caller."""
+    """Authenticate every client as the loopback caller."""
     return Caller(CallerKind.LOOPBACK)
 
 

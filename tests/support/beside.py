@@ -52,7 +52,7 @@ def sent_by_istiod(local, generated, cluster, flags=None, domain="cluster.local"
 
 
 class Seen(Cluster):
-    """Return a cluster as its ztunnels see it through istiod, for tests/support/paths.py."""
+    """A cluster as its ztunnels see it through istiod, for tests/support/paths.py."""
 
     def __init__(self, cluster, served):
         self.info = cluster.info

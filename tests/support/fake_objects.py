@@ -62,7 +62,7 @@ class FakeObjects(RecordedApi):
         self._store((plural, meta.get("namespace", ""), meta["name"]), tree)
 
     def namespace(self, name):
-        """Create an object, as another client."""
+        """Do nothing: objects in memory need no namespace."""
 
     def drop(self, plural, namespace, name):
         self._store((plural, namespace, name), None)

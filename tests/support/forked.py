@@ -71,7 +71,7 @@ def _serve(requests: socket.socket) -> None:
     Each process ends with the one that started it, also if a test run is killed.
     """
     prctl = ctypes.CDLL(None).prctl
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # nobody waits for the processes that wait
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel reaps the child processes
     while True:
         text, files, _, _ = socket.recv_fds(requests, 1 << 20, 2)
         if not text:

@@ -75,7 +75,6 @@ class GatewayStory:
         return tree
 
     def uid(self, name: str) -> str:
-        """Return its uid."""
         return str(self.gateway(name)["metadata"]["uid"])
 
     def conditions(self, name: str) -> set[tuple[str, str]]:
@@ -90,7 +89,6 @@ class GatewayStory:
         self._admin.patch(a_gateway(name), patch)
 
     def delete(self, name: str) -> None:
-        """Delete a Gateway."""
         self._admin.delete(a_gateway(name))
 
     def object(self, kind: str, name: str) -> Any:

@@ -1,7 +1,7 @@
 """East-west gateways of tests: clusters whose Pods have addresses of the loopback block, and real Envoys.
 
-Everything HBONE listens on port 15008, so every Pod and every gateway has an address of its own, of a block
-that tests/support/ports.py gives out.
+HBONE always uses port 15008, so each Pod and gateway needs its own address. tests/support/ports.py gives out
+the address blocks.
 """
 
 import asyncio
@@ -85,7 +85,7 @@ class GatewayCluster(Cluster):
         self.discovery: Discovery | None = None
 
     def config(self) -> ServeConfig:
-        """With a gateway port."""
+        """Return the settings, with a gateway port."""
         return msgspec.structs.replace(super().config(), gateway_addr=f"127.0.0.1:{self.gateway_port}")
 
     # -- certificates ------------------------------------------------------------------------------------
@@ -157,7 +157,7 @@ class GatewayCluster(Cluster):
     # -- requests ----------------------------------------------------------------------------------------
 
     async def connect(self) -> Discovery:
-        """A ztunnel of this cluster, whose word `request` acts on."""
+        """Connect a ztunnel of this cluster. `request` routes by its resources."""
         self.discovery = await self.ztunnel()
         return self.discovery
 
@@ -169,9 +169,9 @@ class GatewayCluster(Cluster):
         return Ztunnel(records).request(client, host, port)
 
     async def request(self, host: str, payload: bytes = b"hello", *, node: int | None = None) -> str:
-        """What a workload of this cluster is answered; raises HboneError, OSError, RefusedError.
+        """Send a request as a workload, and return the answer. Raises HboneError, OSError, RefusedError.
 
-        *node*: over that node's one outer connection to each gateway, as its ztunnel keeps them.
+        With *node*, reuse that node's outer connection to each gateway, as ztunnel does.
         """
         target = _chosen(self.targets(host))
         if target.problem:
@@ -197,11 +197,11 @@ class GatewayCluster(Cluster):
 
     @cached_property
     def front(self) -> TlsMaterial:
-        """The certificate of who asks."""
+        """The caller's certificate."""
         return self.material("front", namespace="web")
 
     async def close(self) -> None:
-        """Everything, at a test's end."""
+        """Stop everything after a test."""
         for replica in self.replicas:
             await replica.close()
         for caller in self._callers:
@@ -224,7 +224,7 @@ class GatewayReplica:
 
     @property
     def hbone(self) -> tuple[str, int]:
-        """Where it takes HBONE."""
+        """Its HBONE address."""
         return self.address, HBONE_PORT
 
     def arguments(self) -> list[str]:
@@ -272,7 +272,7 @@ class GatewayReplica:
             raise AssertionError(f"{self.address} is not ready: {self.log.read_text()[-3000:]}") from None
 
     def status(self) -> int:
-        """What the probe is answered, 0 where nobody is."""
+        """Return the HTTP status of the probe, or 0 if nothing listens."""
         try:
             with urllib.request.urlopen(f"http://{self.address}:15021/healthz/ready", timeout=2) as answer:
                 return int(answer.status)
@@ -312,7 +312,6 @@ class GatewayReplica:
             return await asyncio.to_thread(self.process.wait)
 
     async def close(self) -> None:
-        """At a test's end."""
         if self.process is None or self.process.poll() is not None:
             return
         child = _child(self.process.pid)
@@ -324,7 +323,7 @@ class GatewayReplica:
 
     @property
     def bootstrap(self) -> Path:
-        """Envoy's own file."""
+        """Envoy's bootstrap file."""
         return self.directory / BOOTSTRAP_FILE
 
 

@@ -54,7 +54,7 @@ def puts(*generated):
 
 
 class Process:
-    """One process of peerd before an API server that outlives it; its watch tells of every change."""
+    """One peerd process. Its API server outlives it, and its watch reports every change."""
 
     def __init__(self, api):
         self.api = api

@@ -44,7 +44,7 @@ from tests.support.ports import unused_ports
 
 SERVE = (sys.executable, "-m", "peerd.cli.main", "serve")
 AUDIENCE = "istio-ca"
-BUSY = 3.0  # times as long as is written at each place may take on a machine that does much else
+BUSY = 3.0  # factor for all timeouts, to allow for a busy machine
 Tree = dict[str, Any]
 ZTUNNEL: Tree = pod("ztunnel-1", "ztunnel", "10.244.0.250", namespace=SYSTEM)
 
@@ -92,7 +92,7 @@ class Replica(Cluster):
         return Forked(["serve", *self.arguments()], self.log, {**os.environ, "POD_NAME": self.name})
 
     async def kill(self) -> None:
-        """SIGKILL, and the end of the process."""
+        """Send SIGKILL, and wait until the process has ended."""
         os.killpg(self.pid, signal.SIGKILL)
         assert await self.stop() == -signal.SIGKILL
 
@@ -138,7 +138,7 @@ class KubeCluster:
         return self._balancer.port
 
     async def prepare(self) -> None:
-        """Everything that is there before peerd starts."""
+        """Create everything that peerd needs before it starts."""
         self.root.mkdir(parents=True, exist_ok=True)
         await self._balancer.start()
         await asyncio.to_thread(self._prepare)
@@ -218,7 +218,7 @@ class KubeCluster:
         return client
 
     async def reconnect(self, client: Ztunnel, *, seconds: float = 20.0) -> None:
-        """As ztunnel does: again and again, with all that it holds."""
+        """Reconnect as ztunnel does: keep trying, and offer all known versions."""
         async with asyncio.timeout(seconds * BUSY):
             while True:
                 try:
@@ -233,7 +233,7 @@ class KubeCluster:
         self._ways[dead.name].ports = [other.ports["xds"]]
 
     async def until(self, look: Callable[[], Any], seconds: float, what: str) -> Any:
-        """What *look*, awaitable or not, gives once it is true; what asserts or finds nothing: not yet."""
+        """Poll *look* (sync or async) and return its first true result. Retry failed asserts and lookups."""
         last: object = None
         seconds *= BUSY
         end = time.monotonic() + seconds

@@ -17,7 +17,7 @@ def unpack(commit: str, directory: Path) -> Path:
     command = ["git", "-C", str(ROOT), "archive", commit, "peerd"]
     done = subprocess.run(command, capture_output=True, check=False)
     if done.returncode:
-        # Not a failure in CI: a shallow clone is an ordinary one, and nothing can be installed to help.
+        # Skip in CI too: shallow clones are normal, and no installation can supply the history.
         pytest.skip(f"NO OLD VERSION: {done.stderr.decode().strip()}; clone the whole history")
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
         archive.extractall(directory, filter="data")

@@ -113,7 +113,7 @@ def _local(far, service, port):
 
 
 def _listens_itself(entry):
-    """Return the Pod of a waypoint, which is not captured: its Service has the port."""
+    """Whether the Service has port 15008, as for a waypoint's Pod, which is not captured."""
     return any(port.service_port == 15008 for port in entry.ports)
 
 

@@ -11,7 +11,7 @@ REVIEWS = "spiffe://td/ns/shop/sa/reviews"
 
 
 class Pods(PodIndex):
-    """Return ztunnel zt-1 and a reviews Pod on node n1, and a ratings Pod on n2."""
+    """An index with ztunnel zt-1 and a reviews Pod on node n1, and a ratings Pod on n2."""
 
     def __init__(self, **ztunnel):
         super().__init__()

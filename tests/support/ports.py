@@ -17,8 +17,8 @@ def shares(first, end):
     return itertools.cycle(mine)
 
 
-# Below the ports of outgoing connections, which could take a port before it is used. The demo has the
-# ports between, and the addresses above.
+# Stay below the ephemeral range, where an outgoing connection could take a port first. The demo uses the
+# ports between ours and that range, and the addresses above ours.
 _ports = shares(first_ephemeral() // 2, first_ephemeral() * 3 // 4)
 _blocks = shares(1 << 8, 200 << 8)
 

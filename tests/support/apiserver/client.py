@@ -141,7 +141,7 @@ class Client:
         return stored
 
     def apply(self, manifest: Manifest, manager: str = "tests") -> dict[str, Any]:
-        """Apply on the server's side, also against other owners of fields. Create the object if necessary."""
+        """Server-side apply with force. Create the object if necessary."""
         stored: dict[str, Any] = self.request(
             "PATCH",
             f"{self.path(manifest)}?fieldManager={manager}&force=true",

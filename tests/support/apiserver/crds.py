@@ -18,11 +18,11 @@ _PATIENCE = 60.0
 
 _CHARTS = {("monitoring.coreos.com", "PodMonitor"), ("monitoring.coreos.com", "PrometheusRule")}
 WANTED = {(kind.group, kind.name) for kind in KINDS} | _CHARTS
-"""Kinds of peerd's table, and those of which charts make objects."""
+"""The kinds that peerd reads, and those that the charts create."""
 
 
 def files(directory: Path) -> list[Path]:
-    """Where definitions are: *directory*, our own manifests, MULTICLUSTER, and what helm's build brought."""
+    """Return the CRD files of *directory*, our manifests, MULTICLUSTER and helm's build."""
     folders = (directory, OWN, built() / "crds")
     return [path for folder in folders for path in sorted(folder.glob("*.yaml"))] + [MULTICLUSTER]
 
@@ -45,7 +45,7 @@ def install(admin: Client, definitions: Iterable[dict[str, Any]]) -> None:
 
 
 def until_served(admin: Client) -> None:
-    """Wait until the API server serves every version of all that it has."""
+    """Wait until the API server serves every version of its CRDs."""
     end = time.monotonic() + _PATIENCE
     for definition in admin.items("apiextensions.k8s.io/v1", "CustomResourceDefinition"):
         spec = definition["spec"]

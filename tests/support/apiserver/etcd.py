@@ -1,4 +1,4 @@
-"""Ask etcd for what kinds there are new objects: one request, instead of one for each kind."""
+"""Asks etcd which kinds have new objects. That takes one request instead of one per kind."""
 
 import base64
 import http.client

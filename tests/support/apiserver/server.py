@@ -1,4 +1,4 @@
-"""One API server and its etcd, as processes of this one."""
+"""One API server and its etcd, as child processes."""
 
 import base64
 import fcntl
@@ -97,7 +97,7 @@ class ApiServer:
             self._resources = self.admin.resources()
 
     def stop(self) -> None:
-        """SIGKILL to both: nothing of a test is worth waiting for."""
+        """Kill both with SIGKILL: tests need no clean shutdown."""
         self.kill()
         _end(self._etcd)
         self._etcd = None
@@ -111,7 +111,7 @@ class ApiServer:
 
     @contextmanager
     def used(self) -> Iterator[None]:
-        """Delete, after the block, what was made in it, and pause until the next one.
+        """After the block, delete the objects that it created, and pause the server until its next use.
 
         An idle server takes a twentieth of a core.
         """
@@ -135,7 +135,7 @@ class ApiServer:
                 process.send_signal(number)
 
     def forget_everything(self) -> None:
-        """While it is stopped: an etcd that was lost. Versions begin anew, uids will be other ones."""
+        """Empty the etcd of a stopped server. Resource versions start again, and uids change."""
         assert self._etcd is None
         shutil.rmtree(self.root / "etcd")
         self._baseline = frozenset()
@@ -145,7 +145,7 @@ class ApiServer:
         for _ in range(3):
             if not (created := self._created()):
                 return
-            created.sort(key=lambda each: _is_namespace(each[0]))  # when they are empty
+            created.sort(key=lambda each: _is_namespace(each[0]))  # namespaces last, once they are empty
             for path, tree in created:
                 self.admin.delete_path(path)
                 if _is_namespace(path):
@@ -154,7 +154,7 @@ class ApiServer:
 
     @contextmanager
     def kept(self) -> Iterator[None]:
-        """Let `reset` keep, inside the block, what is there at its begin."""
+        """Inside the block, `reset` keeps the objects that existed at its start."""
         before = self._baseline, self._revision
         self._remember()
         try:
@@ -180,7 +180,7 @@ class ApiServer:
     def _start_etcd(self) -> None:
         if self._etcd is not None and self._etcd.poll() is None:
             return
-        nobody = "http://127.0.0.1:0"  # it has no other members, and nobody asks where it is
+        nobody = "http://127.0.0.1:0"  # etcd has no other members, so this URL is unused
         flags = {
             "data-dir": f"{self.root}/etcd",
             "listen-client-urls": f"unix://{self._etcd_socket}",
@@ -245,7 +245,7 @@ class ApiServer:
                 stderr=output,
                 # Go collects garbage less often: that takes a good part of an API server's processor time.
                 env={"GOGC": "400", **os.environ, "EXIT_WITH_STDIN": "1"},
-                start_new_session=True,  # not by the terminal's Ctrl-C, before tests have cleaned up
+                start_new_session=True,  # Ctrl-C must not end it before tests have cleaned up
             )
 
     def _log_end(self, log: str) -> str:
@@ -295,7 +295,7 @@ class ApiServer:
         return Client(self.port, self.ca, token=token)
 
     def access(self, token: str = "") -> tuple[dict[str, str], dict[str, str]]:
-        """The cluster and the user of a kubeconfig: the admin, or who has *token*."""
+        """Return cluster and user for a kubeconfig: the admin, or the owner of *token*."""
         cluster = {"server": self.url, "certificate-authority-data": _data(self.ca)}
         if token:
             return cluster, {"token": token}

@@ -87,7 +87,7 @@ class Chaos(Faults):
         self.rate = rate
         self.calm = False
         self.done: set[str] = set()
-        """Counts of faults by kind."""
+        """The kinds of faults that have happened."""
 
     async def before(self, _method, _path):
         if self.calm or self._random.random() >= self.rate:

@@ -1,4 +1,4 @@
-"""What users install, running: objects applied to a real API server become processes, as in a cluster.
+"""Runs what users install: objects applied to a real API server become processes, as in a cluster.
 
     internet = Internet()
     west = InstalledCluster(api_server, internet, 1, "203.0.113.7", {"west.example.com": "203.0.113.7"})

@@ -267,7 +267,7 @@ class Ambient:
         return subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout
 
     def words(self) -> str:
-        """The last words of ztunnel."""
+        """Return the end of ztunnel's log."""
         return self.log.read_text("utf-8", "replace")[-4000:]
 
     def close(self) -> None:

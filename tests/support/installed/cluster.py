@@ -21,7 +21,7 @@ from tests.support.kube_objects import kube_object
 Tree = dict[str, Any]
 ROOTS = "kube-root-ca.crt"
 _TURN_SECONDS = 0.2
-_SELDOM = 5  # turns between two looks at what changes seldom
+_SELDOM = 5  # turns between two checks of objects that rarely change
 
 
 class InstalledCluster:
@@ -91,7 +91,7 @@ class InstalledCluster:
     # -- who looks ---------------------------------------------------------------------------------------
 
     def until(self, look: Callable[[], Any], what: str, seconds: float = 180.0) -> Any:
-        """What *look* gives once it is true. A container that fails ends the wait, with its last words."""
+        """Poll *look* until its result is true, and return it. If a container fails, raise with its log."""
         end = time.monotonic() + seconds
         revision = self.api.revision()
         while not (seen := look()):
@@ -101,7 +101,7 @@ class InstalledCluster:
         return seen
 
     def _until_written(self, revision: int) -> int:
-        """Wait for the next write, as most looks are commands that read objects. Others wait for 2 s."""
+        """Wait up to 2 s for the next write, because most conditions depend only on objects."""
         for _ in range(10):
             time.sleep(0.2)
             if (now := self.api.revision()) != revision:
@@ -109,7 +109,7 @@ class InstalledCluster:
         return now
 
     def trouble(self) -> str:
-        """What Pods say that failed, else what they all say, and what they wait for."""
+        """Return the logs of failed Pods (of all, if none failed), and what Pods wait for."""
         pods = self._failed() or list(self.pods.values())
         waits = [f"{pod.name} waits: {pod.waiting}" for pod in pods if pod.waiting]
         return "\n".join([self.failure, *waits, *(pod.logs() for pod in pods)])
@@ -139,7 +139,7 @@ class InstalledCluster:
         return int(listener.getsockname()[1])
 
     def pod_port(self, key: str, port: int) -> int:
-        """The same for a port of the Pod `<namespace>/<name>`, dialled from inside the Pod as kubelets do."""
+        """Forward to a port of Pod `<namespace>/<name>`, dialled from inside the Pod as kubelets do."""
         pods = {(each.manifest["metadata"]["namespace"], each.name): each for each in self.pods.values()}
         namespace, _, name = key.partition("/")
         place = Place(pods[namespace, name].namespace)
@@ -152,7 +152,7 @@ class InstalledCluster:
     # -- controllers -------------------------------------------------------------------------------------
 
     def _run(self) -> None:
-        """Look at objects only after a write, because many looks cost more than the cluster itself."""
+        """Read objects only after a write, because polling would cost more than the cluster itself."""
         looked = looked_after = 0  # revisions
         for turn in itertools.count():
             if self._ended.wait(_TURN_SECONDS):
@@ -173,7 +173,7 @@ class InstalledCluster:
                 self.failure = traceback.format_exc()
 
     def _look_after(self) -> None:
-        """What may wait for a second."""
+        """Do the controller work that can wait for a second."""
         admin = self.api.admin
         for space in admin.items("v1", "Namespace"):
             self._furnish(space["metadata"]["name"])
@@ -203,7 +203,7 @@ class InstalledCluster:
                 self._relays.pop(place).close()
 
     def _furnish(self, namespace: str) -> None:
-        """What each namespace gets from the controllers of accounts and of roots."""
+        """Give a namespace what the ServiceAccount and root CA controllers would create."""
         if namespace in self._furnished:
             return
         for each in (
@@ -216,7 +216,7 @@ class InstalledCluster:
         self._furnished.add(namespace)
 
     def _run_pods(self) -> None:
-        """The kubelet's turn."""
+        """Run one step of the kubelet."""
         pods = {
             each["metadata"]["uid"]: {"apiVersion": "v1", "kind": "Pod", **each} for each in self._manifests
         }
@@ -238,7 +238,7 @@ class InstalledCluster:
     # -- addresses ---------------------------------------------------------------------------------------
 
     def _serve(self, service: Tree) -> None:
-        """Listen where a Service is, for its ready Pods; give it a load balancer where it wants one."""
+        """Forward a Service's address to its ready Pods, and add a load balancer if it needs one."""
         spec, metadata = service["spec"], service["metadata"]
         host = spec.get("clusterIP", "None")
         if host == "None" or not spec.get("selector"):

@@ -125,11 +125,11 @@ class Container:
 
     @property
     def code(self) -> int | None:
-        """How it ended; None while it runs."""
+        """The exit code; None while it runs."""
         return self._process.poll()
 
     def signal(self, number: signal.Signals) -> None:
-        """Send it to the command itself, which is the child of what entered the namespaces."""
+        """Signal the command itself, not its parent, which only entered the namespaces."""
         pid = self._process.pid
         with contextlib.suppress(OSError, IndexError):
             child = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()[0]

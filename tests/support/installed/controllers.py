@@ -1,4 +1,4 @@
-"""Controllers of Deployments, of Jobs, and of what its owner left behind. Each call is one step."""
+"""The Deployment and Job controllers, and the garbage collector. Each call is one step."""
 
 import hashlib
 import json
@@ -36,7 +36,7 @@ def collect(admin: Client) -> None:
 
 
 def deploy(admin: Client, deployment: Tree, pods: list[Tree]) -> None:
-    """Bring a Deployment one Pod nearer to its template and number: one more than wanted, never one less."""
+    """Roll a Deployment forward by one Pod, with maxSurge 1 and maxUnavailable 0."""
     metadata, spec = deployment["metadata"], deployment["spec"]
     digest = hashlib.sha256(json.dumps(spec["template"], sort_keys=True).encode()).hexdigest()[:9]
     own = [each for each in _owned(metadata, pods) if "deletionTimestamp" not in each["metadata"]]
@@ -66,7 +66,7 @@ def deploy(admin: Client, deployment: Tree, pods: list[Tree]) -> None:
 
 
 def work(admin: Client, job: Tree, pods: list[Tree]) -> None:
-    """Start a Job's Pod, another one where that failed, as often as it may; then say how it ended."""
+    """Start a Job's Pod, retry failures up to the Job's limit, then write its status."""
     if job.get("status", {}).get("conditions"):
         return
     phases = [each["status"].get("phase") for each in _owned(job["metadata"], pods)]

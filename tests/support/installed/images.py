@@ -1,4 +1,4 @@
-"""What images hold, as far as a test can know without a registry: our own by the Dockerfile, and Envoy's."""
+"""Stand-ins for images, without a registry: peerd's (read from the Dockerfile) and Envoy's."""
 
 import compileall
 import json
@@ -17,12 +17,12 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 @dataclass(frozen=True)
 class Image:
-    """What a container has that nobody gave it."""
+    """The defaults and files that an image gives to its containers."""
 
     entrypoint: tuple[str, ...]
     environment: dict[str, str]
     user: int
-    links: dict[str, str]  # path in the container: what of this machine is there
+    links: dict[str, str]  # path in the container -> path on this machine
 
 
 OTHERS: dict[str, Image] = {}
@@ -44,7 +44,7 @@ def find(name: str) -> Image | None:
 
 @cache
 def _ours() -> Image:
-    """The last stage of the Dockerfile; in place of what it installs, the environment that tests run in."""
+    """Return the Dockerfile's last stage, with the tests' environment in place of installed packages."""
     compileall.compile_dir(ROOT / "peerd", quiet=2)  # as the image's steps do
     stage = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2].splitlines()[1:]
     lines = [line.split(" ", 1) for line in stage if line and not line.startswith("#")]

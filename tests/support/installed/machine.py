@@ -68,7 +68,7 @@ class Machine:
         )
         ip("-n", internet.namespace, "link", "set", joined, "master", "net", "up")
         lines = ["link set lo up", f"address add {address}/24 dev eth0", "link set eth0 up"]
-        # There is nobody at the gateway: only what is on the network can be reached.
+        # The default gateway does not exist, so only this subnet is reachable.
         ip("-n", self._network, "-batch", "-", lines=[*lines, "route add default via 203.0.113.1"])
         shutil.copytree("/etc", root / "etc", symlinks=True, ignore_dangling_symlinks=True)
         (root / "etc" / "resolv.conf").unlink(missing_ok=True)
@@ -117,12 +117,12 @@ class Machine:
         self._processes.append(subprocess.Popen([*command, sys.executable, "-c", APPLICATION, text]))
 
     def words(self) -> str:
-        """The last words of its ztunnel."""
+        """Return the end of its ztunnel's log."""
         logs = (self.root / "etc/systemd/running").glob("*.log")
         return "\n".join(log.read_text("utf-8", "replace")[-6000:] for log in logs)
 
     def close(self) -> None:
-        """End its processes, and take it away."""
+        """End its processes, and delete its network namespace."""
         for file in (self.root / "etc/systemd/running").glob("*.pid"):
             os.kill(int(file.read_text()), signal.SIGKILL)
         for process in self._processes:

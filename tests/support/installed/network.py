@@ -1,7 +1,7 @@
-"""Networks of played clusters: namespaces of Linux for nodes and Pods, and what listens and dials in them.
+"""Networks of test clusters: Linux namespaces for nodes and Pods, with relays and DNS servers.
 
-A cluster is one node with a bridge, to which its Pods are joined. Nodes meet on a network of their own, the
-`Internet`. The test's own process is in none of them: a `Place` is a thread that is.
+A cluster is one node, with a bridge for its Pods. The `Internet` connects the nodes. The test process stays
+outside these namespaces; a `Place` is a thread inside one.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ Address = tuple[str, int]
 
 
 def missing() -> str:
-    """Why no networks can be made here; empty where they can."""
+    """Return why network namespaces cannot be made here, or "" if they can."""
     for tool in ("ip", "nsenter", "unshare", "setpriv", "mount"):
         if shutil.which(tool) is None:
             return f"there is no command `{tool}`"
@@ -54,7 +54,7 @@ def _left() -> list[str]:
 
 
 class Place:
-    """An event loop in a thread of its own, whose sockets are in a network namespace; empty: in ours."""
+    """An event loop in its own thread, inside a network namespace. An empty name means the test's own."""
 
     def __init__(self, namespace: str = "") -> None:
         self.namespace = namespace
@@ -75,11 +75,11 @@ class Place:
             raise OSError(f"cannot enter network namespace {namespace}")
 
     def do(self, work: Coroutine[Any, Any, Any]) -> Any:
-        """Run it there, from another thread, and wait for it."""
+        """Run a coroutine on this loop from another thread, and wait for it."""
         return asyncio.run_coroutine_threadsafe(work, self.loop).result(60)
 
     def bind(self, address: Address, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
-        """A socket of this network, for whoever serves it."""
+        """Return a socket that is bound in this network namespace."""
 
         async def open_socket() -> socket.socket:
             sock = socket.socket(socket.AF_INET, kind)
@@ -107,7 +107,7 @@ class Place:
 
 
 class Relay:
-    """Takes connections on a socket and dials on from a place: to the next of *targets*, if there is any."""
+    """Accepts connections, and forwards each from a `Place` to the next of *targets*, if any."""
 
     def __init__(
         self, listener: socket.socket, place: Place, targets: Callable[[], Sequence[Address]]
@@ -119,7 +119,7 @@ class Relay:
         self._server: asyncio.Server = place.do(asyncio.start_server(self._accept, sock=listener))
 
     def close(self) -> None:
-        """Listen no more; connections go on until the place ends."""
+        """Stop listening. Open connections last until the `Place` closes."""
         self._place.loop.call_soon_threadsafe(self._server.close)
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -134,7 +134,7 @@ class Relay:
                 there, far = await asyncio.open_connection(*targets[next(self._turn) % len(targets)])
                 await asyncio.gather(copy(reader, far), copy(there, writer))
         except OSError:
-            pass  # nobody is there, which the caller sees
+            pass  # the target is down; the caller sees a closed connection
         finally:
             for each in (writer, far):
                 if each is not None:
@@ -152,7 +152,6 @@ class Names(asyncio.DatagramProtocol):
         self._transport: asyncio.DatagramTransport = place.do(opening)[0]
 
     def close(self) -> None:
-        """Answer no more."""
         self._place.loop.call_soon_threadsafe(self._transport.close)
 
     def datagram_received(self, data: bytes, address: Any) -> None:
@@ -182,12 +181,11 @@ class Internet:
         ip("-n", self.namespace, "-batch", "-", lines=["link add net type bridge", "link set net up"])
 
     def close(self) -> None:
-        """Take it away."""
         ip("netns", "del", self.namespace)
 
 
 class Network:
-    """One cluster's: a node, its Pods (10.244.*number*.0/24), and load balancers' addresses.
+    """The network of one cluster: a node, its Pods (10.244.*number*.0/24), and load balancer addresses.
 
     Args:
         internet: where its node is joined to.
@@ -208,7 +206,7 @@ class Network:
             "link set lo up",
             f"address add {self.outside}/24 dev outside",
             "link set outside up",
-            # Without an address of its own the bridge changes it as Pods join, and connections stall.
+            # Without a fixed MAC address, the bridge changes it as Pods join, and connections stall.
             "link add pods address 02:00:00:00:00:01 type bridge",
             f"address add {self.node_ip}/24 dev pods",
             "link set pods up",
@@ -233,7 +231,7 @@ class Network:
         return name, address
 
     def leave(self, namespace: str) -> None:
-        """Take a Pod's away."""
+        """Delete a Pod's network namespace."""
         self._namespaces.remove(namespace)
         ip("netns", "del", namespace)
 
@@ -243,11 +241,10 @@ class Network:
         ip("-n", self.node.namespace, "address", "replace", f"{address}/32", "dev", device)
 
     def masquerade(self, address: str) -> None:
-        """Let Pods reach an address that does not know theirs: it sees that of the node."""
+        """Let Pods reach an address that has no route to them, by source NAT to the node's address."""
         self._in(self.node.namespace, f"iptables -w -t nat -A POSTROUTING -d {address} -j MASQUERADE")
 
     def close(self) -> None:
-        """Take everything away."""
         self.node.close()
         self.host.close()
         for name in self._namespaces:

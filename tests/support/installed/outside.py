@@ -16,7 +16,7 @@ from tests.support.installed.shell import Shell
 from tests.support.kube_objects import kube_object
 
 _IMAGE = "example.com/application"
-_INJECT = {  # file: where istioctl's own help reads it from
+_INJECT = {  # file -> ConfigMap, key and istioctl flag, as in istioctl's help
     "inject.yaml": ("istio-sidecar-injector", "config", "injectConfigFile"),
     "values.json": ("istio-sidecar-injector", "values", "valuesFile"),
     "mesh.yaml": ("istio", "mesh", "meshConfigFile"),

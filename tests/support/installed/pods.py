@@ -64,7 +64,6 @@ class Pod:
 
     @property
     def name(self) -> str:
-        """Its name."""
         return str(self.manifest["metadata"]["name"])
 
     @property

@@ -11,7 +11,7 @@ from tests.support.installed.images import ROOT
 
 
 class Shell:
-    """An operator's: in a checkout of the project, with the cluster's kubeconfig.
+    """An operator's shell, in a checkout of the project, with the cluster's kubeconfig.
 
     Args:
         cluster: what helm and kubectl speak to.

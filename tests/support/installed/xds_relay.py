@@ -82,7 +82,7 @@ class _Relay(grpc.GenericRpcHandler):
         self._target = target
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
-        """grpc's own method."""
+        """Return the handler of a call; grpc calls this."""
         return grpc.stream_stream_rpc_method_handler(self._serve) if details.method == _METHOD else None
 
     async def _serve(self, requests: AsyncIterator[bytes], _: Any) -> AsyncIterator[bytes]:

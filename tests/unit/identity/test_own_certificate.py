@@ -130,7 +130,7 @@ def _chain(own, bundle):
 
 
 def test_the_server_answers_to_the_names_tools_look_for():
-    """They are istiod's names, those of a revision, of the operator, and of this machine (§5.2, D35)."""
+    """It has istiod's names, the revision's, configured ones, and this machine's (§5.2, D35)."""
     names = own_certificate.server_names("istio-system", "canary", ("peerd.example.org", "10.0.0.7"))
 
     assert names == (

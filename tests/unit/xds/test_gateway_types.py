@@ -104,7 +104,7 @@ class Place:
     view = None
 
     def move(self, payload):
-        """Change all payloads for this place."""
+        """Move the gateway to another place, which changes all its payloads."""
         self.view = lambda original: resource(original.name, payload, type_url=ENDPOINT)
 
     def of(self, _node):
