@@ -117,10 +117,10 @@ class DiskAllocator(Allocator):
         return self._take_written(task)
 
     async def recorded(self, *, of_peers: bool = False) -> bool:
-        """`Allocator.recorded`.
+        """`Allocator.recorded`, which may also wait until failing writes succeed.
 
-        On an empty disk, also wait until writes succeed: clients would lose names that have no address yet.
-        For names *of_peers* this applies until `free_unused`, even after a restart.
+        It does so if the disk began empty, because clients would lose names that have no address yet. With
+        *of_peers* it does so until `free_unused`, even after a restart.
         """
         waited = await self._wait_for_write()
         while self._failing and (self._empty or (of_peers and self._allocations.unfinished)):

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class AutomaticLinks:
-    """Links this cluster to others. If it is linked by hand, this only removes what was left.
+    """Links this cluster to others. With manual linking, it only removes leftover automatic links.
 
     `publishing` writes into the API server. Without one, links are recorded in `table`, and `apply` gives
     them to all parts of peerd.

@@ -256,7 +256,7 @@ class Federation:
         self._importer.histories.answered_data(key, answers)
 
     def removed_peers(self, submit: Follower) -> RemovedPeers:
-        """Return the follower between the source and derivation, which takes changes by *submit*."""
+        """Return the `RemovedPeers` follower. It passes the source's changes to derivation via *submit*."""
         return RemovedPeers(
             submit,
             derived=self._derived,

@@ -27,7 +27,7 @@ from peerd.transport.tasks import run_in_turns
 
 log = structlog.get_logger("peerd.linking")
 
-_PAUSE = 1.0  # seconds between two decisions, so that changes at the same time are one
+_PAUSE = 1.0  # seconds between two decisions, to batch changes
 _REST = 10  # the pause is at least 10 times as long as a decision
 _DEFAULT_REVISION = "default"  # as in the label istio.io/rev
 _LOOK = 10.0  # seconds until the next decision if no peer has changed
@@ -214,7 +214,7 @@ class Linking:
     ) -> Iterator[Link]:
         now = self._clock.time()
         self._since = {row.key: self._since.get(row.key, now) for row in rows}
-        # The id of a cluster may be no label's value. The name of its link is made from it.
+        # A cluster id may be invalid as a label value. The link's name is derived from the id.
         nameless = any(not row.remote.cluster and not row.cluster for row in rows)
         known = (*announced.introduced, *announced.reported) if nameless else ()
         names = {link_name(each.cluster): each.cluster for each in known}
@@ -292,7 +292,7 @@ class Linking:
     def _is_own(self, remote: RemotePeer) -> bool:
         """Return whether an automatic link is of this revision of peerd, or of one that has ended.
 
-        Older versions name none.
+        Links of older versions name no revision.
         """
         return remote.revision in {"", self._revision, *self._ended}
 

@@ -37,7 +37,7 @@ class Network(Protocol):
     def connect(self, host: str, port: int, tls: TlsSource) -> Channel: ...
 
     def probe(self, tls: TlsSource) -> "Probe":
-        """Return what finds out who answers at an address of a peer's gateway."""
+        """Return a function that checks who answers at an address of a peer's gateway."""
 
 
 class SystemClock:

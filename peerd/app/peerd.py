@@ -405,7 +405,7 @@ class Peerd:
 
     async def _begin_peering(self) -> None:
         await asyncio.to_thread(self._parts.network.prepare_peers)
-        # Late, as all that only peers need.
+        # Import late, like everything that only peers need.
         from peerd.peering.targets import resolve_host, resolver_of_announced
 
         tls = await self.identity.proof.tls(self.identity.own, self.identity.other_roots.current)
@@ -454,7 +454,7 @@ class Peerd:
         return self._config.trust_domain or (info.trust_domain if info is not None else "cluster.local")
 
     def snapshot(self, streams: tuple[StreamView, ...] | None = None) -> Snapshot:
-        """Return the present state for metrics and debug views. *streams* saves the time to look at them."""
+        """Return the present state for metrics and debug views. Pass *streams* if they are known."""
         info, registry, ca = self.federation.info, self.registry, self.identity.ca
         certificates, own_cluster = self.identity.certificates.counts, self._own_cluster
         return Snapshot(

@@ -45,7 +45,7 @@ class Problems:
                 self._changed(place, before, now)
 
     def complete(self) -> None:
-        """Log the problems of the first derivation. Before its end, many of them only seem to be problems."""
+        """Log the problems of the first derivation. Until it ends, many are only temporary."""
         self._complete = True
         for place, diagnostics in self._present.items():
             if place.startswith(DERIVED):

@@ -40,7 +40,7 @@ WITH_STATUS = (GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_ENTRY, SERVICE_EXPORT)
 """Resources into whose status peerd writes conditions or addresses."""
 
 PURGED = ((SECRET, SELF_SIGNED_CA), (CONFIG_MAP, ROOTS_CONFIG_MAP), (CONFIG_MAP, CRL_CONFIG_MAP))
-"""What issued certificates depend on: a Secret of the system namespace, and ConfigMaps of all namespaces."""
+"""The CA's Secret in the system namespace, and the root ConfigMaps: issued certificates need them."""
 
 _POLL_SECONDS = 0.5
 

@@ -25,7 +25,7 @@ REFUSAL = "authentication failure"
 
 _BEARER = "bearer "
 _LINES = 10  # logged refusals for each host and second
-_HOSTS = 1_000  # whose refusals are counted at the same time
+_HOSTS = 1_000  # the most hosts whose refusals are counted at once
 
 
 class NotAuthenticatedError(Exception):

@@ -86,7 +86,7 @@ def signature_fault(certificate: x509.Certificate) -> str:
 
 
 def name_faults(path: Iterable[x509.Certificate], names: Iterable[x509.GeneralName]) -> tuple[str, ...]:
-    """Return which of *names* the CAs in *path* do not allow below them, by their name constraints."""
+    """Return which of *names* violate the name constraints of the CAs in *path*."""
     wanted = tuple(names)
     faults = []
     for certificate in path:

@@ -31,10 +31,10 @@ class Longest(Record, frozen=True):
 
 
 class Holders:
-    """The last certificate of each identity at each holder. Other replicas note their own ones.
+    """The last certificate that this replica issued for each holder and identity.
 
-    `longest` is kept over restarts (long_lived.py). `extended` is set when it has changed here, and
-    `complete` is false as long as that of earlier processes is unknown.
+    `longest` survives restarts (long_lived.py). `extended` is set when this replica changes `longest`.
+    `complete` is false until the `longest` of earlier processes is known.
     """
 
     def __init__(self) -> None:
@@ -49,7 +49,7 @@ class Holders:
         """Note a new certificate, which replaces the holder's last one for the same identity."""
         noted = self.longest
         if seconds > MAX_TTL_FOR_OTHERS and (seconds > noted.seconds or now + seconds > noted.until):
-            # An hour more, so that not each of many such certificates is a change.
+            # Add an hour, so that the next such certificates need no update.
             self.extend(Longest(int(seconds), int(now + seconds + _HOUR)))
             self.extended.set()
         if self._count >= CERTIFICATES_NOTED.value:

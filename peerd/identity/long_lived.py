@@ -1,4 +1,4 @@
-"""Remembers over restarts how long certificates are in use that last longer than a day (decision D52).
+"""Remembers across restarts when certificates that last over a day expire (decision D52).
 
 A program may ask for up to 90 days. Whoever replaces a root must wait for these certificates, too.
 """
@@ -26,7 +26,7 @@ _LOOK = 60.0  # seconds until a replica knows a certificate that another one iss
 
 
 class OnDisk:
-    """Keeps it in *table*, for a cluster without an API server."""
+    """Stores `Holders.longest` in *table*, for a cluster without an API server."""
 
     def __init__(self, holders: Holders, table: Table) -> None:
         self._holders = holders
@@ -48,7 +48,7 @@ class OnDisk:
 
 
 class InCluster:
-    """Keeps it in a Lease, which outlives the Pods and which all replicas read.
+    """Stores `Holders.longest` in a Lease, which outlives the Pods and which all replicas read.
 
     Until the Lease has been read, a program may have a certificate of the longest possible lifetime.
     """

@@ -75,7 +75,7 @@ class Overload:
 
 
 async def keep_working(work: Callable[[], Awaitable[float | None]], wake: asyncio.Event) -> None:
-    """Call *work* again and again: after the seconds that it returns (None: never), or when *wake* is set."""
+    """Call *work* in a loop. After each call, wait for *wake* or the seconds it returned (None: no limit)."""
     while True:
         wake.clear()
         wait = await work()

@@ -151,7 +151,7 @@ def _has_ports(address: DataPlaneAddress) -> bool:
 
 
 def recorded_entrances(gateway: Gateway) -> GatewayRecord:
-    """Return what the status kept, if it was written for the present addresses of the Gateway."""
+    """Return the record in the Gateway's status, if it was written for the Gateway's present addresses."""
     dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
     addresses = gateway.status.addresses
     if dialled != tuple(address.value for address in addresses if address.type in _ORDINARY):

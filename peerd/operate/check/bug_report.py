@@ -181,5 +181,5 @@ async def _ask(cluster: Cluster, here: ClusterFacts) -> AsyncIterator[tuple[str,
 
 
 def _safe(name: str) -> str:
-    """Return a name as that of a file."""
+    """Turn a name into a safe file name."""
     return re.sub(r"[^A-Za-z0-9._-]", "_", name).lstrip(".") or "_"

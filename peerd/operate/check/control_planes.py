@@ -142,7 +142,7 @@ def _entries(here: ClusterFacts) -> Iterator[Finding]:
 
 
 def _secrets(here: ClusterFacts) -> Iterator[Finding]:
-    """Yield Secrets for Istio's own way to link clusters. peerd says their names."""
+    """Yield Istio's remote Secrets, whose names peerd reports."""
     namespace = here.overview("systemNamespace")
     views = [(replica.pages.get("overview") or {}).get("writer") or {} for replica in here.replicas]
     for name in dict.fromkeys(name for view in views for name in view.get("leftoverSecrets", ())):

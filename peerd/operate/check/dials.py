@@ -102,7 +102,7 @@ def _field(step: str, plane: str) -> str:
 
 
 def dial_fix(here: ClusterFacts, mesh: Mesh, link: Link, *, refused: bool) -> str:
-    """Return the fix for a lost connection, by the last dial of the control plane.
+    """Return the fix for a lost connection, based on the last dial of the peer's control plane.
 
     *refused*: one side rejects the other, mostly because the link says something wrong about the peer.
     """

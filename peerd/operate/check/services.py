@@ -112,7 +112,7 @@ def exported(here: ClusterFacts) -> list[Tree]:
 
 
 def _trust_domains(here: ClusterFacts, mesh: Mesh) -> set[str]:
-    """Return those of the clusters that call this one, as far as they are known."""
+    """Return the known trust domains of clusters that call this one."""
     domains = {annotation(link.tree, TRUST_DOMAIN) for link in here.links}
     for other in mesh.clusters:
         try:

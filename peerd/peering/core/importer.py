@@ -81,7 +81,7 @@ class ImportCounts(Record, frozen=True):
     freshness: Freshness = Freshness.STALE
     info: PeerInfo | None = None
     view: EncodedView | None = None
-    """What the peer shows of itself, as it was at the last heartbeat, for `decode_view`. None: nothing."""
+    """The state that the peer shared as of its last heartbeat, or None. `decode_view` reads it."""
 
 
 class Importer:
