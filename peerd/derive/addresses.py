@@ -70,7 +70,7 @@ def choose_allocation(host: str, pool: str, taken: Set[bytes]) -> Allocation | N
     """Choose a free address of each family for a new *host*, or None if the pool is full.
 
     The hash of the name gives the first candidate, so every replica chooses the same. The writer of
-    allocations (peerd/publish/disk_allocations.py) keeps existing ones and lets freed addresses rest.
+    allocations (peerd/publish/disk_allocations.py) keeps old addresses and delays reuse of freed ones.
 
     Raises:
         KeyError: the pool does not exist.

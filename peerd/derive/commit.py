@@ -37,7 +37,7 @@ class Commit(Record, frozen=True):
     flat_exports: tuple[tuple[str, Workload | None], ...] = ()
     # The same for peers of our own segment: includes services of scope segment.
     segment_flat_exports: tuple[tuple[str, Workload | None], ...] = ()
-    # What this cluster announces about itself; None if unchanged. The application adds the lineage.
+    # This cluster's description for peers; None if unchanged. The application adds the lineage.
     info: PeerInfo | None = None
 
     # -- for this peerd ----------------------------------------------------------------------------------

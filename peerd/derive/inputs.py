@@ -59,7 +59,7 @@ from peerd.model.record import shared
 
 _RECENT_PODS = 4096
 
-# What the engine stores: an input, a key, and the record (None deletes it).
+# One change for the engine: an input, a key, and the record (None deletes it).
 _Put = tuple[Input[Any, Any], Any, Any]
 
 
@@ -69,7 +69,7 @@ class Inputs:
     def __init__(self, engine: Engine, settings: Settings) -> None:
         self._settings = settings
         self._shapes: dict[PodShape, PodShape] = {}
-        # The last shapes with the parts that they come from, by the identity of the labels: Pods share these.
+        # Recent shapes and their source parts, by `id` of the labels object, which Pods share.
         self._by_parts: dict[int, tuple[PodShape, tuple[object, ...]]] = {}
         self._mesh_configs: dict[str, ParsedMesh] = {}
         self.config_maps: Input[str, ParsedMesh] = engine.input("mesh config maps")
@@ -114,7 +114,7 @@ class Inputs:
         }
 
     def puts(self, changes: Iterable[Change]) -> Iterator[_Put]:
-        """Yield what the engine has to store for *changes*."""
+        """Yield the engine's input changes for *changes*."""
         for change in changes:
             if isinstance(change, ObjectChange):
                 if not has_valid_name(change.kind, change.key):
@@ -167,7 +167,7 @@ class Inputs:
                 yield self.problems, f"{kind}/{name}", _typos(kind, obj)
 
     def _allocation(self, host: str, allocation: Allocation | None) -> Iterator[_Put]:
-        """Yield an allocation, and whose its addresses are. The first of several hosts by name has one."""
+        """Yield an allocation and the owner of each address. Of several hosts, the first by name owns it."""
         before, now = (_addresses(each) for each in (self.allocations.values.get(host), allocation))
         yield self.allocations, host, allocation
         for address in [each for each in before if each not in now]:

@@ -1,1 +1,1 @@
-"""Frozen records that the other rooms share: pure values without IO."""
+"""Frozen records that the other packages share: pure values without IO."""

@@ -45,7 +45,7 @@ class ImportedWorkloadChange(Record, frozen=True):
 
 
 class PeerChange(Record, frozen=True):
-    """A change of what we know of a peer. None if its Gateway was deleted."""
+    """A change of the known state of a peer. None if its Gateway was deleted."""
 
     peer: ObjectKey
     view: PeerView | None
@@ -73,7 +73,7 @@ class TakeoverChange(Record, frozen=True):
 
 
 class IstiodChange(Record, frozen=True):
-    """A change of what we know of the istiod in our cluster (decision D41)."""
+    """A change of the known state of the istiod in our cluster (decision D41)."""
 
     flags: IstiodFlags
 

@@ -13,14 +13,14 @@ from peerd.model.record import Record
 
 
 class Setting(Record, frozen=True):
-    """The description of one setting. `SETTINGS` fills in what follows from the field."""
+    """The description of one setting. `SETTINGS` fills in the values derived from the field."""
 
     metavar: str
     """The form or unit of the value, as `--help` shows it. Empty with `choices`."""
     help: str
     example: str = ""
     default: str = ""
-    """What peerd uses when the setting is missing, in words. Empty if the field's default says it."""
+    """The default value, described in words. Empty if the field's own default is clear enough."""
     kind: Literal["text", "list", "switch", "seconds", "address", "target"] = "text"
     """How the text is read. `address` is an address to listen on, `target` one to connect to."""
     choices: tuple[str, ...] = ()

@@ -61,7 +61,7 @@ def read_yaml(raw: bytes) -> list[Any]:
         UnreadableFileError: the file is not YAML, or its aliases expand too far. The message names the place.
     """
     if raw.startswith(_ALL_MARKS) or b"\0" in raw or codecs.BOM_UTF8 in raw:
-        # Files that were joined have marks in between.
+        # Concatenated files have byte order marks in the middle.
         raw = _decode(raw, "YAML").replace("\n\ufeff", "\n").encode()
     try:
         documents = list(yaml.load_all(raw, Loader=_Loader))
@@ -117,7 +117,7 @@ _HINTS = (
 
 
 def _hint(raw: bytes, line: int) -> str:
-    """Return what is often wrong and hard to see in *line* or the one before it, or the empty string."""
+    """Return a hint about a common hidden mistake in *line* or the line before, or the empty string."""
     lines = raw.decode(errors="replace").splitlines()
     for number in (line, line - 1):
         for pattern, hint in _HINTS:

@@ -1,4 +1,4 @@
-"""What clusters exchange about themselves and their global services, and what is known of peers."""
+"""Data that clusters exchange about themselves and their global services, and the state of peers."""
 
 from enum import StrEnum
 
@@ -59,10 +59,10 @@ class FederatedService(Record, frozen=True):
     distribution: str = ""  # the user's traffic distribution, such as `PreferClose`
     waypoint: str = ""
     created: str = ""  # RFC 3339; the oldest service wins a conflict
-    # Of a Service with a ServiceExport:
+    # Only for a Service with a ServiceExport:
     headless: bool = False
-    affinity_seconds: int = 0  # how long a client is to stay with one endpoint; 0: it need not
-    offered: int = 100  # per cent of its capacity that peers see which do not know PeerInfo.draining (D47)
+    affinity_seconds: int = 0  # how long a client stays with one endpoint; 0: no affinity
+    offered: int = 100  # per cent of capacity shown to peers that do not know PeerInfo.draining (D47)
 
     @property
     def resource_name(self) -> str:
@@ -119,7 +119,7 @@ class Root(Record, frozen=True):
     name: str = ""
     not_after: float = 0.0
     trust_domain: str = ""  # whose certificates it verifies
-    since: float = 0.0  # all certificates that were issued later came with it
+    since: float = 0.0  # all certificates issued after this time came with this root
 
 
 class GatewayNamespaces(Record, frozen=True, rename="camel"):
@@ -135,13 +135,13 @@ class Trust(Record, frozen=True):
 
     roots: tuple[Root, ...] = ()
     issuer: str = ""  # the key_sha256 of the root above the cluster's CA
-    issuer_since: float = 0.0  # all certificates that were issued later are under it
+    issuer_since: float = 0.0  # all certificates issued after this time are under that root
     lifetime: float = 0.0  # how long workloads may use an older certificate
     behind: bool = False  # ConfigMaps in the cluster still have other roots
 
 
 class PeerInfo(Record, frozen=True):
-    """What a cluster announces to its peers about itself (decisions D15, D17)."""
+    """A cluster's description of itself for its peers (decisions D15, D17)."""
 
     cluster: str
     network: str
@@ -156,7 +156,7 @@ class PeerInfo(Record, frozen=True):
     version: str = ""
     draining: int = 0  # the per cent of its traffic that goes to other clusters (D47)
     sidecar_port: int = 0  # where its gateway passes TLS on to sidecars; 0: nowhere
-    trust: Trust | None = None  # None: it does not say
+    trust: Trust | None = None  # None: the cluster does not announce its roots
 
 
 class Member(Record, frozen=True):
@@ -184,7 +184,7 @@ class Neighbour(Record, frozen=True):
 
 
 class SharedView(Record, frozen=True):
-    """What a cluster shows of itself to operators of other clusters (decision D49)."""
+    """The state that a cluster shows to operators of other clusters (decision D49)."""
 
     names: int = 0  # global names that it serves itself
     problems: int = 0  # in its users' objects
@@ -208,17 +208,17 @@ class GatewayHistory(Record, frozen=True):
     With other addresses, the Gateway may lead to another cluster.
     """
     previous: tuple[HostPort, ...] = ()
-    """What the peer announced once, and does not announce now."""
+    """Addresses that the peer announced earlier, but no longer announces."""
     data: Answers = Answers()
-    """Where ztunnels enter, as probes found it."""
+    """The addresses for ztunnels, with the results of probes."""
     control: Answers = Answers()
-    """Where control planes enter. Empty while an address of the istio-remote Gateway answers."""
+    """The addresses for control planes. Empty while an address of the istio-remote Gateway answers."""
 
 
 class GatewayRecord(Record, frozen=True):
-    """What the status of an istio-remote Gateway keeps while it has an outdated address (decision D46)."""
+    """Data in the status of an istio-remote Gateway while it has an outdated address (decision D46)."""
 
-    current: tuple[DataPlaneAddress, ...] = ()  # what the peer announces
+    current: tuple[DataPlaneAddress, ...] = ()  # the addresses that the peer announces
     previous: tuple[HostPort, ...] = ()
 
 
@@ -249,8 +249,8 @@ class RemotePeer(Record, frozen=True):
     announced: tuple[HostPort, ...] = ()  # by the peer: dialled if none of `addresses` answers
     outdated: str = ""  # why `addresses` are outdated (decision D46)
     draining: int = 0  # the per cent of its traffic that goes to other clusters (decision D47)
-    record: GatewayRecord = GatewayRecord()  # what the Gateway's status must keep
-    automatic: bool = False  # peerd made the Gateway, from what other clusters say (decision D48)
+    record: GatewayRecord = GatewayRecord()  # to be kept in the Gateway's status
+    automatic: bool = False  # peerd made the Gateway, from other clusters' announcements (decision D48)
     revision: str = ""  # which revision of peerd made it; empty: unknown
 
 
@@ -263,7 +263,7 @@ class Freshness(StrEnum):
 
 
 class PeerView(Record, frozen=True):
-    """What derivation knows of a peer, besides its services."""
+    """Derivation's data about a peer, besides its services."""
 
     peer: ObjectKey
     info: PeerInfo | None

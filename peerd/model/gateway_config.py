@@ -116,7 +116,7 @@ def envoy_command(concurrency: int = 0) -> list[str]:
         "-c",
         BOOTSTRAP_FILE,
         "--disable-hot-restart",
-        # How long tunnels of a replaced listener may last. At the end, the companion's own limit applies.
+        # How long tunnels of a replaced listener may last. At shutdown, the companion's own limit applies.
         "--drain-time-s",
         "3600",
         "--drain-strategy",

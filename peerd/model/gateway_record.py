@@ -1,4 +1,4 @@
-"""What a Gateway's status keeps of an outdated link, for a peerd without its state directory (decision D46).
+"""Records an outdated link in its Gateway's status, for a peerd without its state directory (decision D46).
 
 The entries stand beside the ordinary ones of `status.addresses`, with types that other programs ignore.
 """
@@ -19,7 +19,7 @@ Entry = tuple[str, str]
 
 
 def write_record(record: GatewayRecord, others: int) -> tuple[Entry, ...]:
-    """Return the entries of a record, as many as fit beside the number of *others*."""
+    """Return the entries of a record, as many as fit after *others* ordinary entries."""
     space = max(0, _MOST - others)
     texts = (f"{host_port_text((each.value, each.port))},{each.control_port}" for each in record.current)
     current = [(_CURRENT, text) for text in texts if len(text) <= _LONGEST]
@@ -29,7 +29,7 @@ def write_record(record: GatewayRecord, others: int) -> tuple[Entry, ...]:
 
 
 def read_record(entries: Iterable[Entry]) -> GatewayRecord:
-    """Return what was recorded. Entries that cannot be read are ignored."""
+    """Return the record. Entries that cannot be read are ignored."""
     current: list[DataPlaneAddress] = []
     previous: list[HostPort] = []
     for kind, value in entries:

@@ -70,7 +70,7 @@ class IstiodFlags(Record, frozen=True):
     """Whether the istiod in our cluster reads generated entries correctly (decision D41)."""
 
     safe: bool
-    problem: str = ""  # why not
+    problem: str = ""  # the reason, if it does not
     where: str = ""  # the Deployment or the setting that says so, as in diagnostics
     flag: str = ""  # the variable that is wrong; empty if unknown
 

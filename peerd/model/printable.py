@@ -27,6 +27,6 @@ def printable_json(body: bytes) -> bytes:
 
 def json_lines(value: object) -> bytes:
     """Return *value* as indented JSON in which nothing controls a terminal."""
-    import msgspec  # late: `peerd --help` needs no library but click
+    import msgspec  # imported late: `peerd --help` needs no library but click
 
     return printable_json(msgspec.json.format(msgspec.json.encode(value), indent=2)) + b"\n"

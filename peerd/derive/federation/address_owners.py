@@ -18,7 +18,7 @@ from peerd.model.record import Record
 
 
 class Claimant(Record, frozen=True, order=True):
-    """A Gateway whose peer sends an address. The smallest one owns it."""
+    """A Gateway whose peer sends an address. The claimant that sorts first owns the address."""
 
     created: str
     gateway: str
@@ -58,7 +58,7 @@ class AddressOwners:
         self._slices = engine.index("slice workloads by address", slices, lambda _uid, each: each.addresses)
         self._allocated = allocated
         self._gateways = engine.index("configured gateways by address", gateways.table, _configured)
-        # Sums, because thousands of endpoints may have one address: each change then costs the same.
+        # Sums keep the cost of a change constant, even if thousands of endpoints have one address.
         sums = engine.aggregate("sums of claimed addresses", (candidates, gateways.table), _claims)
         claims = engine.index(
             "claims by address",
@@ -87,7 +87,7 @@ class AddressOwners:
         )
 
     def claimants(self, ctx: Context, address: NetworkAddress) -> tuple[Claimant, ...]:
-        """Return the peer that owns the address, and the next one, so that both get a diagnostic."""
+        """Return the peer that owns the address, and the next claimant, so that both get a diagnostic."""
         return ctx.get(self._claimants, address) or ()
 
 

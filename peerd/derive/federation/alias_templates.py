@@ -27,7 +27,7 @@ class AliasTemplate(Record, frozen=True):
 
 
 class TemplateValues(Record, frozen=True):
-    """What a template can use of a Service."""
+    """The values of a Service that a template can use."""
 
     name: str
     namespace: str

@@ -15,7 +15,7 @@ _WEIGHT = re.compile(r"0|[1-9][0-9]?|100")
 
 
 def draining_weight(gateway: Gateway) -> int:
-    """Return how many per cent are taken away, from 0 to 100. An invalid value takes nothing.
+    """Return the percentage of traffic to move away, from 0 to 100. An invalid value counts as 0.
 
     The last valid value is not kept: replicas that start at different times would disagree.
     """
@@ -34,6 +34,6 @@ def check_draining(gateway: Gateway) -> tuple[Diagnostic, ...]:
 
 
 def remaining_share(gateway: Gateway, info: PeerInfo | None) -> int:
-    """Return what is left of a peer, out of WHOLE: its own weight times that of the Gateway here."""
+    """Return a peer's remaining share of traffic, out of WHOLE, after its own drain and our Gateway's."""
     own = 0 if info is None else min(100, info.draining)
     return (100 - own) * (100 - draining_weight(gateway))

@@ -55,8 +55,8 @@ def select_addresses(addresses: Sequence[_Address], limit: int, home: str = "") 
     """Return at most *limit* of *addresses*, in their order.
 
     A cluster may have thousands of nodes, and each service gets an endpoint for each address. The choice
-    depends only on the address and on *home*, so a node that comes or goes moves no other. Clusters pass
-    their own id as *home*, so they do not all use the same nodes.
+    depends only on the address and on *home*, so a node that comes or goes does not affect the others.
+    Clusters pass their own id as *home*, so they do not all use the same nodes.
     """
     if len(addresses) <= limit:
         return tuple(addresses)
@@ -75,9 +75,9 @@ class Entrances(Record, frozen=True):
     """The addresses of a peer's gateway. The flag is true if the peer announced the address."""
 
     used: tuple[tuple[DataPlaneAddress, bool], ...] = ()
-    spare: tuple[tuple[DataPlaneAddress, bool], ...] = ()  # probed, to know what could be used
-    announced: tuple[DataPlaneAddress, ...] = ()  # those by the peer that may replace the link's
-    refused: tuple[str, ...] = ()  # those that were needed, but cannot be the peer's
+    spare: tuple[tuple[DataPlaneAddress, bool], ...] = ()  # probed as possible replacements
+    announced: tuple[DataPlaneAddress, ...] = ()  # by the peer; may replace the link's addresses
+    refused: tuple[str, ...] = ()  # addresses that were needed, but cannot belong to the peer
     outdated: OutdatedLink | None = None
     record: GatewayRecord = GatewayRecord()  # for the Gateway's status
 
@@ -94,8 +94,8 @@ def find_entrances(
 ) -> Entrances:
     """Return the addresses behind an istio-remote Gateway.
 
-    *info* is what its peer says. Only *usable* hosts are taken from there. *home* is our cluster id. If the
-    peer is *stale*, another replica of peerd may know more, and has recorded it.
+    *info* is the peer's description. Only *usable* hosts are taken from there. *home* is our cluster id. If
+    the peer is *stale*, another replica of peerd may know more, and has recorded it.
     """
     port = hbone_port(gateway)
     own = status_addresses(gateway, port) if port else ()

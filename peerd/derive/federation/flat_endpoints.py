@@ -1,6 +1,6 @@
 """Endpoints of peers on our own network: one Workload for each, reached at its own address (decision D31).
 
-The importer has already refused what contradicts the peer itself (peerd/peering/core/validation.py). Here, an
+The importer has already refused a peer's self-contradictory data (peerd/peering/core/validation.py). Here, an
 endpoint only serves names that we import from the same peer, and its address must have no other owner.
 """
 
@@ -208,7 +208,7 @@ def _is_allowed(workload: Workload, imported: Import) -> bool:
 def _is_used(workload: Workload, weight: Weight) -> bool:
     """Return whether clients receive an endpoint of a peer that may be drained.
 
-    An endpoint next to our own ones cannot have a weight below 1. So some of them are left out.
+    No weight is lower than 1, the weight of local endpoints. So a drain omits some endpoints instead.
     """
     if weight.share == WHOLE or weight.times > 1:
         return True

@@ -83,7 +83,7 @@ def _is_candidate(workload: Workload, local: str) -> bool:
 
 
 def _own_ports(workload: Workload, entry: ServicePorts, name: ExportedName) -> tuple[Port, ...]:
-    """Return the ports of our own Service. Those of the global name may come from peers, so we send none."""
+    """Return the ports of our own Service. The global name's ports may come from peers and are not sent."""
     local = (entry.ports for entry in workload.services if entry.service == name.local)
     return next(local, entry.ports)
 

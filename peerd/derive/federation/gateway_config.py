@@ -111,7 +111,7 @@ def clusters(
 
 
 def preference(distribution: str) -> tuple[Scope, ...]:
-    """Return what a traffic distribution prefers among the endpoints of one cluster (D26)."""
+    """Return the preferences of a traffic distribution among the endpoints of one cluster (D26)."""
     balancing = global_load_balancing(distribution)
     if balancing is None or balancing.mode is not Mode.FAILOVER:
         return ()
@@ -147,7 +147,7 @@ class GatewayConfig:
             by_alias,
             lambda _ctx, _alias, services: min(services, key=age_rank).resource_name,
         )
-        # Only endpoints of global names, and waypoints: a gateway costs other Pods nothing.
+        # Keep only endpoints of global names and waypoints, so that other Pods cause no work here.
         local = f".svc.{settings.domain}"
 
         def services_of(_uid: str, workload: Workload) -> Iterable[str]:

@@ -155,7 +155,7 @@ class NetworkGateways:
         self._own = own
         self._histories = histories
         self._beside_istiod = beside
-        # For Gateways of all multicluster classes, so that no other file repeats it.
+        # For Gateways of all multicluster classes, so that no other file repeats the check.
         wrong = engine.derive_many("wrong gateways", gateways, self._check)
         self.remote = engine.derive("remote gateways", gateways, self._remote)
         self.entrances = engine.derive(
@@ -163,7 +163,7 @@ class NetworkGateways:
         )
         joined = (views, self.entrances)
         self.table = engine.derive_many("network gateways", self.remote, self._gateways, joined=joined)
-        # Also those that are not used, under namespace and name of the Gateway and the place.
+        # Includes unused addresses. The key is the Gateway's namespace and name, and the address.
         self.probed = engine.derive_many("probed gateways", self.remote, self._probed, joined=joined)
         self.diagnostics = (
             wrong,
@@ -205,7 +205,7 @@ class NetworkGateways:
         )
 
     def _find_gateways(self, ctx: Context, gateway: Gateway, *, spare: bool) -> tuple[NetworkGateway, ...]:
-        # Istiod knows only the Gateway, not what its peer sends.
+        # Istiod knows only the Gateway, not the data from its peer.
         view = None if self._beside_istiod else ctx.same(self._views)
         entrances = ctx.same(self.entrances)
         if entrances is None:
@@ -247,7 +247,7 @@ def address_text(gateway: NetworkGateway) -> str:
 
 
 def _check_entrances(_ctx: Context, key: str, entrances: Entrances) -> dict[str, Diagnostic]:
-    """Report outdated addresses of a link, and those of its peer that cannot be right."""
+    """Report a link's outdated addresses, and announced addresses that cannot belong to the peer."""
     where, field = f"Gateway/{key}", "spec.addresses"
     problems: dict[str, Diagnostic] = {}
     if entrances.outdated is not None:

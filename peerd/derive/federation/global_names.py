@@ -50,9 +50,9 @@ def global_load_balancing(distribution: str) -> LoadBalancing | None:
 
 
 def with_service_policy(balancing: LoadBalancing | None, own: LoadBalancing | None) -> LoadBalancing | None:
-    """Apply to a name's *balancing* what our Service says for all its names in this cluster.
+    """Apply our Service's traffic settings to *balancing*: they affect all its names in this cluster.
 
-    `internalTrafficPolicy: Local` beats any preference. `publishNotReadyAddresses` goes with any.
+    `internalTrafficPolicy: Local` overrides any preference. `publishNotReadyAddresses` combines with any.
     """
     if own is None:
         return balancing
@@ -79,7 +79,7 @@ class Definition(Record, frozen=True):
     created: str
     source: str = SERVICE  # the kind of our own object
     is_alias: bool = False  # the host is not the service's global name
-    # Of a Service with a ServiceExport:
+    # Only for a Service with a ServiceExport:
     headless: bool = False
     affinity_seconds: int = 0
 
@@ -95,7 +95,7 @@ class GlobalName(Record, frozen=True):
     identities: tuple[str, ...]  # of all peers
     common_ports: frozenset[int]  # the port numbers that every cluster has
     own: bool = False  # this cluster defines the name
-    peers: bool = False  # a peer does
+    peers: bool = False  # a peer defines the name
     is_alias: bool = False
     headless: bool = False  # of the oldest definition
     affinity_seconds: int = 0  # of the oldest definition
@@ -114,7 +114,7 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
     reports the conflict, if there is one. Only a name of ServiceExports has the ports of all clusters.
     """
     oldest = _oldest(definitions)
-    # Mostly sorted already: to sort 2,000 of a set takes ten times as long.
+    # Keep the order, which is mostly sorted: sorting a set of 2,000 takes ten times as long.
     identities = tuple(sorted(dict.fromkeys(chain.from_iterable(map(_IDENTITIES, definitions)))))
     own = next((each for each in definitions if not each.peer), None)
     port_lists = _without_repeats(definitions, _PORTS)
@@ -152,7 +152,7 @@ def _oldest(definitions: tuple[Definition, ...]) -> Definition:
 
 
 def _without_repeats(definitions: Iterable[Definition], value: Callable[[Definition], object]) -> list[Any]:
-    """Return a value of each definition, but equal neighbours once: thousands of clusters mostly agree."""
+    """Return a value of each definition, without consecutive repeats: thousands of clusters mostly agree."""
     return [run for run, _ in groupby(map(value, definitions))]
 
 

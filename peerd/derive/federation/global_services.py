@@ -138,7 +138,7 @@ class GlobalServices:
         self.names = engine.derive("global names", self.definitions, lambda _ctx, _key, group: merge(group))
         self.wire = engine.derive("global services", self.names, self._service, joined=(hostnames.table,))
         self.local_wire = engine.derive("local services", hostnames.table, self._local)
-        # Thousands of remote endpoints look at ports, which stay when identities change.
+        # Thousands of remote endpoints read the ports, which do not change with the identities.
         self.ports = engine.derive("ports of global services", self.wire, _ports)
         self.local_ports = engine.derive("ports of local services", self.local_wire, _ports)
         self._memberships = engine.derive_many("global names of services", self.scoped, self._membership)
@@ -327,7 +327,7 @@ def _own_definition(_ctx: Context, key: str, scoped: ScopedService) -> dict[tupl
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
-    """Report the conflicts of a name. Those of its aliases would be the same."""
+    """Report the conflicts of a name. Its aliases would have the same conflicts."""
     if name.is_alias:
         return {}
     return keyed(name.diagnostics, f"conflict {name.host}")

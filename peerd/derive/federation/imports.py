@@ -1,7 +1,7 @@
 """Which services of peers this cluster imports (decision D23).
 
-The importer has already refused what contradicts the peer itself (peerd/peering/core/validation.py). This
-file applies what our own cluster allows: its istio-remote Gateway, its system namespace, its segment.
+The importer has already refused a peer's self-contradictory data (peerd/peering/core/validation.py). This
+file applies the rules of our own cluster: its istio-remote Gateway, its system namespace, its segment.
 """
 
 import msgspec
@@ -84,7 +84,7 @@ class Links:
 
 
 class Origin(Record, frozen=True):
-    """What all imports through one Gateway have in common."""
+    """The properties shared by all imports through one Gateway."""
 
     peer: str  # the key of the istio-remote Gateway
     cluster: str
@@ -93,7 +93,7 @@ class Origin(Record, frozen=True):
     stale: bool
     share: int  # of WHOLE: the share of its traffic that is left while it is drained (decision D47)
     may_take_over: bool  # the Gateway allows takeovers
-    # The peer is on our own network, as it says, and its endpoints are reached one by one (decision D31).
+    # The peer says that it is on our network, and its endpoints are reached one by one (decision D31).
     flat: bool
     # Its global names are in our segment's domain, so one name means one service in both clusters.
     same_names: bool
@@ -107,11 +107,11 @@ class Import(Record, frozen=True):
     origin: Origin
     key: str  # the resource name of its global name, `<namespace>/<host>`: made once for many look-ups
     service: FederatedService
-    aliases: tuple[str, ...] = ()  # those that our own templates can make
+    aliases: tuple[str, ...] = ()  # the aliases that our own templates can make
 
 
 class Source(Record, frozen=True):
-    """What a Gateway leads to, and the services that it allows."""
+    """The peer behind a Gateway, and the services that the Gateway allows."""
 
     preferred: tuple[str, ...]  # other Gateways that lead to the same cluster and come first
     domain: str  # of the peer's global names
@@ -156,7 +156,7 @@ class Imports:
         return source if source is not None and source.domain in domains else None
 
     def _import(self, ctx: Context, key: tuple[str, str], service: FederatedService) -> Import | None:
-        """Return what is imported, unless the same service comes through a preferred link."""
+        """Return the import, unless the same service comes through a preferred link."""
         source = ctx.get(self._sources, key[0])
         imported = self._accept(ctx, source, service)
         if source is None or imported is None:
@@ -184,7 +184,7 @@ class Imports:
 def source_of(
     gateway: Gateway, view: PeerView, segment: Segment, own_network: str, preferred: tuple[str, ...] = ()
 ) -> Source | None:
-    """Return what the imports through *gateway* have in common; None if its peer is unknown or expired."""
+    """Return the shared properties of imports through *gateway*; None if its peer is unknown or expired."""
     info = view.info
     if info is None or view.freshness is Freshness.EXPIRED:
         return None
@@ -265,7 +265,7 @@ def definition_of(imported: Import) -> Definition:
         namespace=service.namespace,
         cluster=imported.origin.cluster,
         peer=imported.origin.peer,
-        ports=shared(service.ports),  # thousands of clusters have the same: comparing them is free then
+        ports=shared(service.ports),  # equal in thousands of clusters; one shared copy compares fast
         distribution=service.distribution,
         scope=service.scope,
         identities=service.identities,

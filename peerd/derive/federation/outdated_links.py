@@ -18,7 +18,7 @@ _NAMED = 3  # addresses in a message
 class Link(Record, frozen=True):
     """The addresses of the peer's gateway in an istio-remote Gateway."""
 
-    data: tuple[DataPlaneAddress, ...]  # for HBONE; empty if those that the peer announces are used anyway
+    data: tuple[DataPlaneAddress, ...]  # for HBONE; empty if the announced addresses are used anyway
     addresses: tuple[str, ...]
     control_port: int
 
@@ -39,7 +39,7 @@ def find_outdated(
     *,
     beside_istiod: bool = False,
 ) -> OutdatedLink | None:
-    """Return what is outdated in a *link*, or None.
+    """Return the outdated parts of a *link*, or None.
 
     *usable* are the addresses of *info* that may be used here. Beside istiod, which reads only the Gateway,
     nothing is replaced.

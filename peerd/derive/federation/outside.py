@@ -28,7 +28,7 @@ class Networks(Record, frozen=True):
 
 
 class Outside:
-    """What machines in other networks need. Without such machines, nothing is changed or added.
+    """Extra data for machines in other networks. Without such machines, nothing is changed or added.
 
     `gateways` are the Workloads of our own east-west gateway.
     """
@@ -95,7 +95,7 @@ class Outside:
         return engine.derive("global services for machines", services, extend)
 
     def _network(self, ctx: Context, _key: str, entry: WorkloadEntry) -> str | None:
-        """Return the network of a machine, if it is another one and its Namespace may have machines."""
+        """Return the network of a machine, if it differs from ours and its Namespace may have machines."""
         network, meta = entry.spec.network, entry.metadata
         if not network or meta.annotations.redirection != "enabled" or network == self._mesh.of(ctx).network:
             return None

@@ -1,4 +1,4 @@
-"""What this cluster announces to its peers about itself: PeerInfo (decisions D15, D17).
+"""This cluster's description for its peers: PeerInfo (decisions D15, D17).
 
 The addresses are those of our own east-west gateways. The application adds the lineage, which no object has.
 """
@@ -63,11 +63,11 @@ class OwnPeerInfo:
         return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
 
     def _draining(self, ctx: Context, _key: str, _mesh: object) -> int:
-        """Return the per cent of its traffic that goes to other clusters, by any of its gateways."""
+        """Return the percentage of this cluster's traffic that is drained, as set on any of its gateways."""
         return max(map(draining_weight, ctx.find(self._gateways, ONLY)), default=0)
 
     def _sidecar_port(self, ctx: Context, _key: str, _mesh: object) -> int:
-        """Return the port where other clusters enter to our sidecars, as they see it; 0 without one."""
+        """Return the external port through which other clusters reach our sidecars; 0 if there is none."""
         ports = (self._sidecar_port_of(ctx, gateway) for gateway in ctx.find(self._gateways, ONLY))
         return next(filter(None, ports), 0)
 
@@ -96,7 +96,7 @@ class OwnPeerInfo:
         return keyed((problem,), "own gateway")
 
     def _check_port(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """Report a gateway without the port for sidecars if another has it: peers call it there, too."""
+        """Report a gateway that lacks the sidecar port of another gateway: peers use that port on both."""
         announced = ctx.get(self.sidecar_port, ONLY)
         if not announced or self._sidecar_port_of(ctx, gateway):
             return {}

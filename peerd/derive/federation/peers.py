@@ -111,7 +111,7 @@ def remote_peer(
 
 
 def _announced(entrances: Entrances, addresses: tuple[str, ...], port: int) -> tuple[HostPort, ...]:
-    """Return where the peer says that its control plane is, without the places of the Gateway."""
+    """Return the control plane addresses that the peer announces, except addresses in the Gateway."""
     written = {host_port(address, port) for address in addresses}
     places = (host_port(each.value, each.control_port or port) for each in entrances.announced)
     return tuple(place for place in places if place not in written)

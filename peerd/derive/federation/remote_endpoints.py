@@ -125,7 +125,7 @@ def remote_uid(imported: Import, text: str) -> str:
 
 @lru_cache(maxsize=1 << 14)
 def _text(network: str, locality: Locality, gateway: GatewayAddress) -> str:
-    """Return what all services of a cluster in one place have in common."""
+    """Return the text shared by all services of a cluster in one place."""
     match gateway.destination:
         case NetworkAddress(_, address):
             place = ip_text(address)

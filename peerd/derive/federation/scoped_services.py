@@ -40,7 +40,7 @@ class ScopedService(Record, frozen=True):
     reach: Reach
     definition: Definition | None  # of its global name; None: not exported
     waypoint: str = ""  # `<namespace>/<name>`
-    requests_takeover: bool = False  # by its own labels; those of the Namespace outlive the Service
+    requests_takeover: bool = False  # by its own labels; Namespace labels outlive the Service
     aliases: tuple[str, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
 
@@ -237,7 +237,7 @@ class ScopedServices:
 
 
 def _as_exported(definition: Definition, service: Service) -> Definition:
-    """Add what the standard wants to know of a Service with a ServiceExport."""
+    """Add the fields that KEP-1645 requires for a Service with a ServiceExport."""
     spec, seconds = service.spec, 0
     if spec.session_affinity == "ClientIP":
         config = spec.session_affinity_config
@@ -268,7 +268,7 @@ def _check_workload_entry(_ctx: Context, _key: str, entry: WorkloadEntry) -> dic
 
 
 def _federated_ports(info: ServiceInfo, ports: Iterable[tuple[int, str]]) -> tuple[FederatedPort, ...]:
-    """Return the served ones of *ports* (number and name), each number once."""
+    """Return the *ports* (number and name) that are served, each number once."""
     served = {port.service_port: port for port in info.service.ports}
     by_number: dict[int, FederatedPort] = {}
     for number, name in ports:

@@ -103,7 +103,7 @@ class Segments:
 
 
 def check_domain(domain: str, cluster_domain: str) -> str:
-    """Return what is wrong with the domain of a segment, or an empty text. Peers refuse a wrong one too."""
+    """Return the error in a segment's domain, or an empty text. Peers also refuse an invalid domain."""
     if not domain:
         return "is empty"
     if not is_host(domain):

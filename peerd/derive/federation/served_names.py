@@ -1,6 +1,6 @@
 """The clusters that serve each global name now: read on request, so that it costs nothing in between.
 
-`name_status.py` derives what a Service's status says. That must not change while Pods come and go; this does.
+`name_status.py` derives a Service's status. Unlike this data, the status must not change with the Pods.
 """
 
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ from peerd.model.federation import FederatedService, ServedName, ServingCluster
 class ServedNames:
     """Reads the derived tables. A thread may use it.
 
-    While a batch is being derived, an answer may have a part of it. `healthy` is None where the number is not
+    While a batch is being derived, an answer may show part of it. `healthy` is None where the number is not
     there yet.
     """
 

@@ -1,6 +1,6 @@
 """Problems of ServiceExports (KEP-1645). What they export is decided in scoped_services.py.
 
-The first word of a key says which condition shows the problem (peerd/publish/export_conditions.py).
+The first word of a key says which condition shows the problem (peerd/publish/service_conditions.py).
 """
 
 from collections.abc import Iterable

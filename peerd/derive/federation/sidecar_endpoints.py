@@ -1,6 +1,6 @@
-"""What a gateway passes on to Pods with a sidecar, chosen by the SNI of Istio's older mutual TLS.
+"""Gateway routes to Pods with a sidecar, chosen by the SNI of Istio's older mutual TLS.
 
-The gateway does not end this TLS. The caller's Envoy writes port and host into the SNI.
+The gateway does not terminate this TLS. The caller's Envoy writes port and host into the SNI.
 """
 
 from collections.abc import Callable, Iterable
@@ -14,7 +14,7 @@ from peerd.model.gateway_config import SIDECAR_CLUSTERS, GatewayCluster, Gateway
 
 
 def cluster_name(host: str, port: int) -> str:
-    """Return the cluster for calls to a host, with their SNI: between its last underscores is no subset."""
+    """Return the cluster name for calls to a host. It contains their SNI, with an empty subset."""
     return f"{SIDECAR_CLUSTERS}outbound_.{port}_._.{host}"
 
 

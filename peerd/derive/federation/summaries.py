@@ -38,7 +38,7 @@ class Account(Record, frozen=True):
 
 
 def _capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, int]]:
-    """Return what a healthy workload adds to its services (D27)."""
+    """Return the capacity that a healthy workload adds to its services (D27)."""
     if workload.status is not WorkloadStatus.HEALTHY:
         return ()
     locality = workload.locality or _NOWHERE
@@ -89,7 +89,7 @@ class Summaries:
         self._mesh = mesh
         self._waypoints_know_names = waypoints_know_names
         self._global_services = global_services
-        # Nearly all have one, so rules for the others need not look at each workload.
+        # Nearly all workloads have a ztunnel. With this filter, rules for the rest read few workloads.
         self.without_ztunnel = engine.filter(
             "workloads without a ztunnel", workloads, lambda workload: not has_ztunnel(workload)
         )

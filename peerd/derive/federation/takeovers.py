@@ -23,7 +23,7 @@ from peerd.model.record import Record, shared
 
 
 class TakeoverPolicy(Record, frozen=True):
-    """What this cluster decides about the takeover of a local name."""
+    """This cluster's decision about the takeover of a local name."""
 
     requested: bool  # by our Service or Namespace
     by_rule: bool = False  # a mesh rule requested it

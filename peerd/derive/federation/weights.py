@@ -46,7 +46,7 @@ class Weight(Record, frozen=True):
 
 
 class RemoteCapacity:
-    """Sums of what all imports of a name offer, by the resource name of the global name.
+    """The total capacity of all imports of a name, by the resource name of the global name.
 
     *offered* returns the endpoints of an import that its callers can choose from.
     """
@@ -74,7 +74,7 @@ class RemoteCapacity:
                 yield imported.key, capacity(imported) * (WHOLE - imported.origin.share)
 
         self.fresh = engine.aggregate(f"fresh remote {name}", (imports,), fresh)
-        # Stale peers only ask whether there is any, so they do not follow each change of the sum.
+        # Stale peers depend only on whether any fresh capacity exists, not on each change of the sum.
         self.any_fresh = engine.view(
             f"any fresh remote {name}", self.fresh, lambda old, new: bool(old.amount) == bool(new.amount)
         )
@@ -101,7 +101,7 @@ class Weights:
         imports = global_services.imports
         self._remote = RemoteCapacity(engine, imports, lambda service: service.capacity)
         drained = engine.aggregate("drained capacity", (imports,), _drained)
-        # What peers receive: like the exports of this cluster, unless it is drained itself.
+        # The exports as peers receive them. They differ only while this cluster is drained.
         self.offers = engine.derive("offers", exports.table, self._offer)
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 
@@ -123,9 +123,9 @@ class Weights:
         return Weight(share, 1 if local else FINER, stale=stale and elsewhere)
 
     def _offer(self, ctx: Context, _key: str, service: FederatedService) -> FederatedService:
-        """Return one of our exports with what peers of version 0.1.0 see of it, which know no draining.
+        """Return an export with the share offered to peers of version 0.1.0, which do not support draining.
 
-        If this cluster alone serves it, they go on as before.
+        If only this cluster serves the name, these peers keep using it.
         """
         share = 100 - (ctx.get(self._own_draining, ONLY) or 0)
         if not share:
@@ -160,7 +160,7 @@ class Weights:
         return self._exports.count_endpoints(ctx, key)
 
     def _check(self, ctx: Context, place: tuple[str, str], total: Total) -> dict[str, Diagnostic]:
-        """Say on our Service that all clusters which serve it are drained, so that this has no effect."""
+        """Report on our Service that draining has no effect, because all its clusters are drained."""
         service, key = place
         if not total.amount or self._is_fresh(ctx, key):
             return {}
@@ -178,10 +178,10 @@ class Weights:
 
 
 def _of_all_requests(share: int, untouched: int, taken: int) -> int:
-    """Return the weight of an endpoint with which its cluster keeps *share* of its usual requests.
+    """Return the endpoint weight that gives a cluster *share* of its usual requests.
 
-    What is *taken* away (in parts of WHOLE) goes to the *untouched* endpoints, so these get more than usual.
-    Without any of these, drained clusters share all requests.
+    The *taken* traffic (in parts of WHOLE) goes to the *untouched* endpoints, which get more than usual.
+    Without untouched endpoints, drained clusters share all requests.
     """
     return max(1, share * untouched * WHOLE // (untouched * WHOLE + taken)) if untouched else share
 

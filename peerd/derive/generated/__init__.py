@@ -1,1 +1,1 @@
-"""Objects that peerd generates in its own cluster, for istiod and for people's eyes."""
+"""Objects that peerd generates in its own cluster, for istiod and for people to read."""

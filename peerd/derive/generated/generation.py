@@ -95,8 +95,8 @@ class Generation:
             ]
         self.takeovers: Collection[str, Takeover] = global_services.takeovers
         if generate is Generate.BESIDE:
-            # Beside istiod, a name is taken over only when its Service is gone. So its request is recorded
-            # even before a peer has the name.
+            # Beside istiod, a name is taken over only when its Service is gone. So the takeover request is
+            # recorded even before a peer has the name.
             requested = engine.derive(
                 "takeovers requested beside istiod",
                 global_services.scoped,

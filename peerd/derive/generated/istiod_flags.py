@@ -73,7 +73,7 @@ def _is_rolled_out(deployment: Deployment) -> bool:
 
 
 def _problem(deployment: Deployment, *, multi_network: bool) -> tuple[str, str]:
-    """Return what is wrong and the flag that is wrong, or two empty texts."""
+    """Return the problem and the wrong flag, or two empty texts."""
     containers = deployment.spec.template.spec.containers
     container = next((each for each in containers if each.name == _CONTAINER), None)
     if container is None:

@@ -62,7 +62,7 @@ _WAYPOINT_LABELS = (
 
 
 class Target(Record, frozen=True):
-    """What a WorkloadEntry needs to be an endpoint of a host."""
+    """The values that a WorkloadEntry needs to be an endpoint of a host."""
 
     namespace: str
     selector: labels.Labels
@@ -79,7 +79,7 @@ class _Host(Record, frozen=True):
 
 
 class _Group(Record, frozen=True):
-    """What is generated for one service."""
+    """The generated objects for one service."""
 
     entries: tuple[GeneratedServiceEntry, ...]
     targets: tuple[tuple[str, Target], ...]  # by the resource name of each host
@@ -203,7 +203,7 @@ class GeneratedServices:
         )
 
     def _distribution(self, ctx: Context, name: GlobalName, own: ServiceInfo | None) -> str:
-        """Return the value of the annotation. It is never absent: then the Namespace's would be used."""
+        """Return the value of the annotation. It is always set, or the Namespace's value would apply."""
         if own is not None and own.service.load_balancing == LOCAL_NODE:
             return "PreferSameNode"
         return _DISTRIBUTIONS.get(self._global_services.distribution(ctx, name).lower(), "PreferClose")
@@ -227,7 +227,7 @@ class GeneratedServices:
         return labels.freeze(bound), {CANARY_WEIGHT: weight} if weight else {}
 
     def _diagnostics(self, ctx: Context, service: str, group: _Group) -> dict[str, Diagnostic]:
-        """Report what istiod serves differently from a peerd: on our own Service, if there is one."""
+        """Report where istiod behaves differently from a peerd: on our own Service, if there is one."""
         if not self._settings.generate.for_istiod:
             return {}
         entry = group.entries[0]

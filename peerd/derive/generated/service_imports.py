@@ -1,4 +1,4 @@
-"""ServiceImports: exported services for those who read the Multi-Cluster Services API (KEP-1645)."""
+"""ServiceImports: exported services for users of the Multi-Cluster Services API (KEP-1645)."""
 
 from peerd.derive.federation.clusterset import clusterset_host
 from peerd.derive.federation.global_names import GlobalName

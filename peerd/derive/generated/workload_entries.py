@@ -53,13 +53,13 @@ class GeneratedWorkloads:
 
     def _entry(self, ctx: Context, uid: str, workload: Workload) -> dict[str, GeneratedWorkloadEntry]:
         if workload.status is not WorkloadStatus.HEALTHY:
-            return {}  # an entry has no field for it, so istiod would send requests there
+            return {}  # a WorkloadEntry has no field for health, so istiod would send requests there
         targets = [
             (target, {port.service_port: port.target_port for port in entry.ports})
             for entry in workload.services
             if (target := ctx.get(self._services.targets, entry.service)) is not None
         ]
-        # A selected entry serves every port of the ServiceEntry, so an endpoint without one must not match.
+        # A selected entry serves every port of the ServiceEntry, so it must not match if it lacks a port.
         targets = [(target, ports) for target, ports in targets if _has_all_ports(target, ports)]
         if not targets:
             return {}

@@ -151,11 +151,11 @@ class Engine:
         return Filter(self, name, sources, keeps)
 
     def view(self, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]) -> View[K, V]:
-        """Show *source* to functions that do not read what *same_part*(old, new) leaves out."""
+        """Make a view of *source* whose readers use only the part that *same_part*(old, new) compares."""
         return View(self, name, source, same_part)
 
     def gradual(self, name: str, source: Collection[K, V], can_wait: Callable[[V, V], bool]) -> Gradual[K, V]:
-        """Show *source* to functions that may run in later batches if *can_wait*(old, new) is true."""
+        """Make a view of *source* whose readers may run in later batches if *can_wait*(old, new) is true."""
         return Gradual(self, name, source, can_wait)
 
     def memo(self, name: str, function: Callable[[Context, K], V]) -> Memo[K, V]:

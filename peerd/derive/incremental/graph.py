@@ -78,9 +78,9 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
         super().__init__(engine, name)
         self._source = source
         self._function = function
-        self._given: dict[K, K2 | list[K2]] = {}  # without a list if it is one, to save memory
+        self._given: dict[K, K2 | list[K2]] = {}  # a single key has no list, to save memory
         self._givers: dict[K2, Any] = {}  # the winners
-        self._rivals: dict[K2, dict[Any, V2]] = {}  # of the keys that several give: what each of them gives
+        self._rivals: dict[K2, dict[Any, V2]] = {}  # for keys with several sources: each source's record
         for table in (source, *joined):
             table.follow(cast("Collection[K, Any]", self))
 
@@ -152,7 +152,7 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         keys: Callable[[Any, V], Iterable[K2]],
     ) -> None:
         super().__init__(engine, name)
-        # Of a group with one member only the member's key: `_join` puts its record into `values` at once.
+        # A group with one member stores only that key: `_join` puts the record into `values` at once.
         self._groups: dict[K2, Any] = {}
         # A changed member keeps its place, so only groups with a new member are sorted again.
         self._unsorted: set[K2] = set()

@@ -58,7 +58,7 @@ class _Edge:
         self.table.unwatched(key)
 
 
-# What one key read: edge, key, edge, key, ... (flat, since there may be 50,000 of them).
+# The look-ups of one key: edge, key, edge, key, ... (flat, since there may be 50,000 of them).
 _Lookups = tuple[Any, ...]
 
 
@@ -221,7 +221,7 @@ class Tracked(Collection[K, V]):
         self.engine.faults.pop((self.name, key), None)
 
     def _remember(self, key: Any) -> None:
-        """Store what the last run read as the look-ups of *key*."""
+        """Store the look-ups of the last run of *key*."""
         before, lookups = self._lookups.get(key, ()), tuple(self._context._lookups)  # noqa: SLF001
         if before == lookups:
             return

@@ -1,4 +1,4 @@
-"""The owners of names and addresses, so that no namespace can take those of another.
+"""The owners of names and addresses, so that no namespace can take them from another.
 
 ServiceEntries and WorkloadEntries may name any host and address. For an address, ztunnel looks for a service
 before it looks for a Pod: first in the caller's own namespace, then the canonical one (wire-contract §3.2).

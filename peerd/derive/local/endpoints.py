@@ -1,4 +1,4 @@
-"""What workloads of all kinds have in common (wire-contract §4.2).
+"""Logic shared by all kinds of workload (wire-contract §4.2).
 
 Pods of a ReplicaSet differ in name, address and node only. Everything that follows from namespace, labels and
 named ports is computed once for all of them, in one memo: each Pod has two dependencies instead of twenty.
@@ -39,7 +39,7 @@ class Routes(Record, frozen=True):
 
 
 class PodContext(Record, frozen=True):
-    """All of a Pod's Workload that follows from its shape. `selected`: whether discovery includes the Pod."""
+    """The Workload fields derived from a Pod's shape. `selected`: whether discovery includes the Pod."""
 
     selected: bool
     network: str = ""
@@ -65,7 +65,7 @@ def takes_names(workload: Workload, entry: ServicePorts) -> bool:
 
 
 def has_ztunnel(workload: Workload) -> bool:
-    """Whether a ztunnel accepts calls for *workload*. Rules for others check this first: most have one."""
+    """Whether a ztunnel accepts calls for *workload*. Mostly true, so other rules check it first."""
     return workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.sidecar
 
 

@@ -25,7 +25,7 @@ class NamespaceFacts(Record, frozen=True):
     """The parts of a Namespace that derivation reads."""
 
     name: str
-    # They bind waypoints and name the network (wire-contract §4.4, §4.5).
+    # The labels bind waypoints and name the network (wire-contract §4.4, §4.5).
     labels: dict[str, str]
     # Annotations that Services inherit.
     traffic_distribution: str = ""
@@ -204,8 +204,8 @@ class Mesh:
     def _selected(self, ctx: Context, namespace: str) -> bool:
         """Whether objects of *namespace* are used.
 
-        Those of the system namespace and of the root namespace always do. Otherwise selectors that name only
-        the applications would unlink all peers and end all mesh-wide policies.
+        Objects of the system namespace and the root namespace are always used. Otherwise selectors that name
+        only the applications would unlink all peers and end all mesh-wide policies.
         """
         always = {self._settings.system_namespace, self.of(ctx).config.root_namespace}
         return namespace in always or ctx.ask(self.discovered, namespace)

@@ -1,4 +1,4 @@
-"""The addresses of this cluster: what a peer says about itself must not lead to them."""
+"""The addresses of this cluster. An address that a peer announces must not lead to them."""
 
 import re
 from ipaddress import ip_address
@@ -43,7 +43,7 @@ class OwnAddresses:
     def may_be_elsewhere(self, ctx: Context, value: str, domain: str) -> bool:
         """Return whether an IP address or host name may lead to another cluster. *domain* is our own.
 
-        What a host name resolves to is checked later, by `owner`.
+        The resolved addresses of a host name are checked later, by `owner`.
         """
         address = parse_address(value)
         if address is not None:
@@ -54,7 +54,7 @@ class OwnAddresses:
         return _HOST.fullmatch(host) is not None and not is_local
 
     def owner(self, address: bytes) -> str:
-        """Return what object here has *address*; empty if another cluster may have it. Not for derivation."""
+        """Return the local object at *address*; empty if another cluster may have it. Not for derivation."""
         address = _unmapped(address)
         owners = (name for name, table in self._tables if address in table.values)
         return _special(address) or next(owners, "")

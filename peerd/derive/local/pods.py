@@ -134,7 +134,7 @@ def is_ready(pod: Pod) -> bool:
 
 
 def pod_shape(pod: Pod) -> PodShape:
-    """Return what the Pods of a Deployment have in common."""
+    """Return the fields that the Pods of a Deployment have in common."""
     return (pod.metadata.namespace, labels.freeze(pod.metadata.labels), named_ports(pod))
 
 
@@ -159,7 +159,7 @@ def pod_facts(
             return None, (error(name_of("Pod", pod), "status.podIPs", message, fix),)
         addresses.append(address)
     return (
-        # Here and below, names of arguments would take four times as long.
+        # Here and below, keyword arguments would take four times as long.
         PodFacts(
             meta.name,
             meta.uid,

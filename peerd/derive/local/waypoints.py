@@ -42,7 +42,7 @@ class Waypoint(Record, frozen=True):
     # Which namespaces may use it: Same, All or Selector (then `attach_selector` decides).
     attach_from: str
     attach_selector: LabelSelector | None
-    # What its own Pods expect inbound.
+    # The tunnel that its own Pods expect for inbound traffic.
     tunnel: ApplicationTunnel | None
 
     def __str__(self) -> str:

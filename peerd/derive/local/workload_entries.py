@@ -89,7 +89,7 @@ class Inline(Record, frozen=True):
 
 
 class _OfEntry(Record, frozen=True):
-    """What all endpoints of a ServiceEntry with the same ports have in common."""
+    """The data shared by all endpoints of a ServiceEntry that have the same ports."""
 
     services: tuple[ServicePorts, ...] = ()
     policies: tuple[str, ...] = ()

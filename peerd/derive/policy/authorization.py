@@ -1,4 +1,4 @@
-"""Convert AuthorizationPolicies to what ztunnel can enforce (wire-contract §4.7).
+"""Convert AuthorizationPolicies to rules that ztunnel can enforce (wire-contract §4.7).
 
 ztunnel sees connections, not HTTP requests. An ALLOW rule with HTTP attributes is left out, which is the safe
 side. A DENY rule keeps its other attributes, as in istiod, and so it denies more.
@@ -172,7 +172,7 @@ def _unseen_source_fields(source: PolicySource) -> list[str]:
         "notRemoteIpBlocks": source.not_remote_ip_blocks,
         "requestPrincipals": source.request_principals,
         "notRequestPrincipals": source.not_request_principals,
-        # A Match has no field for trust domains. Their beginning is that of a principal, their end is not.
+        # A Match has no field for trust domains. A principal match can express their prefix, not a suffix.
         "trustDomains": source.trust_domains if _trusted_principals(source) is None else (),
         "notTrustDomains": [value for value in source.not_trust_domains if _domain(value) is None],
     }
@@ -214,7 +214,7 @@ def _domain(value: str) -> StringMatch | None:
 
 
 def _trusted_principals(source: PolicySource) -> tuple[StringMatch, ...] | None:
-    """Return the principals of *source* that are in its trust domains; None if no match can say that."""
+    """Return the principals of *source* that are in its trust domains; None if no match can express them."""
     principals = _strings(source.principals)
     if not source.trust_domains:
         return principals
@@ -230,7 +230,7 @@ _NOTHING = StringMatch(MatchKind.EXACT, "")
 
 
 def _both(domain: StringMatch | None, principal: StringMatch) -> StringMatch | None:
-    """Return what matches both *domain*, a beginning or any, and *principal*; None if no match can."""
+    """Return the intersection of *domain* (a prefix, or any) and *principal*; None if no match fits."""
     if domain is None or (principal.kind is MatchKind.SUFFIX and domain != _ANY):
         return None
     if _ANY in (domain, principal):

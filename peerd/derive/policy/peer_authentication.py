@@ -93,7 +93,7 @@ def refuse_plaintext(policy: PeerAuthentication, root_namespace: str) -> Authori
 
 
 def decisive(policies: tuple[PeerAuthentication, ...]) -> tuple[PeerAuthentication, ...]:
-    """Return the policies that others may inherit from, of one namespace's policies that select no labels.
+    """From a namespace's policies that select no labels, return the policies that can be inherited.
 
     In the namespace itself, the oldest applies. From the root namespace, only one without a selector is
     inherited.

@@ -4,7 +4,7 @@ from peerd.model.kube.meta import ConditionsStatus, KubeObject, KubeRecord
 
 
 class ServiceExportSpec(KubeRecord, frozen=True):
-    """What a ServiceExport adds to the ServiceImports."""
+    """The values that a ServiceExport adds to the ServiceImports."""
 
     exported_labels: dict[str, str] = {}
     exported_annotations: dict[str, str] = {}
