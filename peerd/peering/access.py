@@ -60,7 +60,7 @@ class PeerAuthorizer:
             raise StreamClosed(StatusCode.INVALID_ARGUMENT, str(error)) from None
         self._check(hello, certificate)
         for gateway in self._gateways.values():
-            # An automatic link follows the peer to its new CA (core/linking.py).
+            # An automatic link accepts a new CA of its peer (core/linking.py).
             if gateway.issuer and gateway.cluster == hello.cluster and not gateway.automatic:
                 self._check(hello, certificate, gateway.issuer)
         if reason := incompatible(hello):

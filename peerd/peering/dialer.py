@@ -118,7 +118,7 @@ class Dialer:
         await self._withdraw(key)
 
     def update_hello(self, segment: str, network: str, member: Member | None = None) -> None:
-        """Set what this cluster announces about itself. If anything changed, every link connects again."""
+        """Set this cluster's description for peers. If anything changed, every link connects again."""
         hello = msgspec.structs.replace(self._hello, segment=segment, network=network, member=member)
         if hello == self._hello:
             return

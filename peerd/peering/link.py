@@ -99,7 +99,7 @@ class PeerLink:
         self._log = log.bind(peer=str(remote.key), cluster=remote.cluster or None)
         self._attempts = 0  # since the last healthy connection
         self._retry_now = asyncio.Event()
-        # Of the present connection:
+        # State of the present connection:
         self._address = ""
         self._issuer = ""
         self._announced: HostPort | None = None  # if the peer announced this address
@@ -280,7 +280,7 @@ class PeerLink:
                 if wait := bucket.wait(now, 0):
                     hit(PEER_CHANGES)
                     await asyncio.sleep(wait)
-            del message, delivery  # the next one may take hours
+            del message, delivery  # free them: the next message may come hours later
 
     def _room_for(self, message: bytes) -> AbstractAsyncContextManager[None]:
         if len(message) < _LARGE_MESSAGE:
@@ -309,7 +309,7 @@ class PeerLink:
         return Answers((self._announced,), tuple(silent))
 
     async def _return_to_gateway(self) -> None:
-        """End a connection to an address that the peer announced, once one of the Gateway answers again."""
+        """End a connection to an announced address once an address of the Gateway answers again."""
         while True:
             await asyncio.sleep(_RETURN_SECONDS)
             with suppress(OSError):  # its host name cannot be resolved

@@ -1,4 +1,4 @@
-"""Stores imports in the state directory, at most 5 s late (decision D22).
+"""Stores imports in the state directory, with a delay of at most 5 s (decision D22).
 
 It writes each resource as the peer sent it. A later version can then read what it understands, and ask the
 peer for the rest. The log is read only at the start; its contents are not kept in memory.
@@ -47,7 +47,7 @@ class ImportJournal(ImportStorage):
         self._dirty = asyncio.Event()
 
     def load(self) -> list[StoredPeer]:
-        """Return what the last process stored. Call it once."""
+        """Return the imports that the last process stored. Call it once."""
         peers: list[StoredPeer] = []
         for group, entries in sorted(self._log.load().items()):
             namespace, _, gateway = group.partition("/")
@@ -103,7 +103,7 @@ class ImportJournal(ImportStorage):
         self._dirty.set()
 
     def set_history(self, peer: ObjectKey, history: GatewayHistory) -> None:
-        """Store what was seen of the peer's gateway."""
+        """Store the address history of the peer's gateway."""
         value = msgspec.msgpack.encode(("", msgspec.msgpack.encode(history)))
         self._log.put(str(peer), _HISTORY, value, replaces=peer in self._histories)
         self._histories.add(peer)

@@ -88,7 +88,7 @@ class _Session(DeltaStream):
         )
         self.connection = service.registry.add(caller, stream.remote, self.since, self._type_views)
         self.introduction = None if hello.member is None else _proven(hello.member, hello, certificate)
-        """What a cluster that links automatically announces about itself."""
+        """The peer's description of itself, if it links automatically."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -99,7 +99,7 @@ class _Session(DeltaStream):
         self.connection.node = node_of(self.hello, self.machine.node)
 
     def wake(self) -> None:
-        """Send what changed, once all requests and commits of this turn of the event loop are processed."""
+        """Send the changes, once all requests and commits of this turn of the event loop are processed."""
         self._loop.call_soon(super().wake)
 
     def next_response(self) -> Outgoing | None:
@@ -151,7 +151,7 @@ class PeerService:
         self.heartbeat_rules = rules or HeartbeatRules()
         self._authorizer = authorizer
         self.clock = clock
-        self.registry = ConnectionRegistry() if registry is None else registry  # an empty one is false
+        self.registry = ConnectionRegistry() if registry is None else registry  # an empty registry is falsy
         self.large_requests = asyncio.Lock()
         self._locations = locations or PeerLocations()
         self._locations.on_change(self._close_changed_views)
@@ -189,7 +189,7 @@ class PeerService:
         self._wake()
 
     def introduced(self) -> tuple[Member, ...]:
-        """Return the connected diallers that link automatically, the first one first.
+        """Return the connected diallers that link automatically, the earliest first.
 
         Each announces its address. Its certificate proves its identity.
         """
@@ -369,7 +369,7 @@ class PeerService:
 
 
 def _proven(member: Member, hello: Hello, certificate: PeerCertificate) -> Member | None:
-    """Return what a dialler announces about itself, with the identity that its certificate proves.
+    """Return a dialler's description of itself, with the identity that its certificate proves.
 
     None: it is not valid.
     """

@@ -1,4 +1,4 @@
-"""Where a peer is dialled: at its Gateway's addresses, then where the peer says that it is (decision D46)."""
+"""Where a peer is dialled: at its Gateway's addresses, then at its announced addresses (decision D46)."""
 
 import asyncio
 import socket
@@ -33,9 +33,9 @@ class Targets:
         self._resolve = resolve
         self._resolve_announced = resolve_announced
         self.announced = remote.announced
-        """What the peer announced last. It may change while the link stays."""
+        """The addresses that the peer announced last. They may change while the link runs."""
         self.refused = ""
-        """Where another cluster answered. It is tried last from then on."""
+        """The address where another cluster answered. It is tried last from then on."""
 
     async def find(self) -> list[Target]:
         """Return where to dial, in order.
@@ -64,7 +64,7 @@ class Targets:
 
 
 def resolver_of_announced(resolve: Resolve, owner: Callable[[bytes], str]) -> Resolve:
-    """Return a resolver for what a peer announced. It refuses what, by *owner*, is in our cluster."""
+    """Return a resolver for announced addresses. It refuses addresses that *owner* finds in our cluster."""
 
     async def resolve_announced(host: str) -> list[str]:
         addresses = await resolve(host)

@@ -10,7 +10,7 @@ _LATER = 4
 
 
 class Tellers:
-    """The connected peers that we ask which clusters they know: the first ones, and a few others by chance.
+    """The connected peers that we ask which clusters they know: the first ones, and a few others at random.
 
     If only the first ones were asked, all members could ask the same ones. Then no member would learn of a
     second mesh that joins by another member.
@@ -22,10 +22,10 @@ class Tellers:
         self._random = random
 
     def connected(self, peer: ObjectKey) -> bool:
-        """Return whether to ask *peer*, a new one or one that was here before."""
+        """Return whether to ask *peer*, which may be new or already known."""
         if peer not in self._connected:
             self._connected.add(peer)
-            # With this chance, about as many members ask each cluster, however large the mesh is.
+            # With this probability, about the same number of members ask each cluster in a mesh of any size.
             chosen = self._random.random() * len(self._connected) < _LATER
             if len(self.asked) >= MEMBER_TELLERS.value:
                 hit(MEMBER_TELLERS)

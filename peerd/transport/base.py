@@ -81,7 +81,7 @@ Shortcut = Callable[[bytes], bool]
 
 
 class Call(Protocol):
-    """Who calls which method: all that authentication needs."""
+    """The caller and the called method: all that authentication needs."""
 
     @property
     def method(self) -> str: ...

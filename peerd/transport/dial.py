@@ -26,7 +26,7 @@ class Step(StrEnum):
     NAME = "name"  # the host name resolves
     TCP = "tcp"  # something accepts a connection
     TLS = "tls"  # it has a certificate that we trust
-    IDENTITY = "identity"  # the certificate names who we want to reach
+    IDENTITY = "identity"  # the certificate names the expected identity
     ANSWER = "answer"  # it accepts our certificate, and speaks HTTP/2
 
 
@@ -108,7 +108,7 @@ def _step(step: Step) -> Iterator[None]:
 
 
 def _text(error: Exception) -> str:
-    if isinstance(error, socket.gaierror):  # its numbers are not those of the system
+    if isinstance(error, socket.gaierror):  # its error numbers are not errno values
         return f"cannot be resolved: {error.strerror}"
     number = error.errno if isinstance(error, OSError) else None
     return os.strerror(number) if number else str(error) or type(error).__name__

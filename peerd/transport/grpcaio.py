@@ -40,7 +40,7 @@ class GrpcChannel:
         )
         self._target = target
         self._problem = "cannot be reached"
-        if roots is not None:  # gRPC does not tell which of the two it is
+        if roots is not None:  # gRPC does not report which of the two problems occurred
             self._problem += ", or its certificate is not trusted here"
 
     async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> "GrpcClientStream":

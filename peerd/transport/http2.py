@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 
 _OPTIONS = Http2Options()
 FOR_ZTUNNELS = Http2Options(
-    # Anybody may connect, so little may wait unread.
+    # Anybody may connect, so buffer only a little unread data.
     stream_window=256 << 10,
     connection_window=1 << 20,
     max_message=REQUEST_BYTES,

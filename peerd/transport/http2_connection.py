@@ -205,7 +205,7 @@ class Http2Connection(asyncio.Protocol):
             stream.interrupt(self.failure)
 
     def abort(self) -> None:
-        """Drop the connection without sending what is buffered."""
+        """Drop the connection without sending buffered data."""
         if self._transport is not None:
             self._transport.abort()
 
@@ -270,7 +270,7 @@ class Http2Connection(asyncio.Protocol):
                 stream.interrupt(StreamClosed(StatusCode.INTERNAL, f"HTTP/2 protocol error: {error}"))
 
     def _check(self, kind: int, stream_id: int, *, counts: bool) -> None:
-        """Raise Http2Error if such a frame may not come now. It *counts* if it has no part of a message."""
+        """Raise Http2Error if this frame is not allowed now. *counts*: the frame has no message data."""
         self._allowed_frames -= counts
         if self._allowed_frames < 0:
             hit(CONTROL_FRAMES)

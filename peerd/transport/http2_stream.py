@@ -186,7 +186,7 @@ class Http2Stream:
         _wake(self._receiver)
 
     def widen(self, size: int, error: type[Http2Error] = StreamError) -> None:
-        """Add *size* bytes to what may be sent; raise *error* if that is too much."""
+        """Add *size* bytes to the send window; raise *error* if the window becomes too large."""
         self._send_window = frames.checked_window(self._send_window + size, error)
         _wake(self._sender)
 
@@ -253,7 +253,7 @@ class Http2Stream:
         return self._decompress(message) if compressed else message
 
     def _decompress(self, message: bytes) -> bytes:
-        decompressor = zlib.decompressobj(32 + zlib.MAX_WBITS)  # with either header
+        decompressor = zlib.decompressobj(32 + zlib.MAX_WBITS)  # accepts a gzip or zlib header
         limit = min(self._connection.options.max_message, COMPRESSED_BYTES, key=lambda each: each.value)
         with suppress(zlib.error):
             message = decompressor.decompress(message, limit.value + 1)

@@ -54,13 +54,13 @@ async def stop_listening(server: asyncio.Server) -> None:
 
 
 class Turns:
-    """Runs one waiting callback in each turn of the loop. So many busy connections delay others like one."""
+    """Runs one waiting callback per loop turn, so many busy connections cause no more delay than one."""
 
     def __init__(self) -> None:
         self._waiting: deque[Callable[[], None]] = deque()
 
     def wait(self, callback: Callable[[], None]) -> None:
-        """Call *callback* after those that wait already."""
+        """Call *callback* after the callbacks that are already waiting."""
         if not self._waiting:
             asyncio.get_running_loop().call_soon(self._run_next)
         self._waiting.append(callback)

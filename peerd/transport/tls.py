@@ -122,7 +122,7 @@ _contexts: list[tuple[TlsMaterial, ssl.SSLContext]] = []
 
 
 def shared_client_context(material: TlsMaterial) -> ssl.SSLContext:
-    """Return one context for all connections with *material*. A thousand links would need 100 KiB each.
+    """Return one context for all connections with *material*. Otherwise each of 1,000 links needs 100 KiB.
 
     Raises TlsError: the material cannot be loaded.
     """

@@ -36,7 +36,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         self._timeout = handshake_timeout
         self._done = done
         self._tcp: asyncio.Transport | None = None
-        self._timer: asyncio.TimerHandle | None = None  # of the handshake, later of the end
+        self._timer: asyncio.TimerHandle | None = None  # for the handshake, later for the shutdown
         self._established = False
         self._closing = False
         self._socket_full = False
@@ -55,7 +55,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         self._read()
 
     def data_received(self, data: bytes) -> None:
-        """Decrypt what the far end sent."""
+        """Decrypt data from the far end."""
         if len(data) <= _SLICE:
             self._incoming.write(data)
             self._read()
@@ -93,7 +93,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
     # asyncio.Transport
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """Return `ssl_object`, or what the TCP connection knows."""
+        """Return `ssl_object`, or the TCP connection's extra info."""
         if name == "ssl_object":
             return self._tls
         return default if self._tcp is None else self._tcp.get_extra_info(name, default)
@@ -103,7 +103,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         return self._closing
 
     def pause_reading(self) -> None:
-        """Read no more from the socket. What was read already is still passed on."""
+        """Read no more from the socket. Data that was read already is still passed on."""
         if self._tcp is not None and not self._tcp.is_closing():
             self._tcp.pause_reading()
 
@@ -153,7 +153,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
                 if not data:
                     self._far_end_closed()
                     break
-                if not self._closing:  # what comes after our end is dropped
+                if not self._closing:  # data that arrives after we close is dropped
                     self._protocol.data_received(data)
         except ssl.SSLWantReadError:
             pass
@@ -181,7 +181,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
     def _end_tls(self) -> None:
         """Send close_notify. A far end that does not answer, or does not read, is disconnected later."""
-        # `unwrap` reads on. Data would be an error that stays in OpenSSL's queue, and fails the next context.
+        # `unwrap` also reads. Unread data would leave an error in OpenSSL's queue and break the next context.
         unread = self._incoming.read()
         with suppress(ssl.SSLError):  # usually SSLWantReadError: the answer is not here yet
             self._tls.unwrap()
@@ -212,7 +212,7 @@ async def connect(
 ) -> None:
     """Connect *protocol* to `host:port`. Return after the handshake and `connection_made`.
 
-    Raises OSError: no connection, a failed handshake (ssl.SSLError), or a late one (ConnectionAbortedError).
+    Raises OSError: no connection, a failed handshake (ssl.SSLError), or a timeout (ConnectionAbortedError).
     """
     loop = asyncio.get_running_loop()
     done: asyncio.Future[None] = loop.create_future()

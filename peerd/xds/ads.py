@@ -114,7 +114,7 @@ class AdsService:
         self._refusal = refusal
         self._debug = debug
         self._admission = Admission(limits, clock, ready=ready, resident=resident)
-        # Callers that may have none of the types get an error. They take no place from other callers.
+        # Callers that may have none of the types get an error. They use no stream slots of other callers.
         few = replace(limits, streams=min(limits.streams, UNENTITLED_STREAMS.value))
         self._unentitled = Admission(few, clock, ready=ready, resident=resident, counts_as=UNENTITLED_STREAMS)
         self._streams: dict[AdsStream, None] = {}
@@ -168,7 +168,7 @@ class AdsService:
         """Handle a delta stream; raise StreamClosed to end it with a status."""
         try:
             self._admission.check()
-            caller = await authenticate(stream)  # before admission: an unknown caller takes no place
+            caller = await authenticate(stream)  # before admission: an unknown caller uses no slot
             entitled = any(self._allowed(caller, type_url) for type_url in self.rules)
             admission = self._admission if entitled else self._unentitled
             await admission.enter()
@@ -275,7 +275,7 @@ class AdsStream(DeltaStream):
             self.end(closed)
 
     def rejected(self, request: DeltaRequest) -> None:
-        """Count and log a NACK; the machine reports at most one for each response."""
+        """Count and log a NACK; the state machine reports at most one for each response."""
         self._service.registry.rejects[request.type_url] += 1
         log.warning(
             "client refused resources",
@@ -304,7 +304,7 @@ class AdsStream(DeltaStream):
     def _count(self, outgoing: Outgoing) -> None:
         """Count a written response, and how long its changes took to arrive."""
         registry = self._service.registry
-        if outgoing.type_url in self._service.rules:  # other names are the client's
+        if outgoing.type_url in self._service.rules:  # a client can invent any other type URL
             seconds = self._clock.monotonic() - self.machine.writing_since
             registry.count_push(outgoing.type_url, len(outgoing.frame.message), seconds)
         if not outgoing.first:

@@ -60,7 +60,7 @@ class DeltaStream:
     # -- what a service adds ------------------------------------------------------------------------------
 
     def check_request(self, request: DeltaRequest) -> None:
-        """Check a request before the machine receives it; raise StreamClosed to refuse it."""
+        """Check a request before the state machine receives it; raise StreamClosed to refuse it."""
 
     def rejected(self, request: DeltaRequest) -> None:
         """Record that the client rejected resources with this request (a NACK)."""
@@ -70,7 +70,7 @@ class DeltaStream:
         await self.transport.send(outgoing.frame.message)
 
     def try_send(self, outgoing: Outgoing) -> bool:  # noqa: ARG002
-        """Do what `send` does if that is possible without waiting, and return whether it was done."""
+        """Like `send`, but only if no waiting is needed. Return whether the response was sent."""
         return False
 
     def next_response(self) -> Outgoing | None:
@@ -182,7 +182,7 @@ class DeltaStream:
         return True
 
     def receive(self, message: bytes) -> None:
-        """Give a request to the machine."""
+        """Give a request to the state machine."""
         request = parse_delta_request(message)
         self.check_request(request)
         if self.machine.receive(request, self._clock.monotonic()):

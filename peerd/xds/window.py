@@ -19,7 +19,7 @@ class Wakeable(Protocol):
     """An open stream."""
 
     def wake(self) -> None:
-        """Send what is new; never raises."""
+        """Send the new changes; never raises."""
 
 
 class MergeWindow:

@@ -1,1 +1,1 @@
-"""The peering protocol and what it imports: no clock, event loop or network."""
+"""The peering protocol and the imports from peers: no clock, event loop or network."""

@@ -1,4 +1,4 @@
-"""Keeps what was seen of the gateways of peers, and passes changes on to derivation (decision D46)."""
+"""Keeps the address history of peers' gateways, and passes changes on to derivation (decision D46)."""
 
 from collections.abc import Callable, Sequence
 
@@ -24,9 +24,9 @@ class GatewayHistories:
         self._held: dict[ObjectKey, GatewayHistory] = {}
 
     def begin(self, remote: RemotePeer, stored: GatewayHistory, *, valid: bool) -> list[Change]:
-        """Set the *stored* history of a peer, else what its Gateway has recorded; return the changes.
+        """Set the *stored* history of a peer, else the history in its Gateway's status; return the changes.
 
-        It is not *valid* if what was stored of the peer does not fit its Gateway as it is now.
+        *valid* is false if the peer's stored data does not match its current Gateway.
         """
         key = remote.key
         changes: list[Change] = []
@@ -42,7 +42,7 @@ class GatewayHistories:
         return removed(key, self._held.pop(key, _NOTHING))
 
     def announced(self, key: ObjectKey, before: PeerInfo, now: PeerInfo) -> None:
-        """Take changed PeerInfo. Another cluster begins with nothing."""
+        """Receive a changed PeerInfo. If it describes another cluster, the history starts empty."""
         is_same = same_cluster(before, now)
         self._set(key, remember(self._held[key], before, now) if is_same else _NOTHING)
 
@@ -69,5 +69,5 @@ def added(key: ObjectKey, history: GatewayHistory) -> list[Change]:
 
 
 def removed(key: ObjectKey, history: GatewayHistory) -> list[Change]:
-    """Return the change that removes it again."""
+    """Return the change that removes a history from derivation."""
     return [] if history == _NOTHING else [GatewayHistoryChange(key, None)]

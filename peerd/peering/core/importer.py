@@ -108,7 +108,7 @@ class Importer:
         self.members_changed: Callable[[], None] = lambda: None
         """Called when the clusters that a peer announces have changed."""
         self.histories = GatewayHistories(self._send, self._storage)
-        """What was seen of the gateways of peers."""
+        """The address history of peers' gateways."""
 
     def set_network(self, network: str) -> None:
         """Set this cluster's network: only peers on it may send workloads (decision D31)."""
@@ -116,7 +116,7 @@ class Importer:
             self._local = msgspec.structs.replace(self._local, network=network)
 
     def restore(self, stored: Iterable[StoredPeer]) -> None:
-        """Set the imports that the last process stored. Each peer returns when its Gateway is configured."""
+        """Set the imports that the last process stored. A peer is loaded when its Gateway is configured."""
         self._restored = {peer.peer: peer for peer in stored}
 
     def restored_changes(self, now: float) -> list[Change]:
@@ -205,7 +205,7 @@ class Importer:
         return closed
 
     def resume_state(self, key: ObjectKey) -> ResumeState:
-        """Return what a new connection can resume from."""
+        """Return the state that a new connection can resume from."""
         peer = self._peers[key]
         lineage = peer.info.lineage if peer.info is not None else ""
         return ResumeState(lineage, peer.imports.versions())
@@ -277,7 +277,7 @@ class Importer:
     def unsynced(self) -> tuple[ObjectKey, ...]:
         """Return configured peers that have neither synced since the start nor expired (decision D13).
 
-        A peer that never answered expires as long after its Gateway appeared. Otherwise readiness
+        A peer that never answered expires too, counted from when its Gateway appeared. Otherwise readiness
         could wait for it for ever.
         """
         return tuple(

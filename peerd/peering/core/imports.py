@@ -23,7 +23,7 @@ from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, MEMBER
 
 EncodedView = bytes
-"""A View as the peer sent it. Only pages read it. Decoded, those of thousands of clusters fill the memory."""
+"""A View as the peer sent it. Only pages read it. Thousands of decoded views would fill the memory."""
 
 ImportedRecord = FederatedService | Workload | Member | EncodedView
 
@@ -159,7 +159,7 @@ class PeerImports:
 
 
 def change_of(peer: ObjectKey, name: str, record: ImportedRecord | None) -> Change | None:
-    """Return the change that tells derivation of an imported record, or None if it needs none."""
+    """Return the change that passes an imported record to derivation, or None if none is needed."""
     if isinstance(record, Workload):
         return ImportedWorkloadChange(peer, name, record)
     return ImportChange(peer, name, record) if isinstance(record, FederatedService) else None

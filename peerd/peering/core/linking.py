@@ -43,7 +43,7 @@ class Link(Record, frozen=True):
     cluster: str
     remote: RemotePeer
     member: Member | None = None
-    """What the peer says and proves on the present connection; None while there is no connection in sync."""
+    """The peer's description and proven identity; None without a current connection in sync."""
     takes_part: bool = True
     """Whether the connected peer links automatically, too."""
     answered: bool = False
@@ -53,19 +53,19 @@ class Link(Record, frozen=True):
 
 
 class Announced(Record, frozen=True):
-    """What other clusters announce: about themselves, as they connect to us, and about each other."""
+    """Announcements of other clusters: about themselves, when they connect to us, and about each other."""
 
     introduced: Sequence[Member] = ()
     reported: Sequence[Member] = ()
 
 
 class Choice(Record, frozen=True):
-    """The automatic links that are to exist, by cluster, and why there are no others."""
+    """The automatic links that should exist, by cluster, and why there are no others."""
 
     links: Mapping[str, Member | None]
     """None: the link stays as it is."""
     refused: Mapping[str, str]
-    """By cluster. If two clusters have one id, it is in both."""
+    """By cluster. If two clusters have one id, the id is both here and in `links`."""
 
 
 def allow_list(entries: Iterable[str], trust_domain: str) -> tuple[Allowed, ...]:
@@ -80,7 +80,7 @@ def allow_list(entries: Iterable[str], trust_domain: str) -> tuple[Allowed, ...]
 def choose_links(
     own: str, links: Iterable[Link], announced: Announced, allowed: Sequence[Allowed], expire_after: int
 ) -> Choice:
-    """Return the automatic links that cluster *own* is to have.
+    """Return the automatic links that cluster *own* should have.
 
     A silent peer is forgotten after *expire_after* seconds (0: never), unless another peer is connected to
     it. Without any connected member, none is forgotten, because our own connection may be broken.
@@ -125,7 +125,7 @@ def choose_links(
 
 
 def _owners(links: Iterable[Link], announced: Announced) -> dict[str, str]:
-    """Return the cluster of each CA: the first one that proves to have a certificate of it.
+    """Return the owner of each CA: the first cluster that proves it has a certificate from that CA.
 
     Otherwise a member could announce clusters that do not exist, and answer in their names. A cluster that
     proved it a moment ago keeps it, or each short break of a connection would give its CA to another cluster.

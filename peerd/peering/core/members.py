@@ -1,4 +1,4 @@
-"""What clusters that link automatically announce about each other (api/peering/v1/README.md, §8.4)."""
+"""Announcements of automatically linked clusters about each other (api/peering/v1/README.md, §8.4)."""
 
 import re
 from base64 import b64decode, b64encode
@@ -57,7 +57,7 @@ def encode_introduction(member: Member) -> str:
 
 
 def decode_introduction(text: str) -> Member | None:
-    """Return what a dialler announces about itself; None if it announces nothing, or it cannot be read."""
+    """Return a dialler's description of itself; None if it announces nothing, or it cannot be read."""
     if len(text) > MEMBER_BYTES.value:
         hit(MEMBER_BYTES)
         return None

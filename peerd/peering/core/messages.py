@@ -153,7 +153,7 @@ def offer(lineage: str, digest: str) -> dict[str, str]:
 
 
 def parse_offer(value: str) -> tuple[str, str]:
-    """Return lineage and digest of an offer. Those of a malformed offer match nothing."""
+    """Return lineage and digest of an offer. For a malformed offer, the results match nothing."""
     lineage, _, digest = value.rpartition("/")
     return lineage, digest
 

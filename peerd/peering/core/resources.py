@@ -137,7 +137,7 @@ def has_summary(rest: bytes) -> bool:
 def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | None:
     """Return the service *known* with the capacity in *rest*, from `split_summary`.
 
-    None: `has_summary`.
+    Returns None if `has_summary` is true for *rest*.
 
     Raises:
         DecodeError: as `decode_federated_service`.
@@ -285,7 +285,7 @@ def encode_member(member: Member) -> Resource:
 
 
 def decode_member(payload: bytes) -> Member:
-    """Decode a Member. `member_error` (validation.py) checks its content.
+    """Decode a Member. `member_error` (members.py) checks its content.
 
     Raises:
         DecodeError: the payload is invalid.
@@ -325,7 +325,7 @@ def check_view(payload: bytes) -> None:
 
 
 def decode_view(payload: bytes) -> SharedView:
-    """Decode the view of a cluster, and shorten what is too long.
+    """Decode the view of a cluster, and shorten values that are too long.
 
     Raises:
         DecodeError: the payload is invalid.

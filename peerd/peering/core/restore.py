@@ -18,7 +18,7 @@ from peerd.peering.core.validation import (
 def restore_imports(
     stored: StoredPeer, local: LocalCluster, remote: RemotePeer | None = None
 ) -> tuple[PeerInfo | None, PeerImports]:
-    """Return what is still valid of a stored peer, for its Gateway as it is now (None: not known yet).
+    """Return a peer's stored imports that are still valid for its current Gateway (None: not known yet).
 
     A resource that cannot be read was written by a newer version. The peer sends it again, like everything
     that is left out here.

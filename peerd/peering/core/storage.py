@@ -41,7 +41,7 @@ class ImportStorage:
         """Store whether the stored resources are everything that the peer exported at some moment."""
 
     def set_history(self, peer: ObjectKey, history: GatewayHistory) -> None:
-        """Store what was seen of the peer's gateway."""
+        """Store the address history of the peer's gateway."""
 
     def forget(self, peer: ObjectKey, resources: int) -> None:
         """Delete a peer and all its *resources* (their number)."""

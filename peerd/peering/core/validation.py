@@ -152,7 +152,7 @@ def check_resource(  # noqa: PLR0911 (a return for each type)
 ) -> CheckedResource:
     """Decode and check a resource of the peer *info*. PeerInfo itself has `check_info`.
 
-    *known* is what it replaces, if that was accepted from the same peer.
+    *known* is the resource that it replaces, if that resource was accepted from the same peer.
     """
     try:
         if type_url == FEDERATED_SERVICE:
@@ -206,7 +206,7 @@ def _check_member(name: str, payload: bytes) -> CheckedResource:
 
 @lru_cache(maxsize=2 * MEMBERS.value)
 def _read_member(name: str, payload: bytes) -> CheckedResource:
-    """All peers say the same of a cluster. It is read once, and one record is kept."""
+    """Decode a member once and share the record: all peers send the same data about a cluster."""
     member = decode_member(payload)
     return CheckedResource(member, member_error(name, member))
 

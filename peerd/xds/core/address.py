@@ -426,7 +426,7 @@ def _port_record(message: pb.Port) -> Port:
 _VERSION = re.compile(r"v?(\d+)\.(\d+)")
 _PASSTHROUGH_SINCE = (1, 28)
 _PASSTHROUGH = pb.LoadBalancing.Mode.PASSTHROUGH
-# The bytes of a service with this mode contain it: such a service of ours always has this health policy.
+# Each of our encoded services with this mode contains these bytes: it always has this health policy.
 _MARK = pb.LoadBalancing(
     mode=_PASSTHROUGH, health_policy=pb.LoadBalancing.HealthPolicy.ALLOW_ALL
 ).SerializeToString()

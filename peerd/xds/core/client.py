@@ -47,7 +47,7 @@ class DeltaClient:
         self._held = {url: _Subscription(dict((held or {}).get(url, {}))) for url in types}
 
     def versions(self, type_url: str) -> Mapping[str, str]:
-        """Return the held resources: name -> version. Raises KeyError for a type that is not requested."""
+        """Return the client's resources: name -> version. Raises KeyError for an unrequested type."""
         return self._held[type_url].versions
 
     def answered(self, type_url: str) -> bool:
@@ -59,7 +59,7 @@ class DeltaClient:
         return self._held[type_url].accepted
 
     def start(self) -> list[bytes]:
-        """Return the first requests of a new stream, one for each type, with the node and held versions."""
+        """Return the first requests of a new stream, one for each type, with the node and known versions."""
         requests = []
         for url, held in self._held.items():
             held.answered = held.accepted = False

@@ -139,7 +139,7 @@ class Collection:
             _add(self._groups, group, resource.name)
 
     def unindex(self, dropped: Resource | None, *kept: Resource | None) -> None:
-        """Remove a resource from the indexes, but keep what *kept* ones and the published one need."""
+        """Remove a resource from the indexes, except entries that *kept* or the published resource need."""
         if dropped is None:
             return
         held = [r for r in (*kept, self._current.get(dropped.name)) if r is not None]
@@ -241,7 +241,7 @@ class Collection:
         return self._frames[key]
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return what was removed in (since, until] and not changed later. Streams share it.
+        """Return a response with the removals in (since, until] not changed later. Streams share it.
 
         Raises:
             BehindHorizonError: the log no longer reaches back to *since*.

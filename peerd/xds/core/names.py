@@ -123,7 +123,7 @@ class Names:
     def first(self, subscription: Subscription, node: Node) -> tuple[Frame, ...]:
         """Return the first answer, which is never empty.
 
-        It has the node's own resources, the requested names, and what differs from what the client has.
+        It has the node's own resources, the requested names, and resources that differ from the client's.
         """
         groups = subscription.rules.own_groups
         own = groups(node) if groups is not None else ()

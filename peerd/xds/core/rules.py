@@ -10,7 +10,7 @@ from peerd.xds.core.messages import Node
 
 
 class Offer(Enum):
-    """What the first request of a client offers in order to resume."""
+    """The kind of resume that a client's first request offers."""
 
     NONE = "none"  # versions, or nothing: the ordinary resume
     EQUAL = "equal"  # a digest equal to ours: no resources need to be sent
@@ -21,7 +21,7 @@ class Resume(Protocol):
     """Resume by digest (decision D18), for services that support it."""
 
     def judge(self, type_url: str, versions: Sequence[bytes]) -> Offer:
-        """Return what *versions*, entries of `initial_resource_versions`, offer."""
+        """Return the kind of offer in *versions*, the entries of `initial_resource_versions`."""
 
     def notice(self, type_url: str, offer: Offer) -> bytes:
         """Return the resource frame that ends a first answer; for WANTED it is the only one."""
@@ -44,7 +44,7 @@ class Withheld(Protocol):
 
 
 View = Callable[[Resource], Resource]
-"""Returns what one client gets instead of a resource, under the same name. Equal views return the same."""
+"""Returns one client's variant of a resource, under the same name. Equal views return equal results."""
 
 
 class _Nothing:
@@ -87,7 +87,7 @@ class TypeRules(Record, frozen=True, gc=True):
     member_groups: Callable[[str], tuple[str, ...]] | None = None
     """Groups that a client follows together with a name."""
     withheld: Withheld = NOTHING_WITHHELD
-    """What clients do not receive for now (decision D13)."""
+    """Changes that clients do not receive for now (decision D13)."""
     resume: Resume | None = None
     """How clients resume by digest; only peers do."""
     view: Callable[[Node], View | None] | None = None

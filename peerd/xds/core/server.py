@@ -357,7 +357,7 @@ class DeltaServer:
         return None
 
     def _frames(self, subscription: Subscription, now: float) -> tuple[Frame, ...]:
-        """Return what can be sent for a subscription now, and move its cursor."""
+        """Return the frames that can be sent for a subscription now, and move its cursor."""
         state = subscription.state
         if state is LIVE:
             return self._live(subscription, now) if self._order.predecessor_sent(subscription, now) else ()

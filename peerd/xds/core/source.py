@@ -72,7 +72,7 @@ class TypeSource(Protocol):
         """Return the changes after *since*; empty if there are none. Raises BehindHorizonError."""
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return what was removed in (since, until] and not changed later. Raises BehindHorizonError."""
+        """Return a response with removals in (since, until] not changed later. Raises BehindHorizonError."""
 
     def answer(
         self,

@@ -118,11 +118,11 @@ class ResourceStore:
         self._head = max(self._head, revision)
 
     def close_window(self) -> Mapping[str, tuple[Published, ...]]:
-        """Publish at once what was committed (see `closing`)."""
+        """Publish the committed changes at once (see `closing`)."""
         return run_to_end(self.closing())
 
     def closing(self) -> Generator[None, None, Mapping[str, tuple[Published, ...]]]:
-        """Publish what was committed: prepare it in slices, then make it visible in one step.
+        """Publish the committed changes: prepare them in slices, then make them visible in one step.
 
         Run it to its end before the next call. Later commits belong to the next window. Returns the real
         changes by type; it is empty if no window is open.
@@ -147,7 +147,7 @@ class ResourceStore:
         return sum(map(len, self._committed.values()))
 
     def snapshot(self, type_url: str) -> tuple[Frame, ...]:
-        """Return all resources of a type, and count it if they need several messages."""
+        """Return all resources of a type, and count a limit hit if they need several messages."""
         frames = self.collection(type_url).snapshot()
         if len(frames) > 1:
             hit(RESPONSE_BYTES)

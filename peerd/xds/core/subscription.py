@@ -50,7 +50,7 @@ TRANSITIONS: dict[tuple[State, Event], State] = {
 }
 
 
-DUE, LIVE = State.DUE, State.LIVE  # for each response: a look-up in the class takes as long as a call
+DUE, LIVE = State.DUE, State.LIVE  # used for each response; a class look-up is as slow as a call
 
 
 class Outstanding(msgspec.Struct, gc=False):
@@ -151,8 +151,8 @@ class Subscription:
         self.versions: Sequence[bytes] = ()  # the client's, to be compared
         self.puts: tuple[str, ...] = ()
         self.removals: tuple[str, ...] = ()
-        self.lacking: frozenset[str] = frozenset()  # those of `puts` that the client does not have at all
-        self.whole = False  # the client needs everything, and that is much
+        self.lacking: frozenset[str] = frozenset()  # names in `puts` that the client lacks entirely
+        self.whole = False  # the client needs all resources, and there are many
         self.resumed = False  # the client started with versions or a digest
         self.compared = 0  # the revision with which they were compared
         self.offer = Offer.NONE
@@ -234,7 +234,7 @@ class Subscription:
             self._again = ()
 
     def written(self, nonce: str, now: float) -> None:
-        """Note that the transport has sent all of it. The client's ACK may have arrived earlier."""
+        """Note that the transport has sent the whole response. The client's ACK may have arrived earlier."""
         self._sent_at = now
         outstanding = self.outstanding.get(nonce)
         if outstanding is not None:

@@ -21,7 +21,7 @@ def withhold(subscription: Subscription, names: Iterable[str]) -> frozenset[str]
 
 
 def keep_back(subscription: Subscription, puts: Iterable[str], removals: Iterable[str]) -> frozenset[str]:
-    """Return those of the changed names that are withheld from the client now."""
+    """Return the changed names that are withheld from the client now."""
     rule = subscription.rules.withheld
     kept, url, withheld = set(), subscription.type_url, subscription.withheld
     for name in puts if withheld else ():
@@ -72,7 +72,7 @@ SLICE = 2_000  # map entries that are compared at once: two milliseconds
 
 
 def compare(subscription: Subscription, versions: Sequence[bytes]) -> Iterator[None]:
-    """Find what a client with *versions* lacks, in slices. Raises ValueError for invalid entries."""
+    """Find the resources that a client with *versions* lacks, in slices. Bad entries raise ValueError."""
     source = subscription.source
     # The change log has everything that is published from here on.
     subscription.compared = source.revision
@@ -117,7 +117,7 @@ def first(subscription: Subscription) -> tuple[Frame, ...]:
         if source.get(name) is None and name not in subscription.lacking and name not in kept
     )
     whole = subscription.whole and not kept
-    # Half of all resources may differ, so this must be fast. `answer` leaves out what is gone.
+    # Half of all resources may differ, so this must be fast. `answer` leaves out removed names.
     puts = () if whole else tuple(dict.fromkeys((*subscription.puts, *net.puts)))
     if kept:
         puts = tuple(name for name in puts if name not in kept)
