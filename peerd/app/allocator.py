@@ -24,10 +24,10 @@ _PATIENCE_SECONDS = 0.2  # a healthy disk needs less, and a longer wait would de
 
 
 class Allocator(Protocol):
-    """What a peerd needs of its allocator.
+    """The interface of an address allocator.
 
-    `DiskAllocator` records in the state directory, `GeneratedEntries` in the API server. For the latter the
-    methods with a body here are enough, because its records arrive with the other objects.
+    `DiskAllocator` records in the state directory, `GeneratedEntries` in the API server. `GeneratedEntries`
+    can use the default methods, because its records arrive with the other objects.
     """
 
     @property
@@ -35,16 +35,16 @@ class Allocator(Protocol):
         """The host names without an address."""
 
     async def record(self, commit: Commit) -> Sequence[Change]:
-        """Record what *commit* requests. Return the new records for derivation."""
+        """Record the requests in *commit*. Return the new records for derivation."""
 
     def restore(self) -> Sequence[Change]:
         """Return all records of the previous process, for the first derivation."""
         return ()
 
     async def recorded(self, *, of_peers: bool = False) -> bool:  # noqa: ARG002
-        """Wait for a write that has started. Return whether there was one: then `record` has its result.
+        """Wait for a running write, and return whether there was one. If so, `record` returns its result.
 
-        With *of_peers*, also wait for names that peers brought.
+        With *of_peers*, also wait for names imported from peers.
         """
         return False
 
@@ -83,7 +83,7 @@ class DiskAllocator(Allocator):
         self._recovered = asyncio.Event()
         """Set after each successful write."""
         self._writing: asyncio.Task[None] | None = None
-        """While it runs, only its thread may use the records; requests wait in `_later`."""
+        """While this task runs, only its thread may use the records; requests wait in `_later`."""
         self._later: list[Callable[[], None]] = []
         self._timer: asyncio.TimerHandle | None = None
         self._diagnostics: tuple[Diagnostic, ...] = ()
@@ -96,7 +96,7 @@ class DiskAllocator(Allocator):
         return [*self._allocations.restore(), *self._takeovers.restore()]
 
     def free_unused(self) -> None:
-        """`Allocator.free_unused`. The next `record` frees them."""
+        """`Allocator.free_unused`. The next `record` frees the unused records."""
         self._free_unused, self._empty = True, False
 
     async def record(self, commit: Commit) -> list[Change]:
@@ -138,11 +138,11 @@ class DiskAllocator(Allocator):
         if task is None:
             return False
         await asyncio.wait({task})
-        task.exception()  # marks it as seen, in case that no `record` follows
+        task.exception()  # marks the exception as retrieved, in case no `record` follows
         return True
 
     def _request_hosts(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Request an address from a pool for each host, or free it without a pool."""
+        """Request an address from a pool for each host. If a host has no pool, free its address."""
         changes = tuple(hosts)
         if not changes:
             return

@@ -90,7 +90,7 @@ class Federation:
         self._importer = Importer(local, self._import, self._journal, self._rules)
         self.table = PeerTable(self._importer, parts.clock, peer_changed)
         self.info: PeerInfo | None = None
-        """What this cluster announces to peers about itself, from the first commit on."""
+        """This cluster's description for its peers; set by the first commit."""
         self._remotes: dict[str, RemotePeer] = {}
         self._restored: frozenset[ObjectKey] = frozenset()
         """The Gateways of peers with stored imports."""
@@ -133,7 +133,7 @@ class Federation:
 
     def begin(self, own: Callable[[], SpiffeId], info: PeerInfo, tls: TlsSource) -> dict[str, Handler]:
         """Connect to peers, and return the handlers that serve them."""
-        # Late: peerd is ready without them (`Network.prepare_peers`).
+        # Imported late: peerd is ready without these modules (`Network.prepare_peers`).
         from peerd.peering.access import PeerAuthorizer
         from peerd.peering.core.linking import allow_list
         from peerd.peering.core.messages import Hello
@@ -163,7 +163,7 @@ class Federation:
             derived=self._derived,
             automatic=self._automatic,
         )
-        # Entries without a trust domain mean ours. It may change, and the authorizer always accepts it.
+        # An entry without a trust domain means ours. The authorizer accepts ours even after it changes.
         allowed = allow_list(config.linking_allow, "") if self._automatic else ()
         trust_domains = {*config.peer_trust_domains, *(each.trust_domain for each in allowed)} - {"", "*"}
         authorizer = PeerAuthorizer(
@@ -334,7 +334,7 @@ class Federation:
             self._connections.service.commit_view(view)
 
     def announced(self) -> Announced:
-        """Return what other clusters announce about themselves and about each other."""
+        """Return the announcements of other clusters about themselves and about each other."""
         if self._connections is None:
             return Announced()
         tellers = self._connections.dialer.tellers
@@ -352,9 +352,9 @@ class Federation:
         self.members_changed()
 
     def owner_of_announced(self, address: bytes) -> str:
-        """Return which object here has an address that a peer announced; empty if the peer may have it.
+        """Return the local object that has an address announced by a peer; empty if the peer may use it.
 
-        Peers on this very machine may have loopback addresses, if we announce one ourselves.
+        Peers on the same machine may have loopback addresses, if we announce one ourselves.
         """
         own = () if self.info is None else self.info.addresses
         if is_loopback(address) and any(is_loopback(parse_ip(each.value)) for each in own):
@@ -402,7 +402,7 @@ class Federation:
 
 @dataclass(frozen=True, slots=True)
 class _Connections:
-    """What connects to peers."""
+    """The parts that connect to peers."""
 
     dialer: "Dialer"
     authorizer: "PeerAuthorizer"

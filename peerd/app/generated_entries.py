@@ -49,7 +49,7 @@ class GeneratedEntries(Allocator):
         self._emit = emit
         self._objects = GeneratedObjects(writer)
         self._logged_no_imports = False  # the log says why there are no ServiceImports
-        # A service can have several entries, for a moment also while one moves. Each records its takeover.
+        # A service can have several entries, also briefly while an entry moves. Each records the takeover.
         self._takeovers: dict[str, dict[str, Takeover]] = {}
         """The recorded takeovers by service and entry."""
         self._service_of: dict[str, str] = {}
@@ -145,7 +145,7 @@ class GeneratedEntries(Allocator):
         for notice in self._writer.problems():
             problems.append(Diagnostic(str(notice.ref), "(whole object)", notice.message, fix))
             service = self._objects.local_service(str(notice.ref))
-            if service:  # its owner looks there, not at the generated object
+            if service:  # users look at their Service, not at the generated object
                 text = f"{notice.ref}, which peerd generates for it, cannot be written: {notice.message}"
                 problems.append(
                     Diagnostic(f"Service/{service}", "(global name)", text, fix, Severity.WARNING)

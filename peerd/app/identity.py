@@ -41,7 +41,7 @@ class Identity:
         parts: the outside world.
         trust_domain: returns the present trust domain.
         permit: says whether this replica may write ConfigMaps; None without an API server.
-        table: returns where to keep what must outlive this process, if there is no API server.
+        table: returns the storage for data that must survive a restart, if there is no API server.
 
     Raises:
         ConfigError: the CA or the keys for tokens cannot be used.
@@ -135,7 +135,7 @@ class Identity:
         return tuple(each for each in holders if not each.pod or self.pods.pod(*each.holder.split("/")))
 
     async def follow_ca(self) -> None:
-        """Follow a rotation of the CA, and remember long certificates, until cancelled."""
+        """Follow a rotation of the CA, and remember long-lived certificates, until cancelled."""
         if self.ca is not None:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(follow(self.ca, self._clock, self._ca_changed))
@@ -153,7 +153,7 @@ def _authority(config: ServeConfig, parts: Parts) -> WatchedCa:
 
 
 def _istiod_identity(config: ServeConfig, parts: Parts) -> "IstiodIdentity":
-    from peerd.identity.istiod import IstiodIdentity  # late: only mode beside needs it
+    from peerd.identity.istiod import IstiodIdentity  # imported late: only mode beside needs it
 
     return IstiodIdentity(config, parts.clock, parts.random)
 
@@ -175,6 +175,6 @@ def _token_verifier(config: ServeConfig, parts: Parts) -> TokenVerifier | None:
             raise ConfigError("--jwks-file", config.jwks_file, str(error), "name a JWKS file") from error
     if parts.kube is None:
         return None
-    from peerd.identity.token_review import TokenReviewVerifier  # late: only an API server needs it
+    from peerd.identity.token_review import TokenReviewVerifier  # imported late: only an API server needs it
 
     return TokenReviewVerifier(parts.kube.transport, config.token_audiences, parts.clock)

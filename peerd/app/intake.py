@@ -19,13 +19,13 @@ class Intake:
     def __init__(self, problems: Problems) -> None:
         self._problems = problems
         self.followers: list[Follower] = []
-        """They receive no Pods, which most changes are about."""
+        """These followers receive no changes of Pods, which are the most frequent changes."""
         self.pod_followers: list[Follower] = []
-        """They receive all changes. Derivation is the last one, since it asks some of the others."""
+        """These followers receive all changes. Derivation is last, because it reads from other followers."""
         self.generated_followers: list[Callable[[Sequence[GeneratedChange]], None]] = []
-        """They receive the objects that peerd generated (decision D5)."""
+        """These followers receive the objects that peerd generated (decision D5)."""
         self.complete = asyncio.Event()
-        """Set when the source has applied all objects of the start."""
+        """Set when the source has applied all objects that existed at the start."""
 
     def apply(self, changes: Sequence[ObjectChange]) -> None:
         if others := [change for change in changes if change.kind != "Pod"]:

@@ -59,7 +59,7 @@ class Kube:
         self, config: ServeConfig, random: Random, changed: Callable[[IstiodFlags], None]
     ) -> None:
         """Follow the flags of the istiod in this cluster, until cancelled."""
-        from peerd.sources.istiod import IstiodWatch  # late: only beside istiod
+        from peerd.sources.istiod import IstiodWatch  # imported late: only beside istiod
 
         await IstiodWatch(
             self.transport,
@@ -88,7 +88,7 @@ async def connect(config: ServeConfig, clock: Clock, random: Random) -> Kube:
     Raises:
         ConfigError: there are no credentials, or the CA in a Secret is invalid.
     """
-    # Late: it takes half a second, and a directory does not need it.
+    # Imported late: it takes half a second, and a directory source does not need it.
     from peerd.kube.http import Credentials, CredentialsError, HttpTransport
 
     credentials = Credentials(config.source.partition(":")[2], config.kube_context)

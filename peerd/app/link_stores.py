@@ -30,7 +30,7 @@ _Write = Callable[..., Awaitable[Any]]
 class DirectoryLinks:
     """Links in memory, for a cluster without an API server. The state directory has them for the next start.
 
-    *apply* gives objects to all parts of peerd, as the source does. `follow` receives what the source gives.
+    *apply* gives objects to all parts of peerd, as the source does. `follow` receives the source's changes.
     """
 
     def __init__(self, table: Table, apply: Callable[[Sequence[ObjectChange]], None], clock: Clock) -> None:
@@ -113,9 +113,9 @@ def _change(tree: dict[str, Any]) -> ObjectChange:
 class ClusterLinks:
     """Links as objects of the API server. Each replica reads them back like those that people wrote.
 
-    The replica with the Lease writes them. But a cluster that connects to us reaches any replica, and says
-    only there where it is. So each may create and correct the links of clusters that announce themselves to
-    it.
+    The replica with the Lease writes them. But a cluster that connects to us reaches any replica, and
+    announces its address only there. So each replica may create and correct the links of clusters that
+    announce themselves to it.
     """
 
     def __init__(self, publishing: Publishing) -> None:
@@ -127,7 +127,7 @@ class ClusterLinks:
         self._writing: dict[ObjectKey, asyncio.Task[None]] = {}
 
     def restore(self) -> None:
-        """Nothing: the source has them."""
+        """Do nothing: the source reads the links from the API server."""
 
     async def run(self) -> None:
         """Return at once: the writer runs already."""
@@ -140,7 +140,7 @@ class ClusterLinks:
             if isinstance(change.object, Gateway):
                 self._existing[change.key] = change.object
             if before is not None and not _same(before, change.object):
-                # Another replica or a person did that. If it is wrong, `put` comes again.
+                # Another replica or a user changed the link. If it is wrong, `put` is called again.
                 self._writer.forget(_ref(change.key))
 
     def put(self, tree: dict[str, Any], *, proven: bool) -> None:

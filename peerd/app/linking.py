@@ -90,11 +90,11 @@ class Linking:
         self._introduction: Member | None = None
         self._announced: dict[str, Member] = {}
         self._since: dict[ObjectKey, float] = {}  # when each link was first seen here, by the wall clock
-        self._linked: dict[str, Member] = {}  # what was written last
+        self._linked: dict[str, Member] = {}  # the links that were written last
         self._refused: dict[str, str] = {}
         self._left: set[str] = set()  # clusters that now link by hand, until no peer names them
         self._ended: set[str] = set()  # revisions whose links are ours now
-        self._looked = float("-inf")  # when `_ended` was found
+        self._looked = float("-inf")  # when `_ended` was last updated
         self._wake = asyncio.Event()
 
     def wake(self) -> None:
@@ -102,7 +102,7 @@ class Linking:
         self._wake.set()
 
     def introduce(self) -> None:
-        """Prepare what we announce about ourselves. Call it before the first connections."""
+        """Prepare this cluster's announcement. Call it before the first connections."""
         if self._allow is not None and self._federation.info is not None:
             self._introduce(self._federation.info)
 
@@ -262,9 +262,9 @@ class Linking:
             key = link.remote.key
             if not link.remote.automatic:
                 continue
-            # If the peer's gateway moved to another namespace, there are two. Prefer the one that works.
+            # If the peer's gateway moved to another namespace, it has two links. Prefer the working link.
             double = written.setdefault(link.cluster, key) != key
-            # Another revision may allow what we refuse. A cluster that is gone is gone for all revisions.
+            # Another revision may allow a cluster that we refuse. A removed cluster is gone for all.
             allowed_there = link.cluster in refused and not self._is_own(link.remote)
             if double or (link.cluster not in choice.links and not allowed_there):
                 log.info("cluster_unlinked", cluster=link.cluster, gateway=str(key))
@@ -284,7 +284,7 @@ class Linking:
         return ""
 
     def _manifest(self, member: Member) -> dict[str, Any]:
-        # Best in the namespace of the peer's gateway: an istiod expects it there.
+        # Prefer the namespace of the peer's gateway: an istiod expects the link there.
         known = member.gateway_namespace in self._namespaces
         where = member.gateway_namespace if known else self._namespaces[0]
         return automatic_link(member, where, self._own(), self._revision, self._expire_text)
@@ -302,14 +302,14 @@ def _takes_part(row: PeerSnapshot) -> bool:
 
 
 def _steady(member: Member, before: Member | None, info: PeerInfo | None) -> Member:
-    """Keep the announced addresses as long as one is right: a new node alone is no reason to change them."""
+    """Keep the previous addresses while the peer still announces one of them: a new node changes nothing."""
     if before is None or info is None or not set(before.addresses) & set(info.addresses):
         return member
     return msgspec.structs.replace(member, addresses=before.addresses)
 
 
 def _proven(row: PeerSnapshot) -> Member | None:
-    """Return what a connected peer says of itself, with the identity that it proves."""
+    """Return a connected peer's description of itself, with its proven identity."""
     info, remote = row.counts.info, row.remote
     if row.status.state is not PeerState.LIVE or info is None or not row.traffic.issuer or not info.addresses:
         return None

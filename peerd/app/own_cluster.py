@@ -60,7 +60,7 @@ class OwnCluster:
         intake.generated_followers.append(self.entries.apply_generated)
 
     def committed(self, commit: Commit) -> None:
-        """Write what follows from a commit."""
+        """Write the results of a commit into the cluster."""
         self.entries.committed(commit)
         self.publishing.committed(commit)
 
@@ -74,7 +74,7 @@ class OwnCluster:
         """Follow the flags of the istiod beside peerd, until cancelled (decision D41)."""
         if self._flags_known:
             return
-        from peerd.identity.istiod import explicit_flags  # late: only beside istiod
+        from peerd.identity.istiod import explicit_flags  # imported late: only beside istiod
 
         explicit = explicit_flags(self._config)
         if explicit is not None:

@@ -29,7 +29,7 @@ _Place = tuple[str, int, Resolve, _Check]
 
 
 class PeerDials:
-    """Dials what peerd dials anyway for a Gateway: its control plane and its east-west gateway.
+    """Dials the addresses that peerd also uses for a Gateway: the peer's control plane and gateway.
 
     Call `committed` for each commit, and `start` once there are certificates.
     """
@@ -68,7 +68,7 @@ class PeerDials:
                     del self._gateways[key]
 
     async def page(self, query: Query) -> object:
-        """Dial the peer of `gateway=NAMESPACE/NAME`. One peer is dialled once in five seconds."""
+        """Dial the peer of `gateway=NAMESPACE/NAME`. A peer is dialled at most once in five seconds."""
         namespace, _, name = query.get("gateway", "").partition("/")
         key = ObjectKey(namespace, name)
         row = self._table.row(key)

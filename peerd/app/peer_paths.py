@@ -59,7 +59,7 @@ class PeerPaths:
 
     async def run(self, tls: TlsSource) -> None:
         """Probe the gateways of peers with the control plane's certificate, until cancelled."""
-        from peerd.gateway.peer_probe import GatewayProbes  # late: peerd is ready without it
+        from peerd.gateway.peer_probe import GatewayProbes  # imported late: peerd is ready without it
         from peerd.peering.targets import resolve_host, resolver_of_announced
 
         self._probes = GatewayProbes(

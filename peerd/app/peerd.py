@@ -69,8 +69,8 @@ class Peerd:
     """The control plane of one cluster. Call `start`, wait for `finished`, call `stop`.
 
     The constructor builds the parts in this order: state directory, derivation, own cluster, peering,
-    identity, and the service for ztunnels and gateways. `start` runs them; `_become_ready` shows what waits
-    for what.
+    identity, and the service for ztunnels and gateways. `start` runs them; `_become_ready` shows their
+    dependencies.
 
     Raises:
         ConfigError: a setting cannot be used.
@@ -169,7 +169,7 @@ class Peerd:
     def _build_own_cluster(self) -> "OwnCluster | None":
         if self._parts.kube is None:
             return None
-        from peerd.app.own_cluster import OwnCluster  # late: a directory does not need it
+        from peerd.app.own_cluster import OwnCluster  # imported late: a directory does not need it
 
         return OwnCluster(self._config, self._parts, self._parts.kube, self.pipeline.submit)
 
@@ -184,7 +184,7 @@ class Peerd:
     def _build_links(self, state: Path) -> "AutomaticLinks | None":
         if not self._config.peering or (self._own_cluster is None and not self._config.links_itself):
             return None
-        from peerd.app.automatic_links import AutomaticLinks  # late: few clusters need it
+        from peerd.app.automatic_links import AutomaticLinks  # imported late: few clusters need it
 
         return AutomaticLinks(
             self._config,
@@ -275,7 +275,7 @@ class Peerd:
         return bound
 
     async def _serve_kiali(self, access: DebugAccess) -> dict[str, str]:
-        """Serve Kiali if its port is free. The chart always asks for it, and ztunnels are more important."""
+        """Serve Kiali only if its port is free: the chart always enables it, and ztunnels matter more."""
         flag = "--kiali-addr"
         try:
             check_clash(self._config, "kiali-addr")
@@ -361,7 +361,7 @@ class Peerd:
     async def derived(self, *, of_peers: bool = False) -> None:
         """Wait until all changes are derived and their addresses recorded.
 
-        With *of_peers*, also wait for the addresses of names that peers brought.
+        With *of_peers*, also wait for the addresses of names imported from peers.
         """
         await self.pipeline.idle()
         while await self._allocator.recorded(of_peers=of_peers):

@@ -1,4 +1,4 @@
-"""The way from changes to published resources: one batch at a time, as one revision.
+"""Turns changes into published resources: one batch at a time, as one revision.
 
 Source, importer and allocator submit changes. Derivation makes records of a batch, encoding makes resources
 of the records, and the store publishes them. Clients see a batch only when it is complete. The work pauses
@@ -106,8 +106,8 @@ class Pipeline:
     def submit(self, changes: Iterable[Change]) -> None:
         """Queue changes for the next batch, in order. Without changes, run an empty batch.
 
-        A newer change of an object replaces its waiting one, so the queue is never longer than the number of
-        objects.
+        A newer change of an object replaces its queued change, so the queue is never longer than the number
+        of objects.
         """
         for change in changes:
             self._queue[self._queue_key(change)] = change
@@ -155,7 +155,7 @@ class Pipeline:
         return (change.kind, change.key) if isinstance(change, ObjectChange) else next(self._numbers)
 
     async def _store_resources(self, commit: Commit) -> bool:
-        """Store what clients receive; return whether any resource changed."""
+        """Store the resources for clients; return whether any resource changed."""
         slice_over = self._start_slice()
         chunk: list[ResourceChange] = []
         for change in chain(encode_commit(commit), self._encode_more(commit)):

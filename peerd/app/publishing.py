@@ -47,7 +47,7 @@ log = structlog.get_logger("peerd.publishing")
 _FLUSH_SECONDS = 0.1  # how long changes are collected before they are written
 _CHECK_SECONDS = 1.0  # between two checks for changes that only time causes
 _WEBHOOK_SECONDS = 60.0  # between two checks of istiod's webhook
-_SILENCE_SECONDS = 5.0  # after which a silent peer is stale; after a restart most answer sooner
+_SILENCE_SECONDS = 5.0  # until a silent peer is stale; after a restart most peers answer sooner
 _SILENT = frozenset({PeerState.STALE, PeerState.REFUSED})
 
 

@@ -67,7 +67,7 @@ async def _parts(config: ServeConfig) -> Parts:
     """Return the outside world. With an API server, wait for its first response."""
     if not config.source.startswith("kube"):
         return Parts(choose(config.source))
-    from peerd.app.kube import connect  # late: a directory does not need it
+    from peerd.app.kube import connect  # imported late: a directory does not need it
 
     random, clock = SystemRandom(), SystemClock()
     kube = await connect(config, clock, random)
@@ -110,7 +110,7 @@ def _return_large_blocks() -> None:
     connection (256 KiB, mostly unused) lie between small blocks and stay resident: 100 KiB more for each of
     thousands of peers.
     """
-    import ctypes  # late: not needed until peerd is ready
+    import ctypes  # imported late: not needed until peerd is ready
 
     try:
         ctypes.CDLL(None).mallopt(_M_MMAP_THRESHOLD, _LARGE_BLOCK)

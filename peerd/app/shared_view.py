@@ -27,9 +27,9 @@ async def share(federation: Federation, look: Callable[[], SharedView]) -> None:
 
 
 class OwnView:
-    """The state of this cluster for operators of others. It is made again when something has changed.
+    """The state of this cluster for operators of other clusters. It is rebuilt after a change.
 
-    With thousands of peers, that takes a part of a second.
+    With thousands of peers, that takes a fraction of a second.
     """
 
     def __init__(self, federation: Federation, problems: Problems) -> None:
@@ -48,7 +48,7 @@ class OwnView:
 
 
 def view_of(rows: Iterable[PeerSnapshot], names: int, problems: int) -> SharedView:
-    """Return what to show. Links that do not work come first."""
+    """Return the view for other clusters. Links that do not work come first."""
     peers = sorted(
         (row for row in rows if row.status.state is not PeerState.SELF),
         key=lambda row: (row.status.state is PeerState.LIVE, row.cluster, row.key),

@@ -1,4 +1,4 @@
-"""Remove what peerd wrote into its cluster (decision D36).
+"""Remove everything that peerd wrote into its cluster (decision D36).
 
 First the Deployment of the control plane is scaled to 0, or it would write everything again. Then generated
 objects are deleted by their label. In objects of others only peerd's part of the status is removed, by
@@ -152,7 +152,7 @@ class Uninstall:
     async def _purge(self) -> None:
         for resource, name in PURGED:
             namespace = self._namespace if resource is SECRET else ""
-            # By name, so that the right to read these objects is enough.
+            # Select by name, so that peerd needs read access to these objects only.
             for tree in await self._list(resource, namespace, fields=f"metadata.name={name}"):
                 if is_generated(tree["metadata"]):
                     await self._delete(resource, tree)

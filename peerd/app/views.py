@@ -134,7 +134,7 @@ class Views:
         return self._snapshot(await stream_views_in_slices(self._registry))
 
     async def _page(self, query: Query) -> Answer:
-        from peerd.observe.page import page  # late: peerd is ready without it
+        from peerd.observe.page import page  # imported late: peerd is ready without it
 
         traffic = await self._traffic()
         async with self._drawing:  # one at a time, since it may take a second
@@ -148,7 +148,7 @@ class Views:
         return None if self._prometheus is None else await self._prometheus.traffic()
 
     async def _traffic_page(self, _query: Query) -> object:
-        from peerd.observe.traffic import traffic_page  # late: rarely used
+        from peerd.observe.traffic import traffic_page  # imported late: rarely used
 
         return traffic_page(await self._traffic())
 
@@ -156,25 +156,25 @@ class Views:
         return await asyncio.to_thread(names_page, self._names, query)
 
     async def _config_dump(self, _query: Query) -> object:
-        from peerd.observe.config_dump import config_dump  # late: rarely used
+        from peerd.observe.config_dump import config_dump  # imported late: rarely used
 
         return await config_dump(self._store)
 
     def _render_metrics(self) -> bytes:
         if self._metrics is None:
-            from peerd.observe.metrics import Metrics  # late: its library takes a tenth of the start
+            from peerd.observe.metrics import Metrics  # imported late: its library takes a tenth of the start
 
             self._metrics = Metrics(self._snapshot)
         return self._metrics.render()
 
 
 def connect_prometheus(config: ServeConfig) -> Callable[[], "Prometheus"] | None:
-    """Return what connects to the Prometheus of the settings; None if there is none."""
+    """Return a function that connects to the configured Prometheus; None if none is configured."""
     if not config.prometheus_url:
         return None
 
     def connect() -> "Prometheus":
-        from peerd.observe.prometheus import Prometheus  # late: peerd is ready without it
+        from peerd.observe.prometheus import Prometheus  # imported late: peerd is ready without it
 
         return Prometheus(
             config.prometheus_url,
@@ -221,7 +221,7 @@ def _certificate(certificate: x509.Certificate, trust_domain: str = "") -> Certi
 
 
 def gateway_namespaces(config: ServeConfig) -> GatewayNamespaces:
-    """Return where Gateways have an effect with these settings."""
+    """Return the namespaces where Gateways have an effect with these settings."""
     settings = derivation_settings(config)
     return GatewayNamespaces(
         run=(config.system_namespace, *config.gateway_namespaces) if config.gateway_image else (),
@@ -231,7 +231,7 @@ def gateway_namespaces(config: ServeConfig) -> GatewayNamespaces:
 
 
 def work_view(registry: ConnectionRegistry, triggers: Mapping[str, int], kube: "Kube | None") -> WorkView:
-    """Return the counts of what peerd did, for metrics."""
+    """Return the counters of peerd's work, for metrics."""
     return WorkView(
         push_sizes=registry.push_sizes,
         push_times=registry.push_times,
@@ -247,7 +247,7 @@ def stream_views(registry: ConnectionRegistry) -> tuple[StreamView, ...]:
 
 
 async def stream_views_in_slices(registry: ConnectionRegistry) -> tuple[StreamView, ...]:
-    """Return the same, and let others run in between: 20,000 streams take a fifth of a second."""
+    """Like `stream_views`, but let other tasks run in between: 20,000 streams take 0.2 s."""
     views: list[StreamView] = []
     for connection in registry:
         views.append(_stream_view(connection))

@@ -53,7 +53,7 @@ class Withholding:
         return bool(self._unsynced())
 
     def __call__(self, type_url: str, name: str) -> bool:
-        """Return whether a client with another version of *name* gets no change of it now."""
+        """Return whether changes of *name* are now withheld from a client that has another version."""
         if type_url != ADDRESS or not self._unsynced():
             return False
         if name.count("/") != 1:  # a workload; a service is called `<namespace>/<hostname>`
@@ -65,7 +65,7 @@ class Withholding:
         return not self._present(name) or self._shared(name)
 
     def definition(self, _type_url: str, name: str) -> object:
-        """Return the definition of a service by the objects of this cluster, without peers."""
+        """Return a service as the objects of this cluster define it, ignoring peers."""
         return self._world.global_services.scoped.values.get(_key(name))
 
     def lingers(self, type_url: str, name: str) -> bool:

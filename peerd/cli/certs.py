@@ -273,11 +273,11 @@ def _ask_mesh(
     signs: bool,
     force: bool,
 ) -> None:
-    """End the command if signing under *root*, or else its removal, would break connections."""
+    """End the command if signing under *root*, or removing *root*, would break connections."""
     if not contexts:
         say("Only these folders are checked. Use --contexts to check the whole mesh.", error=True)
         return
-    # Late: these libraries take half a second to import.
+    # Imported late: these libraries take half a second to import.
     from peerd.observe.rotation import before_removal, before_signing
     from peerd.operate.clusters import open_clusters
     from peerd.operate.roots import obstacles

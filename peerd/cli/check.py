@@ -63,7 +63,7 @@ def check(
     directory: Path | None,
 ) -> None:
     """Check that clusters are linked, and that their links work now."""
-    # Late: these libraries take half a second to import.
+    # Imported late: these libraries take half a second to import.
     from peerd.operate.check import bug_report, report
     from peerd.operate.check.catalogue import DIALS, IDS
     from peerd.operate.check.findings import Level

@@ -47,7 +47,7 @@ def options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _complete(choices: tuple[str, ...]) -> Callable[[click.Context, click.Parameter, str], list[str]]:
-    """Suggest *choices* to the shell. `click.Choice` would check them without naming their origin."""
+    """Suggest *choices* to the shell. Errors of `click.Choice` would not say where a value came from."""
     return lambda _context, _parameter, start: [choice for choice in choices if choice.startswith(start)]
 
 
@@ -86,7 +86,7 @@ def resolve(
 
 def _read_file(path: Path) -> dict[str, str]:
     """Return the text of each key in the configuration file."""
-    # Late: most starts have no file, and YAML costs 20 ms.
+    # Imported late: most starts have no file, and YAML costs 20 ms.
     from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 
     try:

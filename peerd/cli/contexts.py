@@ -85,7 +85,7 @@ def exit_code(command: Callable[[], Coroutine[Any, Any, int]]) -> int:
 
     Without usable credentials the exit code is 2; if a cluster refuses or does not answer, 3.
     """
-    # Late: these libraries take half a second to import.
+    # Imported late: these libraries take half a second to import.
     from peerd.kube.http import CredentialsError
 
     async def guarded() -> int:
@@ -106,7 +106,7 @@ def run_all(
     work: "Callable[[tuple[Cluster, ...], list[int]], Coroutine[Any, Any, None]]",
 ) -> None:
     """Run *work* with all clusters, and exit with the worst of the exit codes that it puts into its list."""
-    from peerd.operate.clusters import open_clusters  # late, as above
+    from peerd.operate.clusters import open_clusters  # imported late, as above
 
     async def command() -> int:
         codes: list[int] = []
@@ -133,7 +133,7 @@ def run_each(
 @contextmanager
 def reported(codes: list[int]) -> Iterator[None]:
     """Print an error of a cluster, and add its exit code to *codes*."""
-    from peerd.kube.base import ApiError, ApiUnreachableError  # late, as above
+    from peerd.kube.base import ApiError, ApiUnreachableError  # imported late, as above
     from peerd.operate.control_plane import PageError
     from peerd.operate.errors import NotDoneError, explain
 
@@ -148,5 +148,5 @@ def reported(codes: list[int]) -> Iterator[None]:
 
 
 def worst(codes: Iterable[int]) -> int:
-    """Return the exit code for several clusters: findings come before a cluster that was not reached."""
+    """Return the exit code for several clusters: findings take priority over an unreachable cluster."""
     return min(filter(None, codes), default=0)

@@ -36,7 +36,7 @@ def dashboard(*, kubeconfig: str, context: str, port: int | None, no_browser: bo
 
 
 async def _show(kubeconfig: str, context: str, port: int | None, *, browser: bool) -> int:
-    from peerd.operate.clusters import open_clusters  # late: it takes half a second
+    from peerd.operate.clusters import open_clusters  # imported late: it takes half a second
     from peerd.operate.dashboard import forward_page
 
     loop, task = asyncio.get_running_loop(), asyncio.current_task()

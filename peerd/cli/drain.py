@@ -33,7 +33,7 @@ def drain(
 
     CLUSTER and PEER are ids of clusters. Where the context has another name than the cluster, give --context.
     """
-    # Late: these libraries take half a second to import.
+    # Imported late: these libraries take half a second to import.
     from peerd.operate.clusters import has_context, open_clusters
     from peerd.operate.drain import gateways_of, set_weight
     from peerd.operate.links import read_sides

@@ -47,7 +47,7 @@ def expose(
     """
     if directory and not generate:
         fail("--dir: is for --generate")
-    from peerd.operate import expose as work  # late: these libraries take half a second to import
+    from peerd.operate import expose as work  # imported late: these libraries take half a second to import
     from peerd.operate.clusters import Cluster
     from peerd.operate.files import File
 

@@ -35,7 +35,7 @@ def install(
     This runs kubectl and helm: with Istio's own charts for its CustomResourceDefinitions, istio-cni and
     ztunnel, and with those of peerd for itself and the east-west gateway.
     """
-    from peerd.operate.install.description import InvalidDescriptionError, read_description  # late: YAML
+    from peerd.operate.install.description import InvalidDescriptionError, read_description  # imported late
     from peerd.operate.install.script import script
 
     try:

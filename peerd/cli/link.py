@@ -77,7 +77,7 @@ def link(
     output = "yaml" if generate else output
     if directory and not output:
         fail("--dir: is for -o yaml and -o values")
-    # Late: these libraries take half a second to import.
+    # Imported late: these libraries take half a second to import.
     from peerd.operate.clusters import Cluster
     from peerd.operate.files import files
     from peerd.operate.link import Wanted, plan_links, wait, write
@@ -101,7 +101,7 @@ def link(
 
 
 def _read_cards(files: Iterable[IO[bytes]]) -> "tuple[Card, ...]":
-    from peerd.operate.card import read_card  # late, as above
+    from peerd.operate.card import read_card  # imported late, as above
 
     cards = []
     for file in files:

@@ -117,7 +117,7 @@ def add(
 
     Run it again after a change of the machine's address or ports.
     """
-    from peerd.operate.machines import work  # late: these libraries take half a second to import
+    from peerd.operate.machines import work  # imported late: these libraries take half a second to import
     from peerd.operate.machines.objects import Machine, Port
 
     if ":" in address:
@@ -149,7 +149,7 @@ def renew(
 
     Machines renew their tokens themselves. This is for one that was off for more than a day.
     """
-    from peerd.operate.machines import work  # late, as above
+    from peerd.operate.machines import work  # imported late, as above
 
     namespace, _, name = machine.partition("/")
 
@@ -166,7 +166,7 @@ def renew(
 @contexts_option
 def remove(*, machine: str, kubeconfig: str, contexts: tuple[str, ...]) -> None:
     """Remove a machine from the mesh. Stop its ztunnel first."""
-    from peerd.operate.machines import work  # late, as above
+    from peerd.operate.machines import work  # imported late, as above
 
     namespace, _, name = machine.partition("/")
     _run(kubeconfig, contexts, lambda cluster: work.remove(cluster, namespace, name, say))
@@ -177,7 +177,7 @@ def remove(*, machine: str, kubeconfig: str, contexts: tuple[str, ...]) -> None:
 @contexts_option
 def list_machines(*, kubeconfig: str, contexts: tuple[str, ...]) -> None:
     """List machines, and whether they are connected."""
-    from peerd.operate.machines import work  # late, as above
+    from peerd.operate.machines import work  # imported late, as above
 
     async def one(cluster: "Cluster") -> None:
         say_table(await work.table(cluster))

@@ -28,7 +28,7 @@ def wait_option(what: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
 
 
 def yaml_text(trees: Iterable[Mapping[str, Any]]) -> str:
-    from peerd.model.documents import write_yaml  # late: most commands print none
+    from peerd.model.documents import write_yaml  # imported late: most commands print none
 
     return write_yaml(trees)
 

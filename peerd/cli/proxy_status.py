@@ -58,7 +58,7 @@ def proxy_status(
 
     Those that are not come first.
     """
-    # Late: these libraries take half a second to import.
+    # Imported late: these libraries take half a second to import.
     from peerd.operate import proxy_status as read
     from peerd.operate.clusters import Cluster
 

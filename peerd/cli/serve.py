@@ -33,7 +33,7 @@ def serve(config_file: Path | None, **flags: str | None) -> None:
         config = resolve(flags, os.environ, config_file)
     except ConfigError as error:
         fail(str(error))
-    # Late, so that `--help` and errors in flags appear at once.
+    # Imported late, so that `--help` and errors in flags appear at once.
     with _quick_imports():
         from peerd.cli import logging
     from peerd.app.run import run

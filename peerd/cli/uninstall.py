@@ -46,7 +46,7 @@ def uninstall(
     *, kubeconfig: str, context: str, system_namespace: str, deployment: str, purge: bool, patience: float
 ) -> None:
     """Remove what peerd wrote into a cluster."""
-    # Late: these libraries take half a second to import.
+    # Imported late: these libraries take half a second to import.
     from peerd.app.uninstall import StillRunningError, Uninstall
     from peerd.kube.base import ApiError, ApiUnreachableError
     from peerd.kube.client import KubeClient

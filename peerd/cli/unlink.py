@@ -53,7 +53,7 @@ def unlink(
     contexts, pairs = choose_pairs(contexts, source, target, other=gone, option="--cluster")
     if directory and not generate:
         fail("--dir: is for --generate")
-    # Late: these libraries take half a second to import.
+    # Imported late: these libraries take half a second to import.
     from peerd.operate.clusters import Cluster
     from peerd.operate.files import deletions
     from peerd.operate.links import read_sides

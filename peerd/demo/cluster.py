@@ -73,7 +73,7 @@ class Cluster:
         )
 
     def operator_token(self) -> str:
-        """Return a token that may read debug views: the system namespace's default account's."""
+        """Return a token for debug views. It belongs to the default account of the system namespace."""
         return self.account_token("default")
 
     def account_token(self, account: str) -> str:
@@ -111,7 +111,7 @@ class Cluster:
                     stdin=subprocess.DEVNULL,
                     stdout=log,
                     stderr=log,
-                    start_new_session=True,  # the demo handles Ctrl-C, and with --keep this runs on
+                    start_new_session=True,  # the demo handles Ctrl-C; --keep leaves the process running
                 )
             except OSError as error:
                 raise DemoError(f"{self.name}: cannot start {self._command[0]}: {error.strerror}") from error

@@ -52,7 +52,7 @@ class Pipe(Protocol):
     """A connection that carries bytes both ways."""
 
     async def read(self) -> bytes:
-        """Return what has arrived, at least one byte; empty after the far end has closed."""
+        """Return the received data, at least one byte; empty after the far end has closed."""
 
     async def write(self, data: bytes) -> None:
         """Send."""

@@ -63,7 +63,7 @@ class Traffic:
         return ""
 
     def addresses(self, name: str) -> Mapping[str, str]:
-        """Return the beginning of Pods' addresses in the manifests, and what replaces it."""
+        """Return the prefix of Pod addresses in the manifests, and its replacement."""
         return {} if self.missing else {_SERVICES[name][2]: f"{self._blocks[name]}.1"}
 
     async def start(self, clusters: Mapping[str, Cluster], root: Path, patience: float) -> None:

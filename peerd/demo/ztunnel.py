@@ -173,7 +173,7 @@ class Ztunnel:
         ]
 
     def remote(self, service: str) -> list[Workload]:
-        """Return those of another cluster: without an address, reached through a network gateway."""
+        """Return the endpoints in another cluster: without an address, reached through a network gateway."""
         return [
             workload
             for workload in self.endpoints(service)

@@ -138,7 +138,7 @@ class GatewayController:
             self._tell(key, facts)
         if unclear:
             return  # an earlier process may have made objects for this faulty Gateway: keep them
-        # Delete what an earlier process made for Gateways that are gone.
+        # Delete the objects that an earlier process made for Gateways that are gone.
         for ref in self._writer.unrequested():
             if ref.resource in RESOURCES and ref.namespace == namespace and not ref.subresource:
                 self._writer.ensure(ref, None, order=RESOURCES.index(ref.resource))

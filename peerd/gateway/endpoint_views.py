@@ -60,7 +60,7 @@ class GatewayViews:
     def __init__(self, places: GatewayPlaces) -> None:
         self._places = places
         self._endpoints: dict[str, GatewayEndpoints] = {}
-        # Streams hold their views. The view of a place without gateways is forgotten.
+        # Streams keep their views alive. The view of a place without gateways is freed.
         self._views: WeakValueDictionary[GatewayLocation, _View] = WeakValueDictionary()
 
     def __len__(self) -> int:

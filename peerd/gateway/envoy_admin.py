@@ -20,7 +20,7 @@ async def ask(directory: Path, method: str, path: str) -> str:
 
     Raises AdminError: there is no answer within seconds, or its status is not 200.
     """
-    import aiohttp  # late: only the end of a gateway needs it
+    import aiohttp  # imported late: only the shutdown of a gateway needs it
     from yarl import URL
 
     address = URL(f"http://envoy{path}", encoded=True)

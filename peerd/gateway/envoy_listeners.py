@@ -46,7 +46,7 @@ _NETWORK = "extensions.filters.network"
 _RETRY = "extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate"
 _RETRY_PRIORITY = "extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig"
 
-# The same words as ztunnel's log, if it has them.
+# Uses the same field names as ztunnel's log where possible.
 _TUNNEL_LOG: Mapping[str, str] = {
     "time": "%START_TIME%",
     "message": "connection complete",
@@ -100,7 +100,7 @@ _SIDECARS_LOG = {
     "route": "sidecar",
 }
 _ISTIO_MTLS = ("istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1", "istio-h2")
-"""The protocols (ALPN) of which callers offer at least one in Istio's mutual TLS."""
+"""In Istio's mutual TLS, a caller offers at least one of these protocols (ALPN)."""
 
 
 def encode_listener(listener: GatewayListener) -> Resource:
@@ -259,7 +259,7 @@ def _hbone_chain() -> pb.FilterChain:
 
 
 def _serials_header() -> pb.TypedExtensionConfig:
-    """Set the header for revoked certificates, whatever the caller sent under this name."""
+    """Set the header for revoked certificates, replacing any value that the caller sent."""
     value = pb.HeaderValue(key=_SERIALS, value=",%DOWNSTREAM_PEER_CHAIN_SERIALS%,")
     append = pb.HeaderValueOption(header=value, append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD)
     mutations = pb.HeaderMutations(mutations=[pb.HeaderMutations.HeaderMutation(append=append)])
@@ -293,7 +293,7 @@ def _sidecar_chain() -> pb.FilterChain:
     )
     proxy = pb.TcpProxy(
         stat_prefix="sidecars",
-        cluster=SIDECAR_CLUSTERS,  # the filter before chooses another one
+        cluster=SIDECAR_CLUSTERS,  # the previous filter chooses the real cluster
         access_log=[_log(_SIDECARS_LOG)],
         max_connect_attempts=UInt32Value(value=4),
         idle_timeout=_seconds(limits.GATEWAY_IDLE_TUNNEL_S),

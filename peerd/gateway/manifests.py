@@ -179,7 +179,7 @@ def _check(gateway: Gateway) -> None:
 def _furnished(gateway: Gateway, tree: dict[str, Any]) -> dict[str, Any]:
     """Add the labels and annotations of `spec.infrastructure` to *tree*.
 
-    If both have one, our own label is used, but the user's annotation.
+    In a conflict, our value wins for a label, and the user's value wins for an annotation.
     """
     wanted = gateway.spec.infrastructure
     if not wanted.labels and not wanted.annotations:
@@ -337,7 +337,7 @@ def _deployment(
     }
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
     deployment = {"selector": {"matchLabels": selector}, "strategy": strategy, "template": template}
-    # The autoscaler decides the number; the writer does not change that of a running one (writer_entry.py).
+    # The autoscaler sets the replicas; the writer keeps a running Deployment's number (managed_object.py).
     return {"spec": deployment if scaled else {"replicas": _REPLICAS, **deployment}}
 
 

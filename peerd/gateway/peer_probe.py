@@ -142,7 +142,7 @@ class GatewayProbes:
             self._changed(key)
 
     def facts(self, key: ObjectKey) -> PathFacts:
-        """Return what is known about the gateways behind an istio-remote Gateway."""
+        """Return the known state of the gateways behind an istio-remote Gateway."""
         states = [each for each in self._states_of(key) if not each.gateway.spare]
         if not states:
             return PathFacts(

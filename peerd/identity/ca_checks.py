@@ -1,4 +1,4 @@
-"""What the verifiers of a mesh require of the CAs above a certificate.
+"""The requirements of a mesh's TLS verifiers for the CAs above a certificate.
 
 ztunnel verifies with rustls, peerd with OpenSSL, and Envoy with BoringSSL. These checks find a CA that one of
 them refuses, before workloads get certificates from it. Each function returns the fault, or an empty text.
@@ -123,7 +123,7 @@ DAY = 86_400.0
 
 
 def ends_soon(left: float, lifetime: float) -> bool:
-    """Whether to warn, *left* seconds before the end: in the last 30 days, or in the last fifth of its life.
+    """Whether to warn, *left* seconds before expiry: in the last 30 days, or in the last fifth of its life.
 
     Some tools issue CAs for a few days only, and renew them in time.
     """
@@ -131,5 +131,5 @@ def ends_soon(left: float, lifetime: float) -> bool:
 
 
 def ends_very_soon(left: float, lifetime: float) -> bool:
-    """Whether it is urgent: in the last 7 days, or in the last tenth of its life."""
+    """Whether a certificate's expiry is urgent: in the last 7 days, or in the last tenth of its life."""
     return left < min(7 * DAY, lifetime / 10)

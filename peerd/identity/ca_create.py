@@ -27,7 +27,7 @@ class AlreadyThereError(Exception):
 
 
 def make_root(organization: str, now: float, *, days: int = ROOT_DAYS, use_rsa: bool = False) -> Issuer:
-    """Make a root that signs itself. Its key belongs offline. *now* is in Unix seconds."""
+    """Make a root that signs itself. Its key should be kept offline. *now* is in Unix seconds."""
     key = pem.new_key(use_rsa=use_rsa)
     certificate = x509_builder.sign_ca(
         # During a rotation there are two roots. They need different names, by which verifiers find an issuer.

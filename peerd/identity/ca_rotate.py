@@ -56,7 +56,7 @@ def remove_root(directory: Path, certificate: x509.Certificate, now: float) -> N
 
 
 def is_renewed(bundle: CaBundle, root: x509.Certificate) -> bool:
-    """Whether *bundle* has another certificate with *root*'s name and key. Then this one is not needed."""
+    """Whether *bundle* has another certificate with *root*'s name and key. Then *root* is not needed."""
     return any(
         (each.subject, pem.spki(each)) == (root.subject, pem.spki(root))
         for each in bundle.roots

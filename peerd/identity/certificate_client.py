@@ -39,7 +39,7 @@ class Identity:
 
 
 class Applicant(Record, frozen=True):
-    """Who asks a CA for a certificate, and where the CA is."""
+    """The requester of a certificate, and the address of its CA."""
 
     identity: SpiffeId
     ca: str

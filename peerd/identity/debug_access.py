@@ -1,8 +1,8 @@
 """Who may see `/` and `/debug` of `--http-addr` (decision D42): operators by token, and this machine or Pod.
 
 A browser has no token, so requests over loopback need none. That is how port-forwards work. But a browser
-also runs pages of strangers: their requests come from loopback, too, and are refused by what the browser says
-about them.
+also runs untrusted pages: their requests come from loopback, too, and are refused based on the browser's
+headers.
 """
 
 import re
@@ -80,7 +80,7 @@ def is_loopback(host: str) -> bool:
 
 
 def refuse_strangers(headers: Mapping[str, str]) -> Refusal | None:
-    """Refuse a request from loopback that a stranger's page has made in the user's browser.
+    """Refuse a request from loopback that an untrusted page has made in the user's browser.
 
     Such a page can give our address to its own host name (DNS rebinding), and so read the answer. `Host` then
     has that name.

@@ -1,4 +1,4 @@
-"""The programs that got certificates from this replica, to find those from before a rotation."""
+"""The programs that got certificates from this replica, to find certificates from before a rotation."""
 
 import asyncio
 
@@ -38,7 +38,7 @@ class Holders:
     """
 
     def __init__(self) -> None:
-        # When each was issued and expires, by holder (its name, and whether that is a Pod's) and identity.
+        # Issue and expiry times, by holder (its name, and whether it is a Pod) and identity.
         self._ends: dict[tuple[str, bool], dict[int, tuple[float, float]]] = {}
         self._count = 0
         self.longest = Longest()
@@ -66,7 +66,7 @@ class Holders:
         held[key] = now, now + seconds
 
     def extend(self, longest: Longest) -> None:
-        """Add another note. One that had expired when the later one was made no longer matters."""
+        """Merge in *longest*. Ignore the earlier record if it had expired when the later one was made."""
         earlier, later = sorted((self.longest, longest), key=lambda each: each.until)
         began = later.until - later.seconds - _HOUR
         seconds = max(earlier.seconds, later.seconds) if earlier.until > began else later.seconds
@@ -79,7 +79,7 @@ class Holders:
         return float(self.longest.seconds if self.longest.until > now else MAX_TTL_FOR_OTHERS)
 
     def older(self, than: float, now: float) -> tuple[Outdated, ...]:
-        """Return who has valid certificates that are older *than* a moment, those with most first."""
+        """Return the holders of valid certificates older *than* a time, sorted by count, highest first."""
         outdated = []
         for (holder, is_pod), held in self._ends.items():
             ends = [end for issued, end in held.values() if issued < than and end > now]

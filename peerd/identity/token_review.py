@@ -76,7 +76,7 @@ class TokenReviewVerifier:
         self._turns = FairQueue(limits.TOKEN_REVIEWS_AT_ONCE.value)
 
     async def verify(self, token: str) -> VerifiedToken:
-        """Return what *token* proves. Raises TokenRefusedError with the reason."""
+        """Return the account that *token* proves. Raises TokenRefusedError with the reason."""
         check_size(token)
         digest = sha256(token.encode()).digest()  # the token itself is not stored
         kept = self._good.get(digest) or self._bad.get(digest)
@@ -87,7 +87,7 @@ class TokenReviewVerifier:
         return kept.account
 
     async def _once(self, digest: bytes, token: str) -> _Kept:
-        """Review a token once for all who wait for the result."""
+        """Review a token once for all callers that wait for the result."""
         asking = self._asking.get(digest)
         if asking is None:
             asking = asyncio.ensure_future(self._ask(token))

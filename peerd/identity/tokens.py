@@ -43,7 +43,7 @@ class _Claims(Record, frozen=True):
 
 
 SHOWN_BY: ContextVar[str] = ContextVar("shown_by", default="")
-"""The host that sent the token under review. Tokens of one host wait behind each other."""
+"""The host that sent the token under review. Tokens of one host wait in one queue."""
 
 
 class TokenRefusedError(Exception):
@@ -76,7 +76,7 @@ class TokenVerifier(Protocol):
     """Verifies tokens: here with a key set, in a cluster by TokenReview."""
 
     async def verify(self, token: str) -> VerifiedToken:
-        """Return what *token* proves. Raises TokenRefusedError with the reason."""
+        """Return the account that *token* proves. Raises TokenRefusedError with the reason."""
 
 
 class JwksVerifier:
@@ -95,17 +95,17 @@ class JwksVerifier:
         self._clock = clock
         self._state: tuple[int, int] | None = None
         self._keys: Keys = {}
-        # Results for good tokens, with their end, by digest. A ztunnel sends the same token again and again.
+        # Results for good tokens, with their expiry, by digest. A ztunnel sends the same token repeatedly.
         self._good: OrderedDict[bytes, tuple[VerifiedToken, float]] = OrderedDict()
         self._refresh()
         if not self._keys:
             raise TokenRefusedError(self.problem)
 
     problem = ""
-    """What is wrong with the file now; empty if nothing is. The last good keys stay in use."""
+    """The current problem of the file, or empty. The last good keys stay in use."""
 
     async def verify(self, token: str) -> VerifiedToken:
-        """Return what *token* proves. Raises TokenRefusedError with the reason."""
+        """Return the account that *token* proves. Raises TokenRefusedError with the reason."""
         check_size(token)
         self._refresh()
         now, digest = self._clock.time(), sha256(token.encode()).digest()

@@ -1,4 +1,4 @@
-"""What a cluster announces about its roots: which it trusts, since when, and under which it signs (D52)."""
+"""A cluster's announced roots: which it trusts, since when, and under which root it signs (D52)."""
 
 from collections.abc import Iterable, Mapping
 
@@ -25,10 +25,10 @@ def trusted_roots(
 
 
 class TrustHistory:
-    """Remembers since when the roots and the issuer are as they are.
+    """Remembers when the roots and the issuer last changed.
 
     A workload gets the roots together with its certificate. So it may lack a new root, and show a certificate
-    of the old issuer, until that certificate expires. For what was there before this process, that is the
+    of the old issuer, until that certificate expires. For state older than this process, the time is the
     last change of the CA's files: earlier changes are not known.
     """
 
@@ -54,7 +54,7 @@ class TrustHistory:
             roots: those that it trusts, each with its trust domain; our own domain comes first.
             changed: when the files of the CA last changed; 0: unknown.
             now: the present, like all times in Unix seconds.
-            lifetime: so many seconds, at most, workloads use a certificate.
+            lifetime: the longest time that workloads use a certificate, in seconds.
             behind: whether ConfigMaps in the cluster still have other roots.
         """
         by_key = {(domain, public_key_sha256(root)): root for domain, root in roots}

@@ -112,7 +112,7 @@ class KubeClient:
         )
 
     async def delete(self, resource: Resource, namespace: str, name: str, *, uid: str = "") -> bool:
-        """Delete an object, with *uid* only that very one; return False if it did not exist."""
+        """Delete an object (with *uid*, only if its uid matches); return False if it did not exist."""
         body = msgspec.json.encode({"preconditions": {"uid": uid}}) if uid else b""
         response = await self._transport.request(
             "DELETE", resource.path(namespace, name), body=body, timeout=_WRITE_SECONDS

@@ -1,4 +1,4 @@
-"""Whether an API server still holds the same cluster: it does while the system Namespace keeps its uid."""
+"""Checks that an API server still serves the same cluster, by the uid of the system Namespace."""
 
 import asyncio
 

@@ -34,7 +34,7 @@ def drift(
 
 
 def removal_patch(live: Tree, desired: Tree) -> dict[str, Any]:
-    """Return a merge patch that removes what only *live* has, except in shared parts.
+    """Return a merge patch that removes fields that only *live* has, except in shared parts.
 
     It also removes peerd's own annotations that are no longer desired, because peerd reads them back.
     """

@@ -19,7 +19,7 @@ from peerd.kube.base import FORBIDDEN, UNAUTHORIZED, ApiError, ApiUnreachableErr
 from peerd.kube.pod_events import PROTOBUF, read_status
 from peerd.limits import API_ANSWER_BYTES, API_LINE_BYTES, hit
 
-_RELOAD_SECONDS = 1.0  # credentials that were read less long ago are not read again
+_RELOAD_SECONDS = 1.0  # the shortest time between two reads of the credentials
 _CONNECT_SECONDS = 10.0
 _BUFFER_BYTES = 64 << 10  # the library's 2 MiB do not fit into the processor's cache
 _PODS = "/api/v1/pods"
@@ -64,7 +64,7 @@ class _LateModule(ModuleType):
 
 
 def _import_loaders() -> tuple[Any, Any, Any]:
-    """Import only what reads credentials from kubernetes_asyncio.
+    """Import only the credential loaders of kubernetes_asyncio.
 
     The library's packages import 850 generated modules: that takes half a second and 40 MB. So empty packages
     take their places meanwhile. Whoever imports the library later gets all of it. It also imports urllib3 for
@@ -237,7 +237,7 @@ def _check(kubeconfig: str) -> None:
 
 
 def _session_inputs(configuration: Configuration) -> tuple[object, ...]:
-    """Return what a session depends on. If one of these changes, it needs new connections."""
+    """Return the settings of a session. If one of them changes, the session needs new connections."""
     files = (configuration.ssl_ca_cert, configuration.cert_file, configuration.key_file)
     return (
         configuration.host,
@@ -344,7 +344,7 @@ def _abort(response: aiohttp.ClientResponse) -> None:
 
 
 async def _lines(pieces: AsyncIterator[bytes], path: str) -> AsyncIterator[list[bytes]]:
-    """Split a stream into lines, and yield those of each piece; the last one may lack its line end."""
+    """Split a stream into lines, and yield the lines of each chunk; the last line may lack its line end."""
     begun: list[bytes] = []  # pieces of an unfinished line
     size = 0
     async for piece in pieces:

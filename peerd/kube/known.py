@@ -8,7 +8,7 @@ from peerd.model.kube.meta import ObjectKey
 
 
 class News(Enum):
-    """What an event or an item of a list means."""
+    """The meaning of an event or of a list item."""
 
     CHANGED = auto()  # the object is new, changed or deleted
     KNOWN = auto()  # this version, or a later one, is known
@@ -23,7 +23,7 @@ class KnownObjects:
     decide, the result is `OUT_OF_ORDER`, and only a new list helps.
 
     A list is right whatever its versions say: a cluster restored from a backup has lower ones. During a list,
-    `add_listed` records what it holds; `missing` is the rest.
+    `add_listed` records its objects; `missing` is the rest.
 
     *events* counts objects that were added (`add`), changed (`update`) and deleted (`delete`).
     """
@@ -33,7 +33,7 @@ class KnownObjects:
         self._numbers: dict[ObjectKey, int] = {}
         self._listed: set[ObjectKey] | None = None  # None: no list is being read
         self.version = ""
-        """Where a watch continues; empty if a list must come first."""
+        """The version from which a watch continues; empty if a list must come first."""
 
     def __len__(self) -> int:
         return len(self._numbers)
@@ -123,6 +123,6 @@ _UID_MASK = (1 << _UID_BITS) - 1
 def _number(head: ObjectVersion) -> int:
     """Return one integer, to save memory: the version in the high bits, a hash of the uid in the low ones."""
     version = version_number(head.version)
-    # A version that is not a number cannot be ordered, but its hash still tells two states apart.
+    # A version that is not a number cannot be ordered, but its hash still distinguishes two states.
     state = hash(head.uid) if version else hash((head.uid, head.version))
     return version << _UID_BITS | state & _UID_MASK

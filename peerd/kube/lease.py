@@ -25,7 +25,7 @@ from peerd.model.generated import FIELD_MANAGER
 log = structlog.get_logger("peerd.lease")
 
 DURATION = 9.0  # seconds that other replicas wait after a renewal
-MARGIN = 2.0  # seconds before that time is over at which the holder stops
+MARGIN = 2.0  # the holder stops writing this many seconds before DURATION ends
 RENEW = 3.0  # seconds between two attempts to renew or to take the Lease
 _ABANDONED_SECONDS = 600.0
 _CHECK_SECONDS = 0.5  # between two checks of a permit while a request is under way
@@ -104,8 +104,8 @@ class Lease:
         self._random = source
         self._changed = changed
         self._until = 0.0  # monotonic: when this replica stops writing
-        self._writes = False  # as `changed` received it
-        self._problem = ""  # as it was logged
+        self._writes = False  # the last value passed to `changed`
+        self._problem = ""  # the last logged problem
         self._seen: tuple[str, str] | None = None  # holder and version of the Lease when it was last read
         self._seen_at = 0.0  # monotonic: when that version was first read
         self._seen_duration = 0.0  # how long the holder may rely on it from then on

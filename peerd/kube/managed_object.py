@@ -2,10 +2,10 @@
 
 Each method takes one thing that happened. Most return the `Step` that the writer must take next:
 
-    request   a part of peerd requests a state      WRITE; DONE if it is so; FORGET if it is absent and should
-    be observe   a watch reports the object            WRITE if it differs; DONE; CHECK_LATER if the report
-    may be
-                                                    older than the last write
+    request   a part of peerd requests a state      WRITE; DONE if the object has that state;
+                                                    FORGET if it is absent and should be absent
+    observe   a watch reports the object            WRITE if it differs; DONE; CHECK_LATER if the report
+                                                    may be older than the last write
     check     `check_at` came without a new report  WRITE; DONE
     read      the writer read it before a write     DONE if no write is needed
     written   the API server accepted a write       DONE, unless a different state was requested meanwhile
@@ -25,7 +25,7 @@ from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE
 from peerd.model.record import Record
 
 _ECHO_SECONDS = 30.0  # how long a watch may take to report a write of peerd
-_BLIND_ECHO_SECONDS = 5.0  # the same if the watch sends no versions: a late event then looks like an edit
+_BLIND_ECHO_SECONDS = 5.0  # the same for a watch without versions, where a late event looks like an edit
 _FIRST_REPLICAS = 2  # of a new Deployment, until its autoscaler sets the number
 
 encode = msgspec.json.Encoder(order="deterministic").encode
@@ -33,13 +33,13 @@ encode = msgspec.json.Encoder(order="deterministic").encode
 
 
 class Step(Enum):
-    """What the writer must do next with an object."""
+    """The writer's next action for an object."""
 
     NOTHING = auto()
     WRITE = auto()  # queue a write
     DONE = auto()  # the object is as requested: drop a queued write
     CHECK_LATER = auto()  # call `check` at `check_at`
-    FORGET = auto()  # it neither exists nor is to exist
+    FORGET = auto()  # the object does not exist and is not wanted
 
 
 class _LastWrite(Record, frozen=True):
@@ -52,7 +52,7 @@ class _LastWrite(Record, frozen=True):
 
 
 class _ServerForm(Record, frozen=True):
-    """What the API server makes of a manifest, if that differs: it may normalise values and add fields."""
+    """A manifest as stored, if different: the server may normalise values and add fields."""
 
     manifest: bytes = b""
     fields: bytes = b""  # the fields of the manifest, as the server has them
@@ -75,13 +75,13 @@ class ManagedObject:
         self.order = 0  # lower ones are written first and deleted last
         self.exact = True  # remove fields that others add
         self.live: LiveObject | None = None
-        self.is_read = False  # `live` is what the API server has; if not, read it before a write
+        self.is_read = False  # `live` is up to date; if not, read the object before a write
         self._synced: bytes | None = None  # the manifest that `live` matches
         self._last_write: _LastWrite | None = None
         self._server_form = _ServerForm()
         self.edits: tuple[str, ...] = ()  # fields that someone else changed, to be reported after the write
         self.failures = 0  # failed writes in a row
-        self.problem = ""  # the reported reason of the last one
+        self.problem = ""  # the reported reason of the last failure
 
     # -- what happened -----------------------------------------------------------------------------------
 

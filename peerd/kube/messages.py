@@ -1,4 +1,4 @@
-"""Decode what lists and watches of an API server send, as far as following objects needs it."""
+"""Decode the lists and watch events of an API server: only the fields needed to follow objects."""
 
 import msgspec
 

@@ -1,4 +1,4 @@
-"""What the writer reports about objects: edits that it reverted, failures, and changed conditions."""
+"""The writer's reports about objects: edits that it reverted, failures, and changed conditions."""
 
 from collections.abc import Callable, Mapping
 from enum import StrEnum
@@ -17,7 +17,7 @@ log = structlog.get_logger("peerd.writer")
 
 _MAY_PASS = frozenset({408, CONFLICT, TOO_MANY_REQUESTS})
 """Statuses under 500 with which a later attempt may succeed."""
-_REPORTED_AFTER = 4  # failures in a row, about five seconds, before a failure that may pass is reported
+_REPORTED_AFTER = 4  # failures in a row, about five seconds, before a temporary failure is reported
 
 
 class NoticeKind(StrEnum):
@@ -63,7 +63,7 @@ class Notices:
     def failed(
         self, item: ManagedObject, error: ApiError | ApiUnreachableError | TimeoutError, wait: float
     ) -> None:
-        """Report a failed write if it does not pass by itself; it is tried again in *wait* seconds.
+        """Report a failed write if the failure persists; it is tried again in *wait* seconds.
 
         A missing right is a problem of the cluster and not of each object: see peerd/kube/rights.py.
         """
@@ -82,7 +82,7 @@ class Notices:
             )
 
     def problems(self, items: Mapping[Ref, ManagedObject]) -> tuple[Notice, ...]:
-        """Return what prevents writes of *items* now."""
+        """Return the problems that prevent writes of *items* now."""
         self._reported = {ref for ref in self._reported if ref in items and items[ref].problem}
         refs = sorted(self._reported, key=lambda ref: ref.sort_key)
         return tuple(Notice(NoticeKind.REFUSED, ref, items[ref].problem) for ref in refs)

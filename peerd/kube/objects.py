@@ -33,8 +33,8 @@ class Ref(Record, frozen=True):
 class LiveObject(Record, frozen=True):
     """An object as the API server has it. `tree` is its decoded JSON, or the part that peerd writes.
 
-    `resource_version` is empty if the watch does not keep it. The writer then cannot tell an edit from a late
-    event, and reverts an edit only 5 s after its own write.
+    `resource_version` is empty if the watch does not keep it. The writer then cannot distinguish an edit from
+    a late event, and reverts an edit only 5 s after its own write.
     """
 
     uid: str

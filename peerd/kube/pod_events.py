@@ -30,7 +30,7 @@ def read_pod_event(message: bytes) -> Event:
     """Decode one event, with its Pod as `object`; raises MalformedResponseError."""
     try:
         if message.startswith(_ADDED) and (start := message.find(_MAGIC, 0, _LONGEST_HEAD)) > 0:
-            # A list has nothing else. To decode the outer message, too, would copy the Pod three times more.
+            # A list has only ADDED events. Decoding the outer message would copy the Pod three more times.
             pod = pb.PodEnvelope.FromString(message[start + len(_MAGIC) :]).raw
             return _event("ADDED", pod)
         event = pb.WatchEvent.FromString(message)
@@ -127,7 +127,7 @@ def _ports(ports: tuple[bytes, ...]) -> tuple[core.ContainerPort, ...]:
 
 
 def _type_and_status(condition: bytes) -> bytes:
-    """Cut off the times, which follow and change often. Return a long text whole."""
+    """Cut off the times after type and status, which change often. Return a long condition unchanged."""
     end = 4 + condition[1]
     is_short = condition[1] < 128 and condition[end - 1] < 128  # so that each length has one byte
     return condition[: end + condition[end - 1]] if is_short else condition

@@ -89,7 +89,7 @@ class Target(Record, frozen=True):
 
 
 class Handler(Protocol):
-    """Receives what a reflector finds. Calls must not block."""
+    """Receives the changes that a reflector finds. Calls must not block."""
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
         """Receive a changed object: *raw* is its JSON, or with *event* a watch line that contains it."""
@@ -114,10 +114,10 @@ class Reflector:
         transport: the API server.
         target: what to follow.
         handler: receives the changes.
-        cluster_uid: tells whether a list comes from the same cluster; all reflectors of a cluster share it.
+        cluster_uid: shows whether a list comes from the same cluster; all reflectors of a cluster share it.
         random: spreads timeouts and retries.
         events: counts what changed (`peerd.kube.known.KnownObjects`).
-        pods: receives the new and changed Pods that arrive as protobuf. Whoever follows Pods gives it.
+        pods: receives the new and changed Pods that arrive as protobuf. Required to follow Pods.
     """
 
     def __init__(
@@ -144,7 +144,7 @@ class Reflector:
         self._in_pages = True  # False: the last paged list expired, so read the next one in one piece
         self._uid = ""  # of the cluster that `_known` comes from
         self._just_listed = False  # no watch has continued since the last list
-        self._problem = ""  # the last one that the handler received
+        self._problem = ""  # the last problem that the handler received
         self.has_kind = False
         """Whether the server had the kind when it was last listed."""
 
@@ -254,7 +254,7 @@ class Reflector:
                 return
 
     async def _end_list(self, version: str, uid: str) -> None:
-        """Delete what a complete list lacks, if it comes from the same cluster."""
+        """Delete the objects missing from a complete list, if the list comes from the same cluster."""
         missing = self._known.missing
         if missing:
             now = await self._cluster_uid.read()
@@ -382,7 +382,7 @@ class Reflector:
                             rescheduled = loop.time()
                             silence.reschedule(rescheduled + patience)
                         if loop.time() >= slice_end:
-                            await asyncio.sleep(0)  # lines that wait are read without a pause
+                            await asyncio.sleep(0)  # reading buffered lines never yields to other tasks
                             slice_end = self._slice_end()
         except TimeoutError:
             if not listing:

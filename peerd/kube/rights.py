@@ -17,7 +17,7 @@ _CREATED = 201
 _UNPROCESSABLE = 422
 # Refusals that come after the check of rights.
 _ALLOWED = frozenset({NOT_FOUND, CONFLICT, EXPIRED, _UNPROCESSABLE})
-_FORGET_SECONDS = 900.0  # a refusal that does not recur in this time: the request is no longer made
+_FORGET_SECONDS = 900.0  # after this time without a refusal, assume that the request is no longer made
 _REFUSAL = re.compile(
     r'cannot (\w+) resource "([^"]+)" in API group "([^"]*)"(?: in the namespace "([^"]+)")?'
 )

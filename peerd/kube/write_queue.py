@@ -16,7 +16,7 @@ _LANE_WRITES = {False: 32, True: 8}
 
 
 class WriteQueue:
-    """Holds an object once, and releases it only when its previous write is over. Times are monotonic.
+    """Queues each object once, and returns it only after its previous write ends. Times are monotonic.
 
     A webhook may take 30 s for every object of one kind. So each kind has its own lane, and another one for
     retries: neither delays the others.

@@ -49,10 +49,10 @@ class Writer:
         client: the API server.
         clock: monotonic time limits writes, wall time dates conditions.
         source: draws the jitter of retries.
-        permit: tells how long writes are allowed; call `wake` when that begins.
+        permit: returns how long writes are allowed; call `wake` when that begins.
         notify: receives notices, at most one per change.
         transitioned: receives changed conditions after they were written.
-        owns: tells whether only peerd writes conditions of a type; the writer removes those that are not
+        owns: returns whether only peerd writes conditions of a type; the writer removes those that are not
             requested.
     """
 
@@ -85,7 +85,7 @@ class Writer:
     def ensure(
         self, ref: Ref, manifest: Mapping[str, Any] | None, *, order: int = 0, exact: bool = True
     ) -> None:
-        """Request that *ref* is as *manifest*, or with None that it does not exist.
+        """Request that *ref* matches *manifest*, or with None that it does not exist.
 
         `manifest` is an object's JSON: `metadata` with name and namespace, for generated objects also their
         common label (decision D36), and the fields that peerd owns. The writer adds `apiVersion`, `kind` and
@@ -123,7 +123,7 @@ class Writer:
         return None if item is None else item.live
 
     def problems(self) -> tuple[Notice, ...]:
-        """Return what the API server refuses now, and which names are taken."""
+        """Return the writes that the API server refuses now, and the names that are taken."""
         return self._notices.problems(self._items)
 
     @property
@@ -163,7 +163,7 @@ class Writer:
         await keep_working(self.work, self._queue.wake)
 
     async def work(self) -> float | None:
-        """Write what is due and allowed; return the seconds until more is due, None for never."""
+        """Do the due and allowed writes; return the seconds until more is due, None for never."""
         writes: set[asyncio.Task[None]] = set()
         try:
             while True:

@@ -1,4 +1,4 @@
-"""What to do first about the problems on the page. docs/checks.md says more."""
+"""The first steps to fix the problems on the page. docs/checks.md says more."""
 
 from typing import NamedTuple
 
@@ -6,7 +6,7 @@ PAGE = "docs/checks.md"
 
 
 class Advice(NamedTuple):
-    """What to do; what is between backticks is a command, a name or a field. `section` is one of PAGE."""
+    """A suggested fix. Backticks mark a command, a name or a field. `section` is a section of PAGE."""
 
     text: str
     section: str = ""

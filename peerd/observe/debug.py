@@ -73,7 +73,7 @@ class CertificatesView(Record, frozen=True):
 
 
 class WorkView(Record, frozen=True):
-    """What peerd did since the start, for metrics.
+    """Counters of peerd's work since the start, for metrics.
 
     `push_sizes` (bytes) and `push_times` (seconds) are those of responses, by type URL. `triggers` counts
     changes of resources by reason, `internal_errors` streams that an error of peerd ended. `events` counts
@@ -88,7 +88,7 @@ class WorkView(Record, frozen=True):
 
 
 class PublishingView(Record, frozen=True):
-    """What this replica writes into its own cluster.
+    """The state of this replica's writes into its own cluster.
 
     `writes` is true if it holds the Lease; `holder` is the replica that does. `pending` counts objects that
     wait for a write, `requests` and `events` count by outcome, `leftovers` names old remote Secrets.
@@ -143,7 +143,7 @@ class Snapshot(Record, frozen=True):
     certificates: CertificatesView = CertificatesView()
     identity: str = ""
     info: PeerInfo | None = None
-    """What this cluster announces to peers; None before the objects have been read."""
+    """This cluster's description for peers; None before the objects have been read."""
     gateway_namespaces: GatewayNamespaces = GatewayNamespaces()
     view: SharedView | None = None
     """This cluster as people of other clusters may see it."""
@@ -216,7 +216,7 @@ def syncz(snapshot: Snapshot) -> list[dict[str, Any]]:
 
 
 def _older_fields(types: Iterable[TypeView]) -> dict[str, str]:
-    """Return what istiod also says of Envoys, and Kiali reads: `cluster_sent`, `cluster_acked` and so on."""
+    """Return istiod's extra Envoy fields, which Kiali reads: `cluster_sent`, `cluster_acked` and so on."""
     nonces: dict[str, str] = {}
     for view in types:
         if name := _ENVOY_TYPES.get(view.type_url):
@@ -328,7 +328,7 @@ def sync_status(view: TypeView) -> str:
 
 
 def time_text(seconds: float) -> str:
-    """Return a time of `/debug`; empty for 0 and for a number that is no time, which a peer may send."""
+    """Format a time for `/debug`; empty for 0 and for an invalid time, which a peer may send."""
     try:
         moment = dt.datetime.fromtimestamp(seconds, dt.UTC)
     except (OverflowError, ValueError, OSError):

@@ -42,7 +42,7 @@ Query = Mapping[str, str]
 Page = Callable[[Query], Awaitable[Answer]]
 """Returns the page at `/`."""
 Views = Mapping[str, Callable[[Query], object]]
-"""Functions for `/debug/<name>`, by name. Each returns a value for JSON, or an awaitable of a large one."""
+"""Functions for `/debug/<name>`, by name. Each returns a value for JSON, or an awaitable of a large value."""
 
 
 def text(status: HTTPStatus, message: str) -> Answer:

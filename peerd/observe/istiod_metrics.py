@@ -59,7 +59,7 @@ def _streams(snapshot: Snapshot) -> Iterator[Metric]:
     for version, count in sorted(by_version.items()):
         connected.add_metric([version], count)
     yield connected
-    # From the start on, so that the first one is seen as an increase.
+    # Start each counter at 0, so that its first event is seen as an increase.
     none = dict.fromkeys(snapshot.resources, 0)
     for name, help_text, counts in (
         ("pilot_xds_pushes", "Responses sent.", snapshot.pushes),

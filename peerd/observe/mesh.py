@@ -27,7 +27,7 @@ class MeshCluster(Member, frozen=True):
     known_by: str = ""
     """The first peer that is linked to it, if we are not."""
     view: SharedView | None = None
-    """What it shows of itself; None: nothing."""
+    """The state that the cluster shares; None if it shares nothing."""
 
     @property
     def live(self) -> tuple[str, ...]:
@@ -49,7 +49,7 @@ class MeshCluster(Member, frozen=True):
 def linked_clusters(snapshot: Snapshot, *, views: bool = False) -> tuple[MeshCluster, ...]:
     """Return our cluster and those that we have links to. Only these say which roots they have.
 
-    To read the *views* of 2,000 clusters takes a part of a second.
+    To read the *views* of 2,000 clusters takes a fraction of a second.
     """
     own = MeshCluster(
         snapshot.cluster,

@@ -12,7 +12,7 @@ def names_page(names: ServedNames, query: Mapping[str, str]) -> dict[str, Any]:
     """Return the names after `after` whose `<namespace>/<host>` contains `search`. Call it in a thread.
 
     With `gateway`, one or more `<namespace>/<name>` with commas, only names that come through these links.
-    `next` is the `after` of the next page; empty on the last one. `total` counts what contains `search`.
+    `next` is the `after` of the next page; empty on the last one. `total` counts all matches of `search`.
     """
     gateways = frozenset(filter(None, query.get("gateway", "").split(",")))
     search, after = query.get("search", "").lower(), query.get("after", "")

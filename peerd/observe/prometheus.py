@@ -16,7 +16,7 @@ from peerd.model.printable import printable
 from peerd.observe.traffic import AnswerError, Traffic, query, read_answer
 
 _PATIENCE = 1.0  # seconds that a page waits for Prometheus
-_FRESH = 10.0  # seconds for which an answer is not asked for again
+_FRESH = 10.0  # seconds for which an answer is cached
 
 
 class Prometheus:

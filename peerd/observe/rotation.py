@@ -14,7 +14,7 @@ from peerd.model.record import Record
 
 
 class Member(Record, frozen=True):
-    """A cluster of the mesh. `trust` is None if it does not say.
+    """A cluster of the mesh. `trust` is None if the cluster does not announce its roots.
 
     `unknown_since` is None if it is connected, and 0 if it never was.
     """
@@ -33,7 +33,7 @@ class Member(Record, frozen=True):
 class Urgency(IntEnum):
     """How bad an obstacle is now, before the next step."""
 
-    WAITS = 0  # time is enough
+    WAITS = 0  # only waiting is needed
     UNKNOWN = 1
     LACKS = 2
 
@@ -51,7 +51,7 @@ class Obstacle(Record, frozen=True):
 
 
 def before_signing(members: Iterable[Member], root: Root, now: float) -> tuple[Obstacle, ...]:
-    """Return who may refuse certificates under *root*, which are of its trust domain."""
+    """Return the clusters that may refuse certificates issued under *root* in its trust domain."""
     return _worst(_before_signing(members, root, now))
 
 
@@ -67,10 +67,10 @@ def _before_signing(
             yield Obstacle(member.cluster, f"does not trust the root {root.name!r}", _add(member, domain))
         elif trust is not None:
             until = held.since + trust.lifetime
-            # ztunnels of different trust domains do not call each other, and all others follow the files.
+            # ztunnels of different trust domains do not call each other; other programs reload the files.
             if member.trust_domain == domain and until > now:
                 text = f"its workloads may not have the root {root.name!r} until {moment(until)}"
-                # A root that came after the others is surely missing somewhere. All at once: a new cluster.
+                # A root added later is surely missing somewhere. Roots of equal age mean a new cluster.
                 late = in_use and held.since > min(each.since for each in trust.roots)
                 yield Obstacle(
                     member.cluster, text, "wait until then", Urgency.UNKNOWN if late else Urgency.WAITS
@@ -82,7 +82,7 @@ def _before_signing(
 
 
 def before_removal(members: Iterable[Member], root: Root, now: float) -> tuple[Obstacle, ...]:
-    """Return whose certificates are, or may be, under *root*, in its trust domain."""
+    """Return the clusters whose certificates are, or may be, under *root*, in its trust domain."""
     return _worst(_before_removal(members, root, now))
 
 
@@ -121,7 +121,7 @@ def _add(member: Member, domain: str) -> str:
 
 
 def _silent(member: Member, doubt: str) -> Obstacle | None:
-    """Return why nothing is known of a cluster now; None if it has said it."""
+    """Return why a cluster's roots are unknown now; None if it has announced them."""
     if member.unknown_since is not None:
         since = f"since {moment(member.unknown_since)}" if member.unknown_since else "since the start"
         fix = "connect it again, name its context with --contexts, or delete the links to it if it is gone"
@@ -142,12 +142,12 @@ class Stage(Record, frozen=True):
 
     @property
     def broken(self) -> tuple[Obstacle, ...]:
-        """Those that refuse certificates now."""
+        """The clusters that refuse certificates now."""
         return tuple(each for each in self.obstacles if self.in_use and each.urgency is Urgency.LACKS)
 
 
 def stages(members: Sequence[Member], now: float) -> tuple[Stage, ...]:
-    """Return the state of each root, if not every cluster has one and the same."""
+    """Return the state of each root, unless all clusters have the same single root."""
     roots: dict[tuple[str, str], Root] = {}
     used: dict[tuple[str, str], dict[str, None]] = {}  # the clusters; replicas count once
     holders: Counter[tuple[str, str]] = Counter()
@@ -211,5 +211,5 @@ def moment(seconds: float) -> str:
     """Return a time for people."""
     try:
         return f"{dt.datetime.fromtimestamp(seconds, dt.UTC):%Y-%m-%d %H:%M:%S} UTC"
-    except (OverflowError, ValueError, OSError):  # another cluster sent a number that is none
+    except (OverflowError, ValueError, OSError):  # another cluster sent an invalid time
         return "an unknown time"

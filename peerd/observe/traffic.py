@@ -1,6 +1,6 @@
 """Traffic between this cluster and others, as ztunnels count it and a Prometheus keeps it.
 
-Both ends count a connection. The caller's count comes first, since it has the connections that never arrived.
+Both ends count a connection. The caller's count is preferred: it includes connections that never arrived.
 """
 
 import math
@@ -26,9 +26,9 @@ _COUNTS = {
 
 
 class Pair(Record, frozen=True):
-    """What went from a cluster to another one in the last minutes: connections and bytes.
+    """The traffic from one cluster to another in the last minutes: connections and bytes.
 
-    None: there is no metric of it. `counted_by` is the side that did, "source" or "destination". `reasons`
+    None: there is no metric of it. `counted_by` is the counting side, "source" or "destination". `reasons`
     has the failed connections by ztunnel's `response_flags`.
     """
 
@@ -55,7 +55,7 @@ class Traffic(Record, frozen=True):
 
 
 class AnswerError(Exception):
-    """Prometheus answered something else than numbers. The text says what."""
+    """Prometheus did not answer with numbers. The text describes its answer."""
 
 
 class _Series(msgspec.Struct):
@@ -150,7 +150,7 @@ def _sum(numbers: Iterable[int | None]) -> int | None:
 
 
 def _whole(text: str) -> int | None:
-    """Return a number of Prometheus, which estimates growth: what is more than nothing is at least 1."""
+    """Round an increase that Prometheus estimated. Any value above 0 becomes at least 1."""
     try:
         number = float(text)
     except ValueError:

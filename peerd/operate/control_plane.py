@@ -1,4 +1,4 @@
-"""The peerd Pods of a cluster, and what their debug pages say."""
+"""The peerd Pods of a cluster, and their debug pages."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -92,7 +92,7 @@ async def read_names(
 ) -> list[dict[str, Any]]:
     """Return all global names, from all pages of `/debug/names`; raises PageError.
 
-    With *gateways*, a peerd of today leaves out names that do not come through one of these links.
+    With *gateways*, a current peerd leaves out names that do not come through one of these links.
     """
     names: list[dict[str, Any]] = []
     after = ""

@@ -17,7 +17,7 @@ _MOST_ADDRESSES = 8
 async def describe(cluster: Cluster, overview: Overview) -> Card:
     """Return the card of a cluster; raises NotDoneError if other clusters cannot reach it."""
     entrance = overview.gateway
-    # peerd says in which namespace it is; without one there is none.
+    # peerd reports the gateway's namespace. An empty namespace means that there is no gateway.
     gateways = await cluster.client.list(GATEWAY, entrance.namespace) if entrance.namespace else []
     own = (tree for tree in gateways if tree["spec"]["gatewayClassName"] in EAST_WEST_CLASSES)
     gateway = next(own, None)

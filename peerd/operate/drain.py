@@ -14,7 +14,7 @@ from peerd.operate.trees import Tree, annotation, key_of
 async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -> tuple[Side, list[Tree]]:
     """Return the Gateways by which connections enter *cluster*, and the cluster where they are.
 
-    These are its own ones, or with *source* the links from there. Raises NotDoneError if there are none.
+    These are its own Gateways, or the links in *source* if given. Raises NotDoneError if there are none.
     """
     where = source or cluster
     side = next((each for each in sides if where in {each.name, each.cluster.context}), None)

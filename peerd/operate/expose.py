@@ -22,7 +22,7 @@ _LOOK_SECONDS = 1.0
 
 
 async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Overview, list[Tree]]:
-    """Return the Gateway, after its Namespace if that does not exist yet. Empty texts leave the choice to us.
+    """Return the Gateway, after its Namespace if that does not exist yet. Empty arguments get defaults.
 
     Raises:
         NotDoneError: something is missing in the cluster.

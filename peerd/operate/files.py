@@ -59,7 +59,7 @@ def _values(side: Side, links: Sequence[PlannedLink]) -> File:
         f"helm upgrade --install {release} manifests/charts/peering",
         f"--kube-context {shlex.quote(side.cluster.context)} --namespace {namespace}",
         "--reset-then-reuse-values",
-        # Without it helm refuses objects that others wrote.
+        # Without this flag, helm refuses objects that others wrote.
         *([] if all(owners) else ["--take-ownership"]),
         "--values",
     ]

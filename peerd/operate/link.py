@@ -24,7 +24,7 @@ _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
 class Wanted(Record, frozen=True):
     """Which links to make: for `pairs` of contexts, and from each cluster to those of `cards`.
 
-    Without a `namespace` each link finds its own.
+    Without a `namespace` a namespace is chosen for each link.
     """
 
     pairs: tuple[tuple[str, str], ...] = ()
@@ -139,7 +139,7 @@ async def write(link: PlannedLink, say: Callable[[str], None]) -> None:
 
 
 async def wait(links: Sequence[PlannedLink], patience: float, say: Callable[[str], None]) -> None:
-    """Wait until all links work; raises NotDoneError, which says what is wrong with each of the others."""
+    """Wait until all links work; raises NotDoneError, which names the problem of each failing link."""
     end = asyncio.get_running_loop().time() + patience
     waiting = list(links) if patience else []
     while waiting:
@@ -166,7 +166,7 @@ def problem_of(tree: Tree) -> str:
     for name in ("Accepted", *_CONDITIONS):
         condition = by_type.get(name)
         if condition is None:
-            if name != "Accepted":  # beside istiod, that is istiod's
+            if name != "Accepted":  # beside istiod, istiod writes this condition
                 return f"{name} is not known yet; does peerd run there?"
         elif condition["status"] != "True":
             return f"{name} is {condition['status']}: {condition['message'] or condition['reason']}"

@@ -101,7 +101,7 @@ async def read_sides(clusters: Iterable[Cluster], attempt: Attempt) -> list[Side
 
 
 async def read_side(cluster: Cluster) -> Side:
-    """Read what the commands need of a cluster; raises like `read_overview`."""
+    """Read the cluster data that the commands need; raises like `read_overview`."""
     overview = await read_overview(cluster)
     trusted = overview.gateway_namespaces.remote
     gateways = [

@@ -165,7 +165,7 @@ def _is_alive(pod: Tree) -> bool:
 
 
 async def read_mesh(cluster: Cluster) -> list[Tree]:
-    """Return what a control plane knows of all clusters; raises as `read_clients`."""
+    """Return a control plane's view of all clusters; raises as `read_clients`."""
     replicas = await running_replicas(cluster)
     clusters: list[Tree] = await read_page(cluster, replicas[0], "mesh")
     return clusters

@@ -42,8 +42,8 @@ class ClusterAllocations:
         record: writes the addresses into a status.
         emit: receives the changes for derivation.
         choose: picks addresses for a new host (peerd/derive/addresses.py).
-        may_choose: tells whether this replica writes.
-        clock: tells when a released address may be used again.
+        may_choose: returns whether this replica writes.
+        clock: determines when a released address may be used again.
     """
 
     def __init__(
@@ -161,7 +161,7 @@ class ClusterAllocations:
             return
         self._pending = False
         now = self._clock.time()
-        # If the wall clock went back, an hour that begins in the future begins now.
+        # If the wall clock went back, set release times that are in the future to now.
         self._resting = {
             host: (allocation, min(released, now))
             for host, (allocation, released) in self._resting.items()

@@ -1,4 +1,4 @@
-"""Manifests of generated ServiceEntries, WorkloadEntries and ServiceImports, and what peerd reads back."""
+"""Manifests of generated ServiceEntries, WorkloadEntries and ServiceImports, and how to read them back."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any

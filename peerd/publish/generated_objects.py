@@ -39,7 +39,7 @@ from peerd.publish.service_conditions import serving_clusters
 
 
 class _LiveEntry(Record, frozen=True):
-    """What peerd must know of an object in the cluster before it changes or deletes it."""
+    """The data that peerd needs about an object in the cluster before it changes or deletes it."""
 
     gateway: str  # of the peer that it comes from; empty if it comes from several
     hosts: tuple[str, ...]
@@ -61,7 +61,7 @@ class GeneratedObjects:
         self._unsynced: frozenset[str] = frozenset()
         self._too_large: dict[str, int] = {}
         self._takeovers: dict[str, Takeover] = {}
-        self._names: dict[str, FederatedName] = {}  # those that no Service of this cluster serves
+        self._names: dict[str, FederatedName] = {}  # names that no Service of this cluster serves
         self._service_entries: dict[str, set[str]] = {}  # keys by service
         self._with_status: set[str] = set()
         self._may_import = False
@@ -282,7 +282,7 @@ def _clusters(name: FederatedName | None) -> str:
 
 
 def _keep(spec: dict[str, Any], live: _LiveEntry) -> None:
-    """Add to *spec* what only *live* has."""
+    """Add to *spec* the values that only *live* has."""
     spec["hosts"] = [*spec["hosts"], *(host for host in live.hosts if host not in spec["hosts"])]
     ports = spec.get("ports", [])
     used = {port["number"] for port in ports} | {port["name"] for port in ports}

@@ -25,7 +25,7 @@ _LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 
 
 def valid_labels(wanted: Mapping[str, str]) -> dict[str, str]:
-    """Return the labels that Kubernetes accepts: ids of clusters, such as ARNs, may be no label's value."""
+    """Return the labels that Kubernetes accepts: ids of clusters, such as ARNs, may be invalid as values."""
     return {name: value for name, value in wanted.items() if _LABEL_VALUE.fullmatch(value)}
 
 
@@ -58,7 +58,7 @@ def link(
     """
     first = peer.addresses[0]
     annotations = {
-        # The account is in the Gateway's own namespace. Without it, the peer announces both.
+        # This names an account in the Gateway's namespace. If empty, the peer announces name and namespace.
         ACCOUNT: peer.gateway_service_account if where == peer.gateway_namespace else "",
         TRUST_DOMAIN: peer.trust_domain,
         CONTROL_NAMESPACE: "" if peer.namespace == own.namespace else peer.namespace,

@@ -227,7 +227,7 @@ class RootConfigMaps:
 
 
 def _namespace_ends(error: Exception) -> bool:
-    """Return whether the namespace is gone or terminating. The source reports that soon."""
+    """Return whether the namespace is gone or terminating. The source will soon report it."""
     gone = isinstance(error, ApiError) and error.status == NOT_FOUND
     return gone or "being terminated" in str(error)
 

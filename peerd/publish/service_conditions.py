@@ -1,4 +1,4 @@
-"""Conditions of Services and ServiceExports: pure functions of what is derived (decisions D25, D27, D32).
+"""Conditions of Services and ServiceExports: pure functions of derived data (decisions D25, D27, D32).
 
 They do not change while Pods come and go: no counts, no names of Pods.
 """
@@ -24,7 +24,7 @@ _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
     "spec.trafficDistribution": "TrafficDistributionConflict",
     "metadata.labels[solo.io/service-scope]": "LabelsConflict",
-    # Of ServiceExports:
+    # Fields of ServiceExports:
     "spec.clusterIP": "TypeConflict",
     "spec.sessionAffinity": "SessionAffinityConfigConflict",
 }
@@ -90,7 +90,7 @@ def export_conditions(
 
 
 def serving_clusters(name: FederatedName, stale: Collection[str] = ()) -> list[str]:
-    """Return the other clusters that serve *name*: stale ones are marked, those past a limit only counted."""
+    """Return the other clusters that serve *name*: mark stale clusters, only count any above a limit."""
     others = [f"{cluster} (stale)" if cluster in stale else cluster for cluster in name.clusters]
     if name.others > len(others):
         hit(STATUS_NAMES)

@@ -81,13 +81,13 @@ class StatusPublisher:
         self._settings = settings or Settings()
         remote = () if beside else (gateways.REMOTE_CONTROLLER,)
         self._controllers = frozenset({gateways.EAST_WEST_CONTROLLER, *remote})
-        # What is known.
+        # The known state.
         self._objects: dict[str, dict[ObjectKey, KubeObject]] = {kind: {} for kind in STATUS_KINDS}
         self._names: dict[str, FederatedName] = {}
         self._service_names: dict[str, dict[str, FederatedName]] = {}  # the same, by service
         self._diagnostics: dict[str, dict[str, Diagnostic]] = {}  # by object, and derivation's key
         self._stale: frozenset[str] = frozenset()
-        # What was published.
+        # The published state.
         self._started: float | None = None
         self._changed: dict[tuple[str, ObjectKey], None] = {}
         self._published: set[Ref] = set()
@@ -235,7 +235,7 @@ class StatusPublisher:
         )
         steady = (self._steady(gateway, condition, now) for condition in conditions)
         present = [condition for condition in steady if condition is not None]
-        # A peerd that has just started may write before it dials. The others still need what is recorded.
+        # A peerd that has just started may write before it dials. Other replicas still need the record.
         record = recorded_entrances(gateway) if peer is None else peer.record
         return gateways.remote_status(gateway, present, beside=self._beside, record=record)
 
@@ -272,7 +272,7 @@ class StatusPublisher:
         self._recheck[key] = min(self._recheck.get(key, time), time)
 
     def _is_premature(self, key: ObjectKey, condition: Condition, now: float) -> bool:
-        """Return whether this process does not know yet what another one may have written already."""
+        """Return whether this process still lacks a result that another process may have written."""
         if condition.reason == gateways.PENDING:
             return True
         if condition.type == DATA_PLANE:

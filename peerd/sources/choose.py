@@ -42,7 +42,7 @@ def _choose(text: str) -> Source:
                 raise ConfigError("--source", text, "is not a directory", fix)
             return DirectorySource(Path(rest))
         case "http" | "https":
-            from peerd.sources.http_feed import read_http  # late: only this source needs it
+            from peerd.sources.http_feed import read_http  # imported late: only this source needs it
 
             return FeedSource(_check_url(text), partial(read_http, text))
         case "plugin" if rest:

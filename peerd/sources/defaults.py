@@ -1,4 +1,4 @@
-"""Fill in what an API server or a controller would have set: hand-written manifests lack it (decision D7)."""
+"""Fill in fields that an API server or controller sets and hand-written manifests lack (decision D7)."""
 
 import ipaddress
 from collections.abc import Callable

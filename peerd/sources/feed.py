@@ -55,14 +55,14 @@ class FeedSource:
             await self._sleep(RETRY_SECONDS)
 
     async def _take(self, documents: Sequence[Any], sink: Sink) -> None:
-        """Send what differs from the last answer."""
+        """Send the differences from the last answer."""
         collected, after, changes = await asyncio.to_thread(self._compare, documents)
         unknown = (each.diagnostic(self._name) for each in collected.unknown)
         problems = (*collected.diagnostics, *unknown)
         if self._manifest.objects and not after.objects:
             self._report(sink, "has no objects any more; if that is right, restart peerd", *problems)
             return
-        if collected.diagnostics and not after.objects:  # an error message: clients must keep what they have
+        if collected.diagnostics and not after.objects:  # an error message: clients must keep their data
             self._report(sink, "has no objects that peerd reads", *problems)
             return
         if changes:
@@ -74,7 +74,7 @@ class FeedSource:
             sink.synced()
 
     def _compare(self, documents: Sequence[Any]) -> tuple[Manifest, Manifest, list[ObjectChange]]:
-        """Return what is in *documents*, the same with last good objects, and what changes."""
+        """Return the manifest of *documents*, that manifest with the last good objects, and the changes."""
         before = self._manifest
         collected = collect(self._name, documents, self._clock.time(), before.created)
         after = with_last_good_objects(collected, before)

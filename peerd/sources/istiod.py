@@ -72,7 +72,7 @@ class IstiodWatch:
         self._update()
 
     def trouble(self, problem: str) -> None:
-        """`Handler.trouble`. Only a missing right is a problem; other failures may pass."""
+        """`Handler.trouble`. Only a missing right is a problem; other failures may be temporary."""
         if " 403 " in problem and self.flags is None:
             message = f"peerd may not read Deployments, so istiod's flags are unknown: {problem}"
             self.flags = IstiodFlags(False, message, f"Namespace/{self._namespace}")

@@ -1,4 +1,4 @@
-"""Several sources as one: an inventory, and a directory with what it does not have."""
+"""Several sources as one: an inventory, and a directory with the objects that the inventory lacks."""
 
 import asyncio
 from collections.abc import Sequence
@@ -41,7 +41,7 @@ class _Joined:
         self._values: dict[_Key, dict[int, KubeObject]] = {}
 
     def put(self, number: int, change: ObjectChange) -> ObjectChange | None:
-        """Note a change of one source. Return what changes for the sink, if anything."""
+        """Note a change of one source. Return the resulting change for the sink, if any."""
         key = change.kind, change.key
         values = self._values.get(key, {})
         before = values[min(values)] if values else None

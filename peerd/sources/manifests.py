@@ -127,7 +127,7 @@ class _Parser:
             yield msgspec.structs.replace(first, message=first.message + more)
 
     def add(self, tree: object, place: str, item_type: tuple[str, str] | None = None) -> None:
-        """Add one document or one item of a list. *item_type* is the apiVersion and kind of items without."""
+        """Add one document or one item of a list. *item_type* is the default apiVersion and kind of items."""
         if tree is None:
             return  # an empty document: a comment, or a trailing separator
         if not isinstance(tree, dict):

@@ -134,7 +134,7 @@ class Journal:
             if sync:
                 self.disk.sync(self._descriptor)
         except OSError as error:
-            # At once: after a restart, complete records in the torn part would look durable.
+            # Truncate now: after a restart, complete records in the torn part would look durable.
             with suppress(OSError):
                 self.disk.cut(self._descriptor, self._end)
                 self._clean = True

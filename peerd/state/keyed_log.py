@@ -64,7 +64,7 @@ class KeyedLog:
         return bool(self._pending)
 
     def load(self) -> dict[str, dict[str, bytes]]:
-        """Return what the log had when it was opened, by group and name. A second call returns nothing."""
+        """Return the log's content as it was when opened, by group and name. Later calls return nothing."""
         loaded, self._loaded = self._loaded, {}
         return loaded
 
@@ -246,7 +246,7 @@ class Table:
         return self._log.dirty
 
     def load(self) -> dict[str, bytes]:
-        """Return what the table had when it was opened. A second call returns nothing."""
+        """Return the table's content from when it was opened. A second call returns nothing."""
         return self._log.load().get("", {})
 
     def put(self, name: str, value: bytes, *, replaces: bool) -> None:

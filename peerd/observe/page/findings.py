@@ -1,4 +1,4 @@
-"""What the page says about each peer, name, client and object, and how bad that is."""
+"""The page's findings about each peer, name, client and object, with their severity."""
 
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
@@ -33,7 +33,7 @@ _SOME = 10  # failed connections: with fewer, it is only a warning
 
 
 class Level(IntEnum):
-    """How bad something is, the worst first. What peerd does not know is UNKNOWN."""
+    """The severity of a finding, the worst first. UNKNOWN means that peerd has no data."""
 
     ERROR = 0
     WARNING = 1
@@ -182,7 +182,7 @@ def _connection(snapshot: PeerSnapshot) -> Finding:
 
 
 def member(cluster: MeshCluster) -> Finding:
-    """The state of a cluster, from what it shows of itself; unknown while it is not connected."""
+    """The state of a cluster, from its shared view; unknown while it is not connected."""
     if cluster.known_by:
         return Finding(
             Level.UNKNOWN, "not linked", f"{cluster.known_by} is linked to it, this cluster is not"
@@ -270,7 +270,7 @@ def client_kind(stream: StreamView) -> str:
 
 
 def client(stream: StreamView, now: float) -> Finding:
-    """Whether a client has what peerd sent. Its state is that of its worst type."""
+    """Whether a client is in sync with peerd. Its resource type with the worst state decides."""
     if not stream.types:
         return Finding(Level.GOOD, "connected")
     return worst_first(*(_subscription(view, now) for view in stream.types))[0]

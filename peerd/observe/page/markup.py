@@ -52,7 +52,7 @@ def prose(text: str) -> Markup:
 
 
 def style_sheet(css: str) -> Markup:
-    """Return a `<style>` element. *css* is ours, and a style sheet knows no escapes."""
+    """Return a `<style>` element. *css* is ours, and a style sheet has no HTML escapes."""
     return Markup(f"<style>{css}</style>")
 
 

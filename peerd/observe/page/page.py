@@ -192,7 +192,7 @@ def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], traffic: Traff
 
 
 def _connections(own: str, traffic: Traffic | None) -> dict[str, tuple[int, Level]]:
-    """Return the number of connections with each other cluster, and how the worse direction is."""
+    """Return the number of connections with each other cluster, and the state of the worse direction."""
     by_cluster: dict[str, tuple[int, Level]] = {}
     for pair in () if traffic is None else traffic.pairs:
         other = pair.destination if pair.source == own else pair.source

@@ -26,11 +26,11 @@ class Row(NamedTuple):
     key: str
     """The text that a search looks at."""
     item: Any
-    """What `Table.show` receives."""
+    """The argument for `Table.show`."""
 
 
 class Shown(NamedTuple):
-    """The content of a row. `findings` say how its thing is, the worst first. `cells` follow its state."""
+    """The content of a row. `findings` give its state, the worst first. `cells` come after the state."""
 
     title: str
     detail: str
@@ -46,13 +46,13 @@ class Table:
     id: str
     title: str
     row: str
-    """What a row is, in the singular."""
+    """The noun for one row, in the singular."""
     columns: tuple[str, ...]
-    """The titles of the cells. Those of state and reason are added."""
+    """The titles of the cells. The titles for state and reason are added."""
     rows: Sequence[Row]
     show: Callable[[Any], Shown]
     empty: str
-    """What to say if there are no rows."""
+    """The text to show if there are no rows."""
 
     @property
     def levels(self) -> Counter[Level]:
@@ -61,7 +61,7 @@ class Table:
 
 
 class Choice:
-    """What the reader has chosen: a search, and the page of each table. The links of the page keep it."""
+    """The reader's choice: a search, and the page of each table. The links of the page keep it."""
 
     def __init__(self, query: Mapping[str, str]) -> None:
         self.search = query.get("q", "").strip()
@@ -181,7 +181,7 @@ def _counts(table: Table) -> Markup:
 
 
 def _table(table: Table, rows: Iterable[Row]) -> Markup:
-    # A narrow screen shows each row as a block. Browsers then forget that this is a table: the roles keep it.
+    # A narrow screen shows each row as a block. The ARIA roles let browsers still treat it as a table.
     titles = [table.columns[0], "State", *table.columns[1:]]
     shown = [table.show(row.item) for row in rows]
     why = [reasons(row.findings, row.title, row.fix) for row in shown]

@@ -90,7 +90,7 @@ def _pair(pair: Pair | Finding) -> Shown:
 
 
 def global_names(snapshot: Snapshot, names: ServedNames, search: str) -> Table:
-    """Return the table of global names. It looks at those first that contain *search*, in lower case."""
+    """Return the table of global names. Names that contain *search* (lower case) are checked first."""
     keys = names.keys()
     if search:
         keys.sort(key=lambda key: search not in key.lower())

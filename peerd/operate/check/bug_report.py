@@ -117,7 +117,7 @@ def _is_ours(tree: Tree) -> bool:
 
 
 def _clean(tree: Tree) -> Tree:
-    """Return an object without what may be secret."""
+    """Return an object without the fields that may be secret."""
     kept = ("name", "namespace", "uid", "labels", "generation", "creationTimestamp", "deletionTimestamp")
     metadata = {name: tree["metadata"][name] for name in kept if name in tree["metadata"]}
     notes = tree["metadata"].get("annotations") or {}

@@ -18,7 +18,7 @@ from peerd.transport.tls import public_key_sha256
 
 
 def certs(mesh: Mesh) -> Iterator[Line]:
-    """No CA ends soon, and linked clusters trust each other's."""
+    """No CA expires soon, and linked clusters trust each other's CAs."""
     findings = [finding for here in mesh.clusters for finding in _expiry(here)]
     findings += [finding for here, other in _pairs(mesh) for finding in _trusts(here, other)]
     findings += _absent(mesh)
@@ -87,7 +87,7 @@ def _trusts(here: ClusterFacts, other: ClusterFacts) -> Iterator[Finding]:
         ours, theirs = here.overview("certificates"), other.overview("certificates")
         domain = other.overview("trustDomain")
     except UnknownError:
-        return  # `_expiry` says so
+        return  # `_expiry` reports this
     trusted = {root["keySha256"] for root in ours["roots"] if root["trustDomain"] == domain}
     if not theirs.get("root") or theirs["root"] in trusted:
         return

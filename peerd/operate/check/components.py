@@ -113,7 +113,7 @@ def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) 
 
 
 def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | None:
-    """Return what is wrong with a Pod."""
+    """Return the problem of a Pod."""
     metadata, status = tree["metadata"], tree["status"]
     name = f"Pod/{key_of(tree)}"
     logs = "logs", metadata["name"], "--namespace", metadata["namespace"]

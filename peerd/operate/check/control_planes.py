@@ -1,4 +1,4 @@
-"""Checks of what control planes need: istiod's flags, a replica that writes, rights, and no old objects."""
+"""Checks of control planes: istiod's flags, a replica that writes, rights, and no old objects."""
 
 from collections.abc import Iterator
 

@@ -71,7 +71,7 @@ def _describe_steps(dial: Tree) -> str:
 
 
 def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
-    """Return what the Gateway's status says. If it says that all is right, that may be out of date."""
+    """Return the result in the Gateway's status. A good result there may be out of date."""
     condition = conditions(link.tree).get(_CONDITIONS[plane]) or {}
     if condition.get("status") == "False":
         return Finding(

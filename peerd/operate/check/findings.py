@@ -1,4 +1,4 @@
-"""What a check found."""
+"""The findings of a check."""
 
 from collections.abc import Sequence
 from enum import IntEnum
@@ -8,7 +8,7 @@ from peerd.model.record import Record
 
 
 class Level(IntEnum):
-    """How bad it is. Only errors make the command fail."""
+    """The severity of a finding. Only errors make the command fail."""
 
     OK = 0
     INFO = 1
@@ -27,7 +27,7 @@ class Finding(Record, frozen=True):
         reason: why it is so, for example the last error.
         since: when it began, as RFC 3339.
         works: what still works meanwhile.
-        fix: the command or the change that mends it.
+        fix: the command or the change that fixes it.
         details: lines for `--verbose`.
     """
 

@@ -1,4 +1,4 @@
-"""Read the facts of a cluster: lists of objects, and what peerd's debug pages say."""
+"""Read the facts of a cluster: lists of objects, and peerd's debug pages."""
 
 import asyncio
 import time
@@ -30,7 +30,7 @@ PAGES = ("overview", "peers", "diagnostics", "mesh")
 
 
 class Query(Record, frozen=True):
-    """What to list, in all namespaces."""
+    """The objects to list, in all namespaces."""
 
     resource: Resource
     labels: str = ""

@@ -59,7 +59,7 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
 
 
 def _entrances(here: ClusterFacts, tree: Tree) -> list[str]:
-    """Return where peers enter: for a NodePort, only peerd's page knows it."""
+    """Return the gateway's addresses for peers. For a NodePort, only peerd's debug page has them."""
     if annotation(tree, "peering.solo.io/data-plane-service-type").lower() == "nodeport":
         try:
             return [f"{each['value']}:{each['port']}" for each in here.overview("gateway")["addresses"]]
@@ -141,7 +141,7 @@ def _connects_again(here: ClusterFacts, link: Link, replica: str, row: Tree) -> 
 
 
 def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
-    """Return what the Gateway's status says, where peerd's pages cannot be read."""
+    """Return the result in the Gateway's status, for use when peerd's pages cannot be read."""
     by_type = conditions(link.tree)
     connected, synced = by_type.get(CONNECTED), by_type.get(SUCCEEDED) or {}
     if connected is None:

@@ -152,7 +152,7 @@ def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
 
 
 def _guess(here: ClusterFacts, mesh: Mesh) -> str:
-    """Return what others call the network of a cluster that does not name it."""
+    """Return the name that other clusters use for the network of a cluster that sets no name itself."""
     names = [label(tree, labels.NETWORK) for tree in here.gateways]
     for other in mesh.clusters:
         if "gateways" in other.objects:

@@ -137,7 +137,7 @@ def read_description(raw: bytes, mode: str = "") -> tuple[Description, tuple[str
 
 
 class _Reader:
-    """Reads one file, and collects what is wrong in it."""
+    """Reads one file, and collects its problems."""
 
     def __init__(self) -> None:
         self.problems: list[str] = []

@@ -23,7 +23,7 @@ class Release(Record, frozen=True):
 
 
 class _Scale(Record, frozen=True):
-    """What a scaling profile means. The values of istiod are those of the ServiceMeshController."""
+    """The values of a scaling profile. The values of istiod are those of the ServiceMeshController."""
 
     replicas: int
     size: str
@@ -182,7 +182,7 @@ class _Plan:
         return self._ours("peerd", "The control plane", values, scale)
 
     def peering(self) -> Release:
-        """Links that this release has already are in its values, and stay."""
+        """The release's existing links are in its values, and are kept."""
         values = {"cluster": self._wanted.cluster, "network": self._wanted.network}
         scale = {"create": True, "deployment": {"replicas": self._scale.gateways}}
         return self._ours(
@@ -204,7 +204,7 @@ class _Plan:
 
 
 def _merged(first: Mapping[str, Any], second: Mapping[str, Any]) -> Values:
-    """Return the values of both; where they differ, those of *first*."""
+    """Merge both sets of values; *first* wins a conflict."""
     merged = dict(first)
     for key, value in second.items():
         if isinstance(value, Mapping) and isinstance(merged.get(key), Mapping):

@@ -16,7 +16,7 @@ GATEWAY_API = "https://github.com/kubernetes-sigs/gateway-api/releases/download/
 def script(wanted: Description, kubeconfig: str = "", context: str = "") -> str:
     """Return the script; raises InvalidDescriptionError.
 
-    An empty *kubeconfig* or *context* means what kubectl and helm use then.
+    An empty *kubeconfig* or *context* means the default of kubectl and helm.
     """
     return "\n".join(_Script(wanted, kubeconfig, context).parts())
 
@@ -71,7 +71,7 @@ class _Script:
                 )
 
     def _guard(self) -> str:
-        """Change no mode: if istiod or the ztunnels are not ready for it, calls fail."""
+        """Return a step that refuses a mode change: calls fail if istiod or ztunnels are not ready for it."""
         path = "{.items[*].spec.template.spec.containers[0].args}"
         return (
             f'case "$({self._kubectl} get deployments --namespace {self._wanted.namespace}'

@@ -16,7 +16,7 @@ _MARK = 1337
 
 
 class Access(Record, frozen=True):
-    """What a machine needs to enter the mesh. `control_plane` is `HOST:PORT`; `roots` are PEM."""
+    """The data that a machine needs to join the mesh. `control_plane` is `HOST:PORT`; `roots` are PEM."""
 
     control_plane: str
     roots: str

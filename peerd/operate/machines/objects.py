@@ -40,7 +40,7 @@ class Machine(Record, frozen=True):
     def entry(self) -> str:
         """The name of its WorkloadEntry.
 
-        ztunnel looks for its own workload by name, and an endpoint of the ServiceEntry has the name of that.
+        ztunnel looks for its own workload by name, and an endpoint of the ServiceEntry has that entry's name.
         """
         return f"{self.name}-machine"
 
