@@ -18,7 +18,7 @@ DNS = ServicePort(name="dns", port=53, protocol="UDP")
 
 
 def answers(address, **ports):
-    """What it answered for a name with one address: A, SRV, and SRV of each named port."""
+    """Return CoreDNS's answers for a name with one address: A, SRV, and SRV of each named port."""
     records = {"A": [address], "AAAA": [], "SRV": list(ports.values())}
     return records | {f"_{name}._tcp SRV": [number] for name, number in ports.items() if name != "unnamed"}
 

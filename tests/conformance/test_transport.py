@@ -375,7 +375,7 @@ async def test_rule_4_a_task_that_is_cancelled_while_it_receives_is_cancelled(ki
 
 
 async def test_a_handler_may_end_its_stream_while_another_of_its_tasks_receives(kit):
-    """A service ends the stream of a silent client so: cancel the reading task, raise the status."""
+    """This is how a service ends a silent client's stream: it cancels the reader and raises the status."""
 
     async def handler(stream):
         await stream.receive()
@@ -513,7 +513,7 @@ async def test_a_closed_channel_ends_its_streams(kit):
 
 
 async def test_streams_of_one_channel_do_not_wait_for_each_other(kit):
-    """One has a peer that does not read."""
+    """The far end of one stream does not read."""
 
     async def handler(stream):
         first = await stream.receive()

@@ -78,7 +78,7 @@ def test_a_step_that_does_not_happen_fails_the_demo(results, fault, patience, re
     ],
 )
 def test_a_wrong_setup_is_told_as_what_it_is(results, fault, reasons):
-    """The message tells CA, network name and dead process apart."""
+    """A wrong CA, a wrong network name and a dead process have different messages."""
     result = results[fault].result()
     assert result.returncode == 1, result.stdout + result.stderr
     failure = result.stdout.partition("the demo failed")[2]

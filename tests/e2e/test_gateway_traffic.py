@@ -149,7 +149,7 @@ status: {{phase: Running, podIP: {address}, conditions: [{{type: Ready, status: 
 
 
 async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_path):
-    """As sidecars of other clusters call. The Pod sees their certificate; no other SNI leads anywhere."""
+    """Call as a sidecar of another cluster. The Pod sees the caller's certificate. Other SNIs fail."""
     _, west, _ = clusters
     address = f"{west.block}.10"
     west.write(
@@ -195,7 +195,7 @@ async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_pat
 
 
 def tls(material, directory, server):
-    """What Envoys use between sidecars."""
+    """Return the TLS settings that sidecars use with each other."""
     (directory / "pem").write_bytes(material.certificate_chain + material.private_key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False

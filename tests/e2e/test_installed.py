@@ -29,7 +29,7 @@ NAMES = {f"eastwest.{name}.example.com": address for name, address in ADDRESSES.
 
 
 class Clusters:
-    """Those of a test, each with an operator's shell."""
+    """The clusters of a test, each with an operator's shell."""
 
     def __init__(self, root, stack):
         self._root = root
@@ -39,14 +39,14 @@ class Clusters:
         self._count = 0
 
     def add(self, name, api):
-        """One more, with nothing in it."""
+        """Add an empty cluster."""
         self._count += 1
         cluster = InstalledCluster(api, self._internet, self._count, ADDRESSES[name], NAMES)
         self._stack.callback(cluster.close)
         return cluster, Shell(cluster, self._root / name)
 
     def machine(self, address, ztunnel):
-        """A machine next to them, which has the program *ztunnel*."""
+        """Add a machine outside the clusters, with the program *ztunnel*."""
         root = self._root / f"machine-{address}"
         root.mkdir()
         machine = Machine(self._internet, address, ztunnel, root)
@@ -54,7 +54,7 @@ class Clusters:
         return machine
 
     def ends(self, name, cluster, certificates):
-        """The workloads of one."""
+        """Return the workloads of a cluster."""
         ends = Ends(name, cluster, certificates / name)
         self._stack.callback(ends.close)
         return ends
@@ -62,7 +62,7 @@ class Clusters:
 
 @pytest.fixture
 def clusters(tmp_path):
-    """Makes clusters, and takes them away."""
+    """Create clusters, and remove them after the test."""
     if why := missing():
         pytest.fail(why) if os.environ.get(EVERYTHING) else pytest.skip(f"NO INSTALLED CLUSTERS: {why}")
     with ExitStack() as stack:
@@ -87,14 +87,14 @@ def commands(text):
 
 
 def files(text, shell):
-    """Write what a text shows as a file: a YAML block that begins with its name."""
+    """Write each YAML block that begins with a file name to that file."""
     for language, words in BLOCK.findall(text):
         if language == "yaml":
             (shell.directory / words.split()[1]).write_text(words)
 
 
 def in_west(text):
-    """What README says of east, for west."""
+    """Adapt README's text for east to west."""
     swapped = {"east": "west", "west": "east", ADDRESSES["west"]: ADDRESSES["east"]}
     return re.sub(r"\beast\b|\bwest\b|203\.0\.113\.7", lambda match: swapped[match[0]], text)
 
@@ -107,7 +107,7 @@ def is_well(cluster, gateway):
 
 
 def problem_of(cluster, gateway):
-    """What peerd says on a Gateway that is not as it should be."""
+    """Return the problem that peerd reports on a Gateway."""
     tree = cluster.api.admin.get(kube_object("Gateway", gateway, SYSTEM))
     conditions = {each["type"]: each["message"] for each in tree["status"]["conditions"]}
     return conditions.get("peering.peerd.io/Problem", "")
@@ -172,7 +172,7 @@ async def answers(ends, host, expected):
 
 
 async def test_readme_installs_two_clusters_and_a_gateway_gets_another_address(two_api_servers, clusters):
-    """They answer each other. Then a gateway's Service is deleted; the link says that it is outdated."""
+    """The clusters call each other. After a gateway's Service is deleted, the link is reported outdated."""
     installed = await install_by_readme(two_api_servers, clusters)
     (east, in_east), (west, there) = installed["east"], installed["west"]
     share = README[-1]
@@ -226,7 +226,7 @@ async def test_readme_installs_two_clusters_and_a_gateway_gets_another_address(t
 
 
 async def move_node_port(east, in_east, west, there):
-    """East's gateway is entered through a port of its node, and then through another one."""
+    """Expose east's gateway on a node port, then change the port."""
     helm = "helm upgrade peering manifests/charts/peering --namespace istio-system --values links.yaml"
 
     def port():
@@ -262,7 +262,7 @@ async def move_node_port(east, in_east, west, there):
 
 
 def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
-    """The page's commands from the first to the last, on one cluster; what is left is what it says."""
+    """Run all commands of the page on one cluster. Only the objects that the page names remain."""
     east, shell = clusters.add("east", api_server)
     install = section("docs/install.md", "Install")
     for name in ("base", "cni", "ztunnel"):
@@ -300,7 +300,7 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
 
 
 def test_the_manifests_install_and_uninstall_without_helm(api_server, clusters):
-    """`manifests/crds` and `manifests/base` as they are, then the way back that the page names."""
+    """Apply `manifests/crds` and `manifests/base` unchanged, then uninstall as the page says."""
     cluster, shell = clusters.add("east", api_server)
     apply = re.findall(r"`(kubectl apply -k [^`]+)`", section("docs/install.md", "Install"))
     shell.run("\n".join(["kubectl create namespace istio-system", *apply]))
@@ -337,7 +337,7 @@ def test_migration_removes_istiod_and_its_webhook(api_server, clusters):
     ids=lambda values: next(iter(values)),
 )
 def test_other_values_start_too(api_server, clusters, values):
-    """In a namespace of another name."""
+    """The installation uses another namespace."""
     cluster, shell = clusters.add("east", api_server)
     (shell.directory / "values.yaml").write_text(yaml.safe_dump(with_values({"clusterId": "east", **values})))
     shell.run(
@@ -355,7 +355,7 @@ def replicas(cluster, deployment, count):
 
 
 def stand_in(chart):
-    """A chart of somebody else, as far as its values go: it keeps them in a ConfigMap."""
+    """Make a stub of a third-party chart, which only stores its values in a ConfigMap."""
     (chart / "templates").mkdir(parents=True)
     (chart / "Chart.yaml").write_text(f"apiVersion: v2\nname: {chart.name}\nversion: 0.0.0\n")
     (chart / "templates" / "values.yaml").write_text(

@@ -49,24 +49,24 @@ def blocks(heading):
 
 
 def outputs(heading):
-    """What the page says that they print."""
+    """Return the output that the page shows for the commands."""
     return [text for language, text in BLOCK.findall(section(PAGE, heading)) if language == "text"]
 
 
 def play_ztunnel(file):
-    """Write a program that plays a ztunnel."""
+    """Write a fake ztunnel program."""
     file.write_text(f'#!/bin/sh\nPYTHONPATH={ROOT} exec {sys.executable} {recorded_ztunnel.__file__} "$@"\n')
     file.chmod(0o755)
     return file
 
 
 def log(machine):
-    """What the played ztunnel has got."""
+    """Return what the fake ztunnel received."""
     return [json.loads(line) for line in machine.words().splitlines() if line.startswith("{")]
 
 
 async def test_the_pages_commands_connect_a_machine(two_api_servers, clusters, tmp_path):
-    """From nothing to the first call, and back."""
+    """Connect a new machine, make the first call, and remove the machine."""
     async with AsyncExitStack() as stack:
         if ZTUNNEL:
             installed = await install_by_readme(two_api_servers, clusters)

@@ -21,7 +21,7 @@ from tests.support.pythons import NEWEST, ROOT, installed, pythons
 
 PYTHONS = pythons()
 NEWEST_PYTHON = max(PYTHONS, key=lambda each: int(each.partition(".")[2]))
-# The demo below runs on the newest one, and everything else on our own.
+# The demo below runs on the newest Python. All other tests use the current one.
 OTHERS = PYTHONS.keys() - ({} if os.environ.get(NEWEST) else {NEWEST_PYTHON, f"3.{sys.version_info.minor}"})
 pytestmark = pytest.mark.timeout(900)  # the first run downloads packages
 _BUILD = "import sys, setuptools.build_meta as build; print(getattr(build, sys.argv[1])(sys.argv[2]))"

@@ -265,7 +265,7 @@ def _check_tools(mesh, shell):
     service = mesh.cluster.api.admin.get(kube_object("Service", "peerd", "istio-system"))
     port = mesh.cluster.forward(service["spec"]["clusterIP"], 15012)
     where = f"--xds-address 127.0.0.1:{port} --authority peerd.istio-system.svc"
-    _until(  # each replica tells of its own clients
+    _until(  # each replica reports only its own clients
         lambda: "ztunnel-1.istio-system" in shell.run(f"{ISTIOCTL} proxy-status {where}"),
         "istioctl proxy-status names ztunnel",
     )

@@ -59,7 +59,7 @@ def test_make_targets_stay():
 
 @pytest.fixture(scope="module")
 def strings():
-    """All text of the source and the charts, where a name must stand as it is."""
+    """Return all text of the source and the charts. Each name must appear in it literally."""
     files = subprocess.run(
         ["git", "ls-files", "peerd", "manifests"], cwd=ROOT, check=True, capture_output=True, text=True
     ).stdout.split()

@@ -22,7 +22,7 @@ STATE = HERE / "state-1"
 
 @pytest.fixture
 async def east(tmp_path, certificates):
-    """A peerd of today on a state directory of 0.1.0, whose only peer is away."""
+    """Run the current peerd on a state directory of 0.1.0. Its only peer is unreachable."""
     cluster = Cluster("east", tmp_path / "east", certificates, unused_ports(1)[0])
     cluster.delete("system")
     for manifest in (STATE / "manifests").iterdir():
@@ -74,7 +74,7 @@ async def test_metrics_keep_their_names(east):
 
 
 async def test_generated_objects_are_known_again():
-    """They are neither made anew nor left behind."""
+    """They are neither recreated nor orphaned."""
     api = FakeObjects()
     for each in json.loads((HERE / "generated-1.json").read_text()):
         api.put(each["plural"], each["object"])

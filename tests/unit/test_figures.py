@@ -15,7 +15,7 @@ def finished(figures, capsys, tmp_path):
 
 
 def test_lines_and_raw_file(capsys, tmp_path):
-    """With a bar either way, without one, and everything kept."""
+    """Figures have an upper bar, a lower bar or none. The raw file keeps everything."""
     figures = Figures("b", seed=7, results=tmp_path)
     figures.figure("start", 0.51234, "s", at_most=0.6, samples=[0.5, 0.52])
     figures.figure("rate", 2000, "1/s", at_least=1000)
@@ -34,7 +34,7 @@ def test_lines_and_raw_file(capsys, tmp_path):
 @pytest.mark.parametrize("bar", [{"at_most": 1.0}, {"at_least": 3.0}])
 @pytest.mark.parametrize("value", [2.0, math.nan])
 def test_a_missed_bar_is_named_and_is_exit_code_1(capsys, tmp_path, bar, value):
-    """Also where there is no value at all."""
+    """A figure without a value also misses its bar."""
     figures = Figures("b", results=tmp_path)
     figures.figure("x", value, "s", **bar)
     code, printed, raw = finished(figures, capsys, tmp_path)
@@ -60,7 +60,7 @@ def test_the_speed_of_this_machine_is_measured(tmp_path):
 
 
 def test_quantiles_are_samples():
-    """No interpolation: a quantile is something that happened; the median of an even number excepted."""
+    """There is no interpolation, except for the median of an even number of samples."""
     samples = [float(n) for n in range(1, 101)]
     assert [quantile(samples, share) for share in (0.99, 0.999, 1.0, 0.01)] == [99.0, 100.0, 100.0, 1.0]
     assert quantile([1.0, 2.0], 0.5) == 1.5
@@ -68,7 +68,7 @@ def test_quantiles_are_samples():
 
 
 def test_the_runner_lists_every_benchmark_and_knows_no_other(capsys):
-    """With the first line of its docstring."""
+    """Each benchmark is listed with the first line of its docstring."""
     assert runner.run([]) == 0
     assert "startup  " in capsys.readouterr().out
     assert runner.run(["nonsense"]) == 2

@@ -2,5 +2,5 @@
 
 
 def pytest_addoption(parser):
-    """The flag that refreshes."""
+    """Add the option `--refresh-objects`."""
     parser.addoption("--refresh-objects", action="store_true", help="write the expected objects anew")

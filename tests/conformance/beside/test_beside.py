@@ -20,7 +20,7 @@ from tests.support.scenarios import Scenario
 HERE = Path(__file__).parent
 NAMES = sorted(path.stem for path in SCENARIOS.glob("*.yaml"))
 DEFAULTS = Flags(services_select_entries=True)
-# People review these: each shape of object, and each way in which objects come and go.
+# These cover each shape of object, and each way in which objects are created and deleted.
 REVIEWED = [
     "endpoints-by-zone", "endpoints-named-target-port", "failover-and-back",
     "names-same-in-two-namespaces", "network-flat", "network-flat-and-separate", "network-flat-takeover",
@@ -80,7 +80,7 @@ def refused(beside):
 
 @pytest.mark.parametrize("name", REVIEWED)
 def test_objects_are_as_reviewed(name, request):
-    """The objects in each cluster, at each step, are those that people have reviewed."""
+    """The objects of each cluster match the expected files at each step."""
     written = _written(Beside(name))
     assert written == _reviewed(name, written, request)
 

@@ -2,7 +2,7 @@
 
 
 def pytest_addoption(parser):
-    """The flag that refreshes."""
+    """Add the option `--refresh-views`."""
     parser.addoption(
         "--refresh-views", action="store_true", help="write the expected views of scenarios anew"
     )

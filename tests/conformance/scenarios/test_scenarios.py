@@ -1,4 +1,4 @@
-"""Runs every scenario in this folder: correct answers, and a view of each cluster that people have reviewed.
+"""Runs every scenario in this folder, and compares answers and each cluster's view with the expected ones.
 
 tests/support/scenarios.py describes the language. `Cluster` checks ztunnel's rules after every change.
 """

@@ -152,7 +152,7 @@ class FakeRig:
 
 
 class PagingTransport(HttpTransport):
-    """Lets the API server refuse to stream lists, as one does that cannot. test_rbac.py has such a one."""
+    """Makes the API server refuse streamed lists. test_rbac.py uses a server that really lacks them."""
 
     async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[bytes, None]:
         if "sendInitialEvents" in query:

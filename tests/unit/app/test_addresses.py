@@ -66,7 +66,7 @@ def test_beside_an_istiod_the_port_for_ztunnels_may_be_in_use():
 
 
 def test_kialis_port_may_be_that_of_another_setting():
-    """The chart always asks for it. peerd then starts without it."""
+    """The chart always sets Kiali's port. After a clash, peerd starts without that port."""
     config = ServeConfig(
         source="kube",
         state_dir="state",

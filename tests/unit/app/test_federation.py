@@ -116,7 +116,7 @@ async def test_a_gateway_added_before_the_first_dial_is_waited_for(east):
 
 
 async def test_a_peer_is_waited_for_until_its_services_are_served(east):
-    """Earlier, a ztunnel that resumes would receive removals of the peer's services (D13)."""
+    """Otherwise a ztunnel that resumes would receive removals of the peer's services (D13)."""
     waited_for = []
 
     async def served():

@@ -106,7 +106,7 @@ async def test_a_link_that_somebody_deletes_comes_back_only_if_it_is_put_again()
 
 @virtual
 async def test_a_gateway_of_a_user_is_never_changed():
-    """Even if it has the name of ours."""
+    """This holds even if it has the name of our link."""
     async with running() as rig:
         theirs = rig.server.put({**GATEWAY, "metadata": {"namespace": KEY.namespace, "name": KEY.name}})
         for replica in rig.replicas:

@@ -1,4 +1,4 @@
-"""What peerd writes of its decision to link, and what it tells others."""
+"""The links that peerd writes, and what it announces to other clusters."""
 
 from types import SimpleNamespace
 
@@ -95,7 +95,7 @@ def test_a_cluster_without_a_gateway_address_reports_that_and_is_not_announced()
 
 
 def test_more_addresses_of_a_gateway_are_not_announced():
-    """Neither ours, for which all links would connect again, nor a peer's, which all members would tell."""
+    """A new address of ours would make all links reconnect. One of a peer would spread to all members."""
     cluster = Cluster()
     words = []
     cluster.federation.announce_members = words.append

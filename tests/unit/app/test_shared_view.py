@@ -1,4 +1,4 @@
-"""What a cluster shows of its links to the people of others."""
+"""The view of its links that a cluster shares with other clusters."""
 
 import asyncio
 from types import SimpleNamespace

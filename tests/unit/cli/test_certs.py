@@ -125,7 +125,7 @@ def test_a_step_that_cuts_somebody_off_is_refused_or_forced(run, tmp_path, monke
     assert file.read_bytes() != before
     assert "--contexts" in run("rotate certs/east --issuer certs --force", code=2).output
 
-    # The same root with a new end: whoever trusts one certificate accepts what is signed under the other.
+    # The same root with a new expiry date: both certificates verify the same signatures.
     root, now = load_root(tmp_path / "certs"), time.time()
     renewed = sign_ca(root.certificate.subject, root.key, utc(now), utc(now + 86_400))
     write_new(tmp_path / "renewed", {"root-cert.pem": write_certificates(renewed)})

@@ -1,4 +1,4 @@
-"""The demo says what it waited for in vain."""
+"""After a timeout, the demo says what it waited for."""
 
 from types import SimpleNamespace
 

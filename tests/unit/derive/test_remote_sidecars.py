@@ -104,7 +104,7 @@ def test_draining_moves_calls_of_sidecars_to_other_clusters(weight, other, expec
 
 
 def test_no_caller_bypasses_a_waypoint():
-    """Neither that of the other cluster nor our own, which would send plain text."""
+    """This holds for the other cluster's waypoint, and for ours, which would send plain text."""
     exporter = west(GATEWAY, waypoint(), labels=GLOBAL | USES_WAYPOINT)
     assert exporter.exports["shop/old"].sidecars == ()
     assert not [name for name in exporter.gateway_clusters if name.startswith("sidecars/")]

@@ -51,7 +51,7 @@ def test_a_service_export_works_like_the_label_and_adds_a_name():
 
 
 def test_only_clusters_with_a_service_export_serve_its_name():
-    """As the standard wants it. The global name leads to all."""
+    """The standard requires this. The global name still leads to all clusters."""
     east = linked(service("reviews", GLOBAL), LOCAL_POD, west=[service("reviews"), EXPORT, REMOTE_POD])
     assert east.exports["shop/reviews"].aliases == ()
     assert clusters_behind(east, NAME) == {"east", "west"}

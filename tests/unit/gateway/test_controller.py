@@ -1,4 +1,4 @@
-"""Runs our own gateways, with each namespace by itself, so that none delays another."""
+"""The controller of our gateways handles each namespace separately, so that none delays another."""
 
 import asyncio
 from contextlib import asynccontextmanager

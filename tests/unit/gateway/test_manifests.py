@@ -250,7 +250,7 @@ def test_an_invalid_account_name_is_reported(account):
 
 
 def test_a_budget_has_one_bound():
-    """The API server refuses two."""
+    """The API server refuses a budget with both minAvailable and maxUnavailable."""
     manifests = workloads(gateway(), {"podDisruptionBudget": {"spec": {"minAvailable": 1}}}, INSTALLATION)
     budget = only(manifests, DISRUPTION_BUDGET)
     assert budget["spec"].keys() == {"minAvailable", "selector"}

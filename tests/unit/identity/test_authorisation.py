@@ -1,4 +1,4 @@
-"""Identity x type: every pair of decision D37, written out; what is not named is refused."""
+"""Which identity may read which type (decision D37). Pairs that are not listed are refused."""
 
 import pytest
 
@@ -66,12 +66,11 @@ ALLOWED = {
 @pytest.mark.parametrize("type_name", TYPES)
 @pytest.mark.parametrize("caller", CALLERS)
 def test_identity_by_type(caller, type_name):
-    """The whole table, refusals included."""
     assert TABLE.allowed(CALLERS[caller], TYPES[type_name]) is (type_name in ALLOWED[caller])
 
 
 def test_no_caller_may_read_secrets():
-    """SDS is refused to everyone, by name: private keys travel by file only."""
+    """SDS is explicitly refused to everyone: private keys are only passed in files."""
     assert TYPES["SDS"] in GOVERNED
     assert not any(TABLE.allowed(caller, TYPES["SDS"]) for caller in CALLERS.values())
 
@@ -95,7 +94,7 @@ def test_no_caller_may_read_secrets():
     ],
 )
 def test_a_refusal_names_the_fix(caller, type_name, message):
-    """Who asked, for what, and which setting decides."""
+    """The message names the caller, the requested type, and the setting that allows it."""
     refusal = TABLE.refusal(CALLERS[caller], TYPES[type_name])
 
     assert all(part in refusal for part in message.split("...")), refusal

@@ -100,7 +100,7 @@ def test_at_the_start_there_must_be_a_good_one(tmp_path):
 
 
 def test_a_damaged_revocation_list_does_not_prevent_the_start(east, root):
-    """It is reported, and used once it is mended."""
+    """The list is reported, and used once it is corrected."""
     (east / "ca-crl.pem").write_bytes(b"not a list")
     directory = CaDirectory(east, Turned())
     assert directory.bundle.crl == b""

@@ -102,7 +102,7 @@ async def renew(who, api):
 
 
 async def test_a_machine_gets_a_new_token_for_its_own_account():
-    """And for the audience of its old one only, so that it is worth nothing at the API server."""
+    """The new token has only the audience of the old one, so the API server does not accept it."""
     api = Api()
     assert await renew(caller(), api) == b"new"
     path = "POST /api/v1/namespaces/shop/serviceaccounts/legacy/token"

@@ -189,7 +189,7 @@ def test_the_token_cache_is_bounded_and_bad_tokens_evict_no_good_one(monkeypatch
 
 
 def test_many_bad_tokens_of_one_host_do_not_delay_others(monkeypatch):
-    """The API server gets only TOKEN_REVIEWS_AT_ONCE of it."""
+    """The API server gets at most TOKEN_REVIEWS_AT_ONCE reviews at a time."""
     monkeypatch.setattr(limits, "TOKEN_REVIEWS_AT_ONCE", limits.TOKEN_REVIEWS_AT_ONCE._replace(value=2))
     places = limits.TOKEN_REVIEWS_WAITING._replace(value=100)
     monkeypatch.setattr(limits, "TOKEN_REVIEWS_WAITING", places)

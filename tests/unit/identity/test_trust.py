@@ -1,4 +1,4 @@
-"""What peers learn of a cluster's roots, and who still uses certificates of before a change."""
+"""What peers learn of a cluster's roots, and who still uses certificates issued before a change."""
 
 import msgspec
 import pytest
@@ -25,7 +25,7 @@ def look(history, now, chain=UNDER_OLD, *roots, changed=NOW - DAY):
 
 
 def test_each_change_counts_from_the_moment_when_this_process_saw_it():
-    """What was there before counts from the last change of the files: that may have been any of them."""
+    """What exists at the start counts from the last change of the files, which may have added any of it."""
     history = TrustHistory()
     first = look(history, NOW)
     assert [(each.key_sha256, each.since) for each in first.roots] == [(OLD_KEY, NOW - DAY)]

@@ -1,4 +1,4 @@
-"""Missing rights: how they are recognised, how long they are shown, and what is none."""
+"""Missing rights: how they are recognised, how long they are shown, and which refusals do not count."""
 
 import pytest
 

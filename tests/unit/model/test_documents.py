@@ -86,5 +86,5 @@ def test_merged_fields_are_not_duplicates():
     "text", ["12e5", "1E+3", "0o17", "y", "N", "1_000", "012", "yes", "1.30", "~", "a: b"]
 )
 def test_text_is_written_so_that_go_reads_text(text):
-    """Go's parsers take more words for numbers and truth values than Python's. In quotes all is text."""
+    """Go's parsers read more words as numbers or booleans than Python's. Quoted values are always strings."""
     assert write_yaml([{"a": text}]) == f"---\na: '{text}'\n"

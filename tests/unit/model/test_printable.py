@@ -21,6 +21,6 @@ def test_visible_text_is_unchanged(text):
     ],
 )
 def test_control_characters_are_escaped(text, escaped):
-    """Both sets of them, line ends, marks that change the writing direction, and undecodable bytes."""
+    """This covers C0 and C1 codes, line ends, marks of writing direction, and undecodable bytes."""
     assert printable(text) == escaped
     assert printable(f"{text}\n", keep="\n") == f"{escaped}\n" or "\n" in text

@@ -216,7 +216,7 @@ def test_metrics_show_the_snapshot():
 
 
 def test_metrics_show_what_was_done():
-    """Kinds of istiod's registry have its names for them, all others are configuration."""
+    """Kinds in istiod's registry use istiod's names. All other kinds count as configuration."""
     sizes, times = HistogramView(((1000.0, 2),), 3, 5000.0), HistogramView(((0.1, 3),), 3, 0.2)
     work = WorkView(
         {ADDRESS: sizes},

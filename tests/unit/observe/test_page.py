@@ -112,7 +112,7 @@ def test_traffic_is_a_table_and_numbers_in_the_picture():
 
 
 def test_old_connections_in_use_are_not_idle():
-    """Those of a database stay open for days."""
+    """Connections to a database stay open for days."""
     pairs = (Pair("east", "north", "source", 0, 0, 0, 0), Pair("east", "west", "source", 0, 0, 5, 0))
     text = show(traffic=Traffic("prometheus:9090", pairs=pairs, counted=True)).find(id="traffic").text
     assert "east to north counted by the ztunnels of callers – idle" in text

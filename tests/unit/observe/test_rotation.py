@@ -1,4 +1,4 @@
-"""Who is in the way of a step of a root's rotation, and what the page says of it."""
+"""Who blocks a step of a root rotation, and how the page shows that."""
 
 import msgspec
 import pytest
@@ -177,7 +177,7 @@ def test_a_metric_names_who_refuses_others():
 
 
 def test_what_a_cluster_says_itself_counts_more_than_what_others_heard():
-    """Another one's last word counts only if nobody hears the cluster now."""
+    """A report from another cluster counts only if nobody hears the cluster itself now."""
     lost = says("west", ONLY_OLD, PeerState.STALE, last_heartbeat=NOW - 500)
     page_of_east = mesh_page(shown(BOTH, lost, says("north", None)))
     by_cluster = {each.cluster: each for each in members([page_of_east])}

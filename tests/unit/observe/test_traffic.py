@@ -37,7 +37,7 @@ def labels(count, reporter="source", source="east", destination="west", flags="-
 
 
 def test_the_callers_count_comes_first():
-    """It has the connections that never arrived."""
+    """Only the caller counts connections that never arrived."""
     body = answer((labels("opened", "destination"), "3"), (labels("opened"), "5"))
     assert read_answer(body, "east")[0] == (Pair("east", "west", "source", 5, 0),)
 

@@ -87,7 +87,7 @@ def alone_before_linking():
 
 
 def trust_domains():
-    """Each link names the other's; both have CAs under one root."""
+    """Each link names the other cluster's trust domain. Both CAs have the same root."""
 
     def one(name, other):
         domain = {"gateway.istio.io/trust-domain": f"{other}.local"}

@@ -155,7 +155,7 @@ def leaves(tree, place=""):
 
 @pytest.mark.parametrize("mode", ["standalone", "split", "beside"])
 def test_istios_charts_have_all_values(mode):
-    """Helm ignores unknown ones silently."""
+    """Helm silently ignores unknown values."""
     everything = described(
         mode,
         revision="canary",

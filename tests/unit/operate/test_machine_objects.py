@@ -87,7 +87,7 @@ async def test_nothing_is_left_of_the_last_machine(operator):
 
 
 async def test_a_removed_machine_takes_nothing_from_another(operator):
-    """They share an account; and the Namespace stays one with machines, also for entries of people."""
+    """The shared account stays. The Namespace still allows machines, also for hand-written entries."""
     await operator.add("one", account="vm")
     await operator.add("two", account="vm")
     await operator.remove("one")
@@ -159,7 +159,7 @@ async def test_the_folder_of_a_machine_of_this_name_elsewhere_stays(operator):
     ],
 )
 async def test_settings_take_only_values_of_their_form(operator, field, value):
-    """Whoever may write a WorkloadEntry must not write the settings of root's programs."""
+    """The right to write a WorkloadEntry must not give control over programs that run as root."""
     await operator.add("legacy")
     entry = operator.server.objects("WorkloadEntry")["shop", "legacy-machine"]
     spec = {**entry["spec"], field: value}

@@ -50,7 +50,7 @@ def test_a_folder_can_be_written_again_from_the_workload_entry():
 
 @pytest.mark.parametrize("network", ["", "vm-net"])
 def test_ztunnel_finds_itself(network):
-    """By namespace, name and account. Of several such workloads it would take any, with the wrong network."""
+    """ztunnel matches namespace, name and account. With several matches it could pick the wrong network."""
     machine = Machine("shop", "legacy", "203.0.113.5", "legacy", network, PORTS)
     kinds = {"WorkloadEntry", "ServiceEntry"}
     trees = [
@@ -103,7 +103,7 @@ class Scripts:
     "line", ["nameserver 192.0.2.53", "nameserver\t192.0.2.53 ", "nameserver   192.0.2.53 # office"]
 )
 def test_dns_queries_go_through_ztunnel(tmp_path, line):
-    """As resolvers read /etc/resolv.conf: with tabs and remarks."""
+    """/etc/resolv.conf may have tabs and comments, which resolvers accept."""
     scripts, settings = Scripts(tmp_path), tmp_path / "resolv.conf"
     settings.write_text(f"# nameserver 192.0.2.1\nnameserver 2001:db8::1\n{line}\n")
     script = scripts.folder / "redirect"
@@ -125,7 +125,7 @@ def test_dns_queries_go_through_ztunnel(tmp_path, line):
     ],
 )
 def test_only_a_new_token_replaces_the_present_one(tmp_path, headers, body, token, error):
-    """Without its token, the machine has no way back. Only root may read the folder's files."""
+    """Without its token, the machine cannot reconnect. Only root may read the folder's files."""
     scripts = Scripts(tmp_path)
     scripts.tool("curl", f"cat > /dev/null; printf '{headers}\n' > answer; printf '{body}' > body")
     done = scripts.run("renew")
@@ -151,7 +151,7 @@ PEERD = {"app.kubernetes.io/name": "peerd"}
 async def test_a_load_balancer_for_the_ztunnel_port_is_found(
     monkeypatch, selector, target, ingress, expected
 ):
-    """Or the command that makes one is named."""
+    """If there is none, the message has the command that creates one."""
     spec = {"selector": selector, "ports": [{"port": 443, "targetPort": target}]}
     service = {
         "metadata": {"name": "peerd-xds"},

@@ -40,7 +40,7 @@ def row(name, issuer=OLD, *, new="", changed=LONG_AGO, domain="cluster.local", h
 
 @pytest.fixture
 def ask(monkeypatch):
-    """Return who is in the way of a step, as the peerds of several contexts say. No page: no peerd."""
+    """Return who blocks a step, as the peerds of several contexts say. A missing page means no peerd."""
 
     async def asked(step, pages, changed=(), key=OLD):
         async def find(cluster):

@@ -14,7 +14,7 @@ def test_the_first_goes_at_once_and_the_others_every_15_seconds():
 
 
 def test_a_late_heartbeat_does_not_move_the_next_one():
-    """So links that were delayed together do not go on together."""
+    """So links that were delayed together do not keep sending at the same moment."""
     clients = [HeartbeatClient(start) for start in (0.0, 1.0, 2.0)]
     for now in (2.0, 20.0):
         assert all(client.due(now) for client in clients)

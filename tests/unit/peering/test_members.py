@@ -74,7 +74,7 @@ class Mesh:
 
 
 def test_two_large_meshes_that_join_by_their_last_clusters_become_one(monkeypatch):
-    """Here are 48 clusters with a quarter of the usual number of tellers."""
+    """The test has 48 clusters, and each asks a quarter of the usual number of peers."""
     monkeypatch.setattr(choice, "_FIRST", 4)
     mesh, half = Mesh(48), 24
     for start in (0, half):

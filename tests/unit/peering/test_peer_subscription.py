@@ -1,4 +1,4 @@
-"""The dialling side of one type: full sync, resume, updates, removals, refusals."""
+"""The dialling side of one resource type: full sync, resume, updates, removals, refusals."""
 
 import pytest
 

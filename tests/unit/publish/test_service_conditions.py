@@ -50,7 +50,7 @@ def test_clusters_are_named_with_ours_first_and_stale_ones_marked():
 
 
 def test_a_service_that_only_others_export_says_how_to_join():
-    """Nothing is said of conflicts or reach: nothing of it leaves this cluster."""
+    """There are no conditions for conflicts or reachability, because this cluster exports nothing of it."""
     by_type = conditions(name("west", own=False))
     assert set(by_type) == {FEDERATED}
     state, message = by_type[FEDERATED]
@@ -62,7 +62,7 @@ def test_a_service_that_only_others_export_says_how_to_join():
 
 
 def test_of_thousands_of_clusters_a_few_are_named():
-    """STATUS_NAMES, and the number of the rest."""
+    """The message has STATUS_NAMES names and counts the rest."""
     clusters = [f"c{i:02}" for i in range(STATUS_NAMES.value)]
     before = hits(STATUS_NAMES)
     _, message = conditions(name(*clusters, others=2_000))[FEDERATED]
@@ -79,7 +79,7 @@ def test_a_local_name_with_takeover_is_named_after_the_global_one():
 
 
 def test_conflicts_have_the_reasons_of_the_multi_cluster_services_api():
-    """One condition; its reason is the first field's, its message names all."""
+    """There is one condition. The first conflicting field gives the reason; the message names all fields."""
     topic = f"conflict {HOST} "
     ports = warning(topic, "spec.ports", "Conflict: ports")
     scope = warning(topic, "metadata.labels[solo.io/service-scope]", "scope")
@@ -99,7 +99,7 @@ def test_pods_outside_the_mesh_are_named_by_their_controller():
 
 
 def test_sidecars_are_distinguished_from_pods_outside_the_mesh():
-    """They need something else."""
+    """The two cases need different fixes."""
     state, message = conditions(name(sidecars=("old",)))[REACHABLE]
     assert state == "False, Sidecars"
     assert "put a waypoint before the Service (istio.io/use-waypoint)" in message
@@ -129,7 +129,7 @@ def test_an_unusable_waypoint_and_a_refused_takeover_have_a_reason(topic, label,
 
 
 def test_all_other_warnings_are_a_problem():
-    """Of ordinary Services too."""
+    """This also applies to ordinary Services."""
     by_type = conditions(diagnostics=warning("", "spec.ports", "m"))
     assert {type_: state for type_, (state, _) in by_type.items()} == {PROBLEM: "True, NotAsMeant"}
 

@@ -98,7 +98,7 @@ async def test_a_service_import_stays_while_a_peer_that_has_not_synced_may_expor
 
 
 async def test_a_service_import_of_another_controller_is_not_changed():
-    """Its status too."""
+    """Its status is not changed either."""
     api = FakeObjects()
     theirs = {"metadata": {"namespace": "shop", "name": "reviews"}, "spec": {"ips": ["10.0.0.1"]}}
     api.put("serviceimports", theirs)

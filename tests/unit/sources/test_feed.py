@@ -1,4 +1,4 @@
-"""A feed that fails, ends or runs empty takes nothing away; of two sources the earlier one counts."""
+"""A feed that fails, ends or becomes empty removes no objects. Of two sources, the earlier one wins."""
 
 import asyncio
 import copy
@@ -79,7 +79,7 @@ async def test_after_a_fault_the_feed_starts_again(monkeypatch):
 
 
 async def test_of_two_sources_the_earlier_one_counts():
-    """Its deletion shows the object of the other one."""
+    """After a deletion in the earlier source, the object of the later source is used."""
     first = [[ONE, service_entry("more", "x.example")], [service_entry("more", "x.example")]]
     sources = [FeedSource(name, reading(script)) for name, script in (("a", first), ("b", [[TWO]]))]
     sink = await run(JoinedSource(sources), lambda sink: host(sink) == "two.example")
@@ -88,7 +88,7 @@ async def test_of_two_sources_the_earlier_one_counts():
 
 
 async def test_a_source_does_not_hide_the_problem_of_another_with_its_name():
-    """As of `plugin:consul:…` twice, for two data centres."""
+    """For example, `plugin:consul:…` is given twice, for two data centres."""
     sources = [FeedSource("x", reading(script)) for script in ([ValueError("no connection")], [[ONE], [TWO]])]
     sink = await run(JoinedSource(sources), lambda sink: host(sink) == "two.example")
     assert [each.message for (each,) in sink.problems.values()] == ["cannot be read: no connection"]

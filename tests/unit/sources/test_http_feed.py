@@ -64,7 +64,7 @@ async def test_a_plain_array_is_read_like_a_list(endpoint):
 
 
 async def test_a_tag_counts_for_the_last_answer_only(endpoint):
-    """Otherwise 304 would mean an older one."""
+    """Otherwise a 304 would refer to an older answer."""
     endpoint.answers = [{"text": "{}", "headers": {"ETag": '"1"'}}, {"text": "[1]"}, {"text": "[2]"}]
     feed = read_http(endpoint.url)
     assert [await anext(feed) for _ in range(3)] == [[{}], [1], [2]]

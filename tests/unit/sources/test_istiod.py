@@ -77,7 +77,7 @@ def test_an_invalid_deployment_changes_nothing(rig):
 
 
 def test_a_missing_right_is_reported(rig):
-    """Other failures are not: an unreachable API server may come back."""
+    """Other failures are not reported: an unreachable API server may come back."""
     rig.watch.trouble("cannot connect")
     assert rig.reported == []
     rig.watch.trouble("list deployments: 403 Forbidden: no")

@@ -81,7 +81,7 @@ async def test_the_source_is_synced_only_after_every_kind():
 
 @virtual
 async def test_the_source_starts_without_the_right_to_read_an_optional_kind():
-    """As after an upgrade of peerd alone. The objects come when the right does."""
+    """This happens if only peerd is upgraded. The objects are read once the right is granted."""
     server = kinds.cluster()
     optional = ("serviceexports", "serviceimports")
     server.forbidden = {(verb, kind) for verb in ("watch", "list") for kind in optional}

@@ -1,4 +1,4 @@
-"""The first of several tasks ends all."""
+"""When one of several tasks ends, the others are cancelled."""
 
 import asyncio
 

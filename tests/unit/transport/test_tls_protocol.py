@@ -111,7 +111,7 @@ def connected(tls, client, server):
 
 
 async def test_an_end_in_the_middle_of_received_data_drops_nothing_that_was_sent(tls):
-    """The far end did not know of it, and sends on. An error would drop what still waits for it."""
+    """The far end has not seen the close and keeps sending. An error would drop data queued for it."""
     client, server = End(), End(answer=b"bye")
     near, far = connected(tls, client, server)
     for text in (b"one", b"two", b"three"):
@@ -218,7 +218,7 @@ async def test_openssl_gets_at_most_4_kib_at_once(tls):
 
 
 async def test_many_connections_without_a_handshake_keep_no_peer_out(tls, monkeypatch):
-    """The oldest of them makes room."""
+    """The oldest of these connections is closed to make room."""
     monkeypatch.setattr("peerd.transport.http2.PEER_HANDSHAKES", limits.PEER_HANDSHAKES._replace(value=2))
     async with serving(tls) as (_, address):
         silent = [await asyncio.open_connection(*address) for _ in range(3)]
@@ -295,7 +295,7 @@ async def test_a_server_that_answers_no_handshake_is_unavailable_and_disconnecte
     received = asyncio.get_running_loop().create_future()
 
     async def listen(reader, writer):
-        received.set_result(await reader.read())  # up to its end: the client let go
+        received.set_result(await reader.read())  # read to the end: the client has disconnected
         writer.close()
 
     async with await asyncio.start_server(listen, "127.0.0.1", 0) as server:

@@ -131,7 +131,7 @@ async def test_a_window_closes_by_itself_and_merges_what_came_while_it_was_open(
 
 
 async def test_a_caller_that_loses_its_right_loses_its_stream():
-    """A machine whose WorkloadEntry is deleted. Others stay."""
+    """The caller is a machine whose WorkloadEntry is deleted. Other streams stay open."""
     machines = {"legacy"}
 
     def is_machine(caller):
@@ -159,7 +159,7 @@ async def test_an_unauthenticated_caller_gets_that_status_and_leaves_no_trace():
 
 @pytest.mark.parametrize("namespace", ["", "shop"], ids=["no credential", "a workload"])
 async def test_an_unauthorized_caller_takes_no_place_from_others(namespace):
-    """Places, and the number of new streams a second."""
+    """It counts neither as an open stream nor against the rate of new streams."""
     nobody = StreamClosed(StatusCode.UNAUTHENTICATED, "authentication failure")
     workload = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", namespace or "x", "web"))
     bounds = AdmissionLimits(streams_per_second=1, streams=2)
@@ -315,7 +315,7 @@ async def test_an_older_ztunnel_gets_services_in_its_own_format():
 
 
 async def test_a_refusal_is_counted_once_for_each_response():
-    """And logged where it is counted: who repeats it, or refuses what was never sent, fills no log."""
+    """Only counted NACKs are logged, so repeated ones and those for unsent responses cannot fill the log."""
     async with running() as service:
         stream, client = await service.ztunnel()
         service.publish(put("a"))
@@ -338,7 +338,7 @@ async def test_an_overdue_ack_ends_the_stream():
 
 
 async def test_a_client_that_stops_reading_gets_merged_updates_later():
-    """Others go on meanwhile; what it misses is not kept anywhere."""
+    """Other clients continue. The updates that it misses are not queued."""
     async with running() as service:
         slow, client = await service.ztunnel()
         other, other_client = await service.ztunnel()
@@ -369,7 +369,7 @@ async def test_a_response_that_is_never_read_ends_the_stream():
 
 
 async def test_a_large_resume_does_not_delay_other_streams():
-    """Versions of 20,000 names, and a small stream that is answered while they are compared."""
+    """A small stream is answered while the versions of 20,000 names are compared."""
     held = {
         f"Kubernetes//Pod/a-namespace/a-deployment-{index}": "0123456789abcdef" for index in range(20_000)
     }
@@ -387,7 +387,7 @@ async def test_a_large_resume_does_not_delay_other_streams():
 
 
 async def test_draining_refuses_new_streams_and_ends_the_open_ones_unavailable():
-    """Never OK: ztunnel would come back without a pause (wire-contract §1.4)."""
+    """After status OK, ztunnel would reconnect without a pause (wire-contract §1.4)."""
     async with running() as service:
         streams = [(await service.ztunnel())[0] for _ in range(3)]
         draining = asyncio.ensure_future(service.ads.drain(0.03))
@@ -398,7 +398,7 @@ async def test_draining_refuses_new_streams_and_ends_the_open_ones_unavailable()
 
 
 async def test_control_characters_of_clients_are_escaped_for_istioctl():
-    """Which prints its table as it comes."""
+    """istioctl prints its table without escaping."""
     from peerd.api.envoy import discovery_pb2 as discovery
 
     metadata = {"CLUSTER_ID": "x\x1b[2J", "ISTIO_VERSION": "\x9b31m"}
@@ -440,7 +440,7 @@ async def test_withheld_removals_are_sent_later():
 
 
 async def test_a_client_that_is_too_far_behind_is_disconnected_alone():
-    """A client so far behind that the log has forgotten it."""
+    """The change log no longer has the client's revision."""
     async with running() as service:
         service.store.collection(ADDRESS).log._limit = 2
         behind, client = await service.ztunnel()
@@ -459,7 +459,7 @@ async def test_a_client_that_is_too_far_behind_is_disconnected_alone():
 
 @pytest.mark.parametrize("where", ["answering", "pushing"])
 async def test_a_bug_while_writing_ends_the_stream_and_no_other(where, monkeypatch):
-    """INTERNAL, and logged: never a stream that stays open and says nothing more."""
+    """The stream ends with INTERNAL and the error is logged. It must not stay open and silent."""
     async with running() as service:
         stream, _ = await service.ztunnel()
         (machine,) = [each.machine for each in service.ads._streams]

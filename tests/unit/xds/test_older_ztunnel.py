@@ -1,4 +1,4 @@
-"""ztunnels before 1.28 get words that they know (wire-contract §6 no. 18)."""
+"""ztunnels before 1.28 get only values that they know (wire-contract §6 no. 18)."""
 
 import pytest
 

@@ -16,7 +16,7 @@ def test_a_frame_equals_protobufs_own_serialisation_at_every_length_of_length(si
     resource.resource.value = payload
     encoded = frame(resource.name, "abc", any_header("type"), payload)
     expected = response.SerializeToString()
-    # Here an empty value is written, there it is left out. The message is the same.
+    # Our encoder writes an empty value, and protobuf leaves it out. The message is the same.
     assert encoded == expected or (not size and decode_frame(encoded).payload == b"")
 
 
@@ -44,7 +44,6 @@ def test_what_is_not_one_frame_is_refused(data):
     ("value", "data"), [(0, b"\x00"), (127, b"\x7f"), (128, b"\x80\x01"), (15008, b"\xa0\x75")]
 )
 def test_varints(value, data):
-    """Written and read."""
     assert varint(value) == data
     assert read_varint(data, 0) == (value, len(data))
 
