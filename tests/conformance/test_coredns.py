@@ -32,7 +32,7 @@ def answers(address, **ports):
         ("headless", (HTTP,), {"clusterIP": "None"}, None),  # NXDOMAIN: it looks for EndpointSlices
     ],
 )
-def test_coredns_finds_what_it_answers_from(name, ports, fields, answered):
+def test_service_imports_have_the_fields_that_coredns_reads(name, ports, fields, answered):
     given = service(name, **fields)
     spec = msgspec.structs.replace(given.object.spec, ports=ports)
     given = msgspec.structs.replace(given, object=msgspec.structs.replace(given.object, spec=spec))

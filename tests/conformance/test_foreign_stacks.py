@@ -159,7 +159,7 @@ async def test_a_foreign_client_looks_up_on_demand(make_client):
         await client.close()
 
 
-async def test_syncz_is_csds_s_client_config_to_envoy_s_protos():
+async def test_envoys_protos_read_syncz_as_a_csds_client_config():
     def ask(address):
         with grpc.insecure_channel(address) as channel:
             stub = ads_pb2_grpc.AggregatedDiscoveryServiceStub(channel)

@@ -189,7 +189,7 @@ def one_stream(mutator, outcomes):
     return counted
 
 
-def test_no_request_gets_past_the_error_tree():
+def test_damaged_requests_cause_no_unexpected_exception():
     """Each of 20,000 messages is answered, or ends its own stream with a status. Memory does not grow."""
     mutator, branches = Mutator(SEED), Branches()
     outcomes = Counter()
@@ -250,11 +250,11 @@ def test_hand_written_wire_code_gives_a_value_or_a_value_error(data):
 
 
 @given(st.text("a/é本😀\0", max_size=300), st.text("1é", max_size=300))
-def test_map_entries_come_back_as_they_went(key, value):
+def test_map_entries_survive_encoding(key, value):
     assert read_map_entry(map_entry(key, value)) == (key, value)
 
 
-async def test_streams_of_rubbish_leave_a_good_one_alone():
+async def test_damaged_streams_do_not_affect_a_valid_one():
     """A ztunnel is served while 500 streams send damaged requests."""
     mutator = Mutator(SEED + 1)
     async with running_ads(WORLD, limits=AdmissionLimits(streams_per_second=100_000)) as ads:

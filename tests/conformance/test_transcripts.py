@@ -232,7 +232,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
                 assert (response.resources, response.removed) == ((), ())
 
 
-async def test_wildcard_the_empty_versions_of_older_ztunnels_move_everything_and_remove_what_is_gone():
+async def test_wildcard_an_older_ztunnel_with_empty_versions_gets_all_resources_and_removals():
     """Until Istio 1.30, ztunnel names what it has without versions (wire-contract §1.4)."""
     async with running_ads(world()) as ads, stream_to(ads.address, DELTA_METHOD) as stream:
         address, authorization, *_ = client_messages("ztunnel-wildcard", 2)

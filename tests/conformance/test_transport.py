@@ -223,7 +223,7 @@ async def test_rule_2_a_handler_learns_that_its_client_cancelled(kit):
         assert closed.code in {StatusCode.CANCELLED, StatusCode.UNAVAILABLE}
 
 
-async def test_rule_2_a_cancelled_stream_says_so_to_who_cancelled_it(kit):
+async def test_rule_2_the_side_that_cancels_sees_a_cancelled_stream(kit):
     async with opened(kit, echo) as stream:
         await stream.send(b"x")
         assert await within(stream.receive()) == b"x"

@@ -39,7 +39,7 @@ def cluster(name, waypoint, *, endpoints):
     return Cluster(name, [*objects, service("reviews", labels)])
 
 
-def test_the_table_is_whole():
+def test_the_table_has_every_combination():
     assert TABLE.keys() == set(product(("none", "local", "remote", "both"), ("yes", "no")))
 
 

@@ -77,7 +77,7 @@ def test_a_step_that_does_not_happen_fails_the_demo(results, fault, patience, re
         ("dead-peer", ["west: peerd serve ended with code 3"]),
     ],
 )
-def test_a_wrong_setup_is_told_as_what_it_is(results, fault, reasons):
+def test_the_error_names_the_kind_of_wrong_setup(results, fault, reasons):
     """A wrong CA, a wrong network name and a dead process have different messages."""
     result = results[fault].result()
     assert result.returncode == 1, result.stdout + result.stderr

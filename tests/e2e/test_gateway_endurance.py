@@ -83,7 +83,7 @@ async def until_connected(cluster):
             await asyncio.sleep(0.05)
 
 
-async def test_peerd_may_go_and_come_back(west):
+async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
     """Open and new connections work in the meantime. Later only changes are sent."""
     first = f"west {west.block}.10 hello".encode()
     async with calling(west) as held:

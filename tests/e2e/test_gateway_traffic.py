@@ -259,7 +259,7 @@ async def test_a_service_moves_to_a_third_cluster_and_fails_over_to_it(clusters)
     assert {(await east.request(HOST)).split()[0] for _ in range(6)} == {"west"}
 
 
-async def test_a_pod_that_died_unnoticed_costs_no_request(clusters):
+async def test_no_request_fails_when_a_pod_dies_unnoticed(clusters):
     """The control plane still names a dead Pod, and the gateway tries the next one."""
     east, west, _ = clusters
     await west.deploy("reviews", 10, 11, 12)

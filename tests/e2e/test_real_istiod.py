@@ -158,7 +158,7 @@ def condition(shell, service):
 
 
 @pytest.mark.parametrize("mode", ["split", "beside"])
-async def test_who_reaches_whom(two_api_servers, clusters, mode):
+async def test_calls_between_clusters_match_the_documented_table(two_api_servers, clusters, mode):
     """Call along each cell of the table in docs/beside-istiod.md. In `split`, also test waypoints."""
     istio = Istio(ISTIO, ISTIO / "out", _definitions(), mode)
     meshes: list[Ambient] = []

@@ -31,7 +31,7 @@ def test_an_object_is_created_with_its_status(api_server):
     assert pod["spec"]["restartPolicy"] == "Always"
 
 
-def test_the_next_test_finds_nothing_of_this_one(api_server):
+def test_objects_are_cleaned_up_between_tests(api_server):
     """`reset`, which the fixture calls, deletes Pods on nodes, Services with addresses, and namespaces."""
     before = [path for path, _ in api_server.admin.everything()]
     api_server.admin.create(SHOP)
@@ -99,7 +99,7 @@ def test_binaries_of_envtest_are_taken_where_they_are_named(api_binaries, tmp_pa
 
 
 @pytest.mark.parametrize("missing", ["etcd", "kube-apiserver"])
-def test_assets_that_lack_one_of_both_are_told(api_binaries, tmp_path, monkeypatch, missing):
+def test_a_missing_envtest_binary_is_reported(api_binaries, tmp_path, monkeypatch, missing):
     """The message names the missing one, and nothing else is started."""
     directory = assets(tmp_path / "assets", api_binaries)
     (directory / missing).unlink()
@@ -108,7 +108,7 @@ def test_assets_that_lack_one_of_both_are_told(api_binaries, tmp_path, monkeypat
         find()
 
 
-def test_assets_without_definitions_are_told(api_binaries, tmp_path, monkeypatch):
+def test_missing_crds_are_reported(api_binaries, tmp_path, monkeypatch):
     """Envtest has no definitions of Istio and the Gateway API."""
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(assets(tmp_path / "assets", api_binaries)))
     monkeypatch.setenv("PEERD_CRDS", str(tmp_path / "none"))

@@ -77,7 +77,7 @@ AWAY = {
 }
 
 
-async def test_imports_are_written_and_go(clusters):
+async def test_entries_for_imports_are_written_and_deleted(clusters):
     """A peer's service appears, changes with its capacity, and ends with the link. Objects of others stay.
 
     peerd has exactly the rights of manifests/beside. It uses all of them, and none is missing.
@@ -132,7 +132,7 @@ async def test_imports_are_written_and_go(clusters):
     assert rbac.unused(own, requests) == []
 
 
-async def test_flags_decide_where_entries_lie(clusters):
+async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
     """With wrong flags, all are in the system namespace, and reported. Later they are next to the Service."""
     east, west = clusters
     east.istiod.flags({})
@@ -169,7 +169,7 @@ async def test_flags_decide_where_entries_lie(clusters):
     await east.until_written(AWAY)
 
 
-async def test_restart_without_state_takes_nothing(clusters, tmp_path):
+async def test_restart_without_state_deletes_nothing(clusters, tmp_path):
     """East loses its state while west is away. Everything stays until west says otherwise (D13)."""
     east, west = clusters
     replica = (await asyncio.gather(west.start("west-0"), east.start("east-0")))[1]

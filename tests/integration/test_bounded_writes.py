@@ -36,7 +36,7 @@ async def _linked(rig, west, name="west"):
 
 
 @pytest.mark.parametrize(("pods", "surge"), [(1, True), (5, False), (40, False)], ids=str)
-async def test_replaced_pods_are_no_write(pods, surge):
+async def test_replacing_pods_causes_no_write(pods, surge):
     """Each Pod is replaced within 1 to 4 s, and the summary does not change (D20)."""
     rig, west = Rig(FakeObjects()), west_with(pods)
     link = await _linked(rig, west)
@@ -61,7 +61,7 @@ async def _pass(rig, link, seconds):
     link.announce(rig.now)
 
 
-async def test_scaling_is_a_write_for_each_announcement(either_api):
+async def test_scaling_causes_one_write_for_each_announcement(either_api):
     """More endpoints are one write, after their number was steady."""
     rig, west = Rig(either_api), west_with(5)
     link = await _linked(rig, west)
@@ -108,7 +108,7 @@ async def test_peer_that_flaps_slowly_costs_two_writes_each_time(either_api):
     assert {name.split(".")[1] for _, _, _, name, _ in writes} == {"west"}
 
 
-async def test_peer_without_rivals_may_flap_for_nothing(either_api):
+async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
     """While no other cluster serves the name, its weight does not change (D21)."""
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
@@ -117,7 +117,7 @@ async def test_peer_without_rivals_may_flap_for_nothing(either_api):
     assert len(rig.api.writes) == before
 
 
-async def test_deleted_peer_takes_all_of_its_own_and_nothing_else(either_api):
+async def test_deleting_a_peer_deletes_only_its_objects(either_api):
     """Its entries are deleted, and names that only it had. Shared names only lose its identities."""
     rig = Rig(either_api)
     shared, own = west_with(3), west_with(3, "west", "ratings")
@@ -157,7 +157,7 @@ async def test_new_services_are_written_at_the_stated_pace(either_api):
     assert len(rig.api.objects) == 500
 
 
-async def test_flat_network_is_a_write_for_each_changed_pod(either_api):
+async def test_flat_network_causes_one_write_for_each_changed_pod(either_api):
     """Each endpoint of our own network has an entry of its own."""
     rig, beside = Rig(either_api), Beside("network-flat")
     steps = beside.play()

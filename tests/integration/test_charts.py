@@ -118,7 +118,7 @@ def test_every_value_of_the_chart_is_tried():
 
 
 @pytest.mark.parametrize("name", OTHER)
-def test_a_value_changes_what_is_made(charts_cluster, name):
+def test_each_value_changes_the_rendered_objects(charts_cluster, name):
     """The API server accepts all objects, strictly."""
     base = NEEDS.get(name, {})
     before = template("peerd", with_values(base), namespace=SYSTEM)
@@ -131,7 +131,7 @@ def test_a_value_changes_what_is_made(charts_cluster, name):
     ("name", "value"),
     [("size", "medium"), ("mode", "both"), ("gatewayClasses.create", True), ("image.pullPolicy", "Never")],
 )
-def test_the_api_server_takes_the_other_words_of_a_choice(charts_cluster, name, value):
+def test_the_api_server_accepts_the_remaining_enum_values(charts_cluster, name, value):
     """The choices that are not in the table of other values."""
     dry_run(charts_cluster, template("peerd", with_values({name: value}), namespace=SYSTEM))
 
@@ -170,7 +170,7 @@ def test_an_unknown_value_is_refused_wherever_it_is_written(chart):
     assert sorted(named) == sorted("".join(f"/{key}" for key in path) for path in places)
 
 
-def test_only_other_peoples_objects_are_open():
+def test_the_schema_allows_unknown_keys_only_in_kubernetes_and_istio_objects():
     """These are annotations, labels, parts of Pods, and MeshConfig. Settings have a fixed list."""
     schema = json.loads((CHARTS / "peerd" / "values.schema.json").read_text())
     closed = {".".join(path) for path in _closed(schema)}
@@ -182,7 +182,7 @@ def test_only_other_peoples_objects_are_open():
 
 @pytest.mark.parametrize("mode", ["standalone", "split", "beside", "both"])
 @pytest.mark.parametrize("revision", ["", "canary"])
-def test_the_api_server_takes_the_control_plane(charts_cluster, mode, revision):
+def test_the_api_server_accepts_the_control_plane(charts_cluster, mode, revision):
     """With every other value at once, in each mode, the objects pass strict validation."""
     values = with_values({**OTHER, "mode": mode, "revision": revision, "uninstall.hook": True, "replicas": 3})
     values["podDisruptionBudget"]["create"] = values["networkPolicy"]["create"] = True
@@ -190,7 +190,7 @@ def test_the_api_server_takes_the_control_plane(charts_cluster, mode, revision):
     dry_run(charts_cluster, template("peerd", values, namespace=SYSTEM))
 
 
-def test_what_is_made_is_what_the_modes_are():
+def test_each_mode_renders_its_own_objects():
     """Standalone has the names that tools expect of istiod. Next to an istiod, nothing has them (D35)."""
     alone = by_name(template("peerd", PEERD, namespace=SYSTEM))
     beside = by_name(template("peerd", with_values({"mode": "beside"}), namespace=SYSTEM))
@@ -231,7 +231,7 @@ def _option(value_name):
     return "".join(f"-{letter.lower()}" if letter.isupper() else letter for letter in value_name)
 
 
-def test_settings_are_the_options_that_have_no_value_of_their_own():
+def test_the_schema_lists_options_without_a_chart_value_as_settings():
     """The schema lists them, so a misspelt one is refused before the installation."""
     schema = json.loads((CHARTS / "peerd" / "values.schema.json").read_text())
     own = set(

@@ -61,7 +61,7 @@ def files(root):
     return [path for path in root.rglob("*") if path.is_file()]
 
 
-async def test_the_command_says_the_same_by_its_exit_code(pair, tmp_path):
+async def test_the_exit_code_shows_the_result_of_the_checks(pair, tmp_path):
     """The exit code is 0 if all is well, 1 with errors, and 3 if a cluster does not answer."""
     code, output = await run(pair, "--contexts", "east,west", "--directory", str(tmp_path / "report"))
     assert code == 0, output

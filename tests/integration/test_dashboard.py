@@ -80,7 +80,7 @@ async def test_a_browser_opens_the_page_and_keeps_it_when_the_pod_is_replaced(ap
     assert process.returncode == 0
 
 
-async def test_what_is_missing_is_told(api_server, kubelet):
+async def test_a_missing_pod_permission_or_port_is_reported(api_server, kubelet):
     """Without a Pod, a right or a free port, the command prints one line, and opens no browser."""
 
     async def failure(*options, code=1):

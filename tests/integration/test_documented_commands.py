@@ -66,7 +66,7 @@ def home(tmp_path_factory):
     return place
 
 
-def test_the_pages_tell_of_the_whole_life_of_an_installation():
+def test_the_docs_cover_the_lifecycle_of_an_installation():
     """They install, upgrade, roll back and uninstall both charts. Otherwise this file would prove less."""
     shown = {(words[1], words[2]) for _, words in ALL if words[0] == "helm"}
     assert shown >= {
@@ -83,7 +83,7 @@ def test_helm_knows_every_flag(words):
 
 
 @pytest.mark.parametrize("words", [each for each in of("helm") if "manifests/charts" in each.id])
-def test_what_helm_installs_is_taken(words, home, charts_cluster):
+def test_documented_helm_installs_are_accepted(words, home, charts_cluster):
     """Objects are rendered with the same values, and the API server validates them strictly."""
     release, chart, flags = words[2], words[3], words[4:]
     flags = [flag for flag in flags if flag not in {"--reset-then-reuse-values", "--create-namespace"}]
@@ -94,7 +94,7 @@ def test_what_helm_installs_is_taken(words, home, charts_cluster):
     dry_run(charts_cluster, objects)
 
 
-def test_readme_looks_at_the_link_that_it_makes(home):
+def test_readme_describes_the_gateway_that_it_creates(home):
     """The chart makes that Gateway with the values on the page."""
     (install,) = [words for words in commands("README.md") if words[:3] == ["helm", "install", "peering"]]
     values = yaml.safe_load((home / install[-1]).read_text())
@@ -105,7 +105,7 @@ def test_readme_looks_at_the_link_that_it_makes(home):
 
 
 @pytest.mark.parametrize("words", of("kubectl"))
-def test_kubectl_is_given_what_is_there(words):
+def test_documented_kustomize_directories_exist(words):
     """Its directories exist and have a kustomization."""
     for flag, value in zip(words, [*words[1:], ""], strict=True):
         if flag == "-k":

@@ -66,7 +66,7 @@ def test_peerd_starts_with_its_default_addresses(tmp_path, ipv6):
         ("size=1m,nr_inodes=11", "disk/state/ca: a self-signed CA cannot be kept there"),
     ],
 )
-def test_a_full_disk_is_one_line_and_exit_code_2(tmp_path, disk, path):
+def test_a_full_disk_prints_one_line_and_exits_with_2(tmp_path, disk, path):
     """This holds for each file of the state directory that may be the first without space."""
     (tmp_path / "manifests").mkdir()
     (tmp_path / "disk").mkdir()

@@ -90,7 +90,7 @@ LOOK_LIKE_OURS = (
 )
 
 
-async def test_what_only_looks_like_our_trust_domain_is_refused(gateway):
+async def test_a_lookalike_trust_domain_is_refused(gateway):
     """This holds although our own CA signed it, and also for a name that is no URI."""
     for number, name in enumerate(LOOK_LIKE_OURS, 1):
         san = x509_builder.uri_san(name) if name else x509.DNSName("cluster.local")
@@ -147,7 +147,7 @@ REQUESTS = (
 )
 
 
-async def test_what_is_no_plain_connect_goes_nowhere(gateway):
+async def test_only_a_plain_connect_is_forwarded(gateway):
     """They are extended CONNECT, broken HTTP/2, and random bytes. The log has only valid JSON."""
     for head, status in REQUESTS:
         before, new = len(entries(gateway)), []

@@ -74,7 +74,7 @@ async def without_end(http, frames):
             await http._pipe.write(frames)
 
 
-async def test_ordinary_requests_hit_none(tmp_path):
+async def test_ordinary_requests_reach_no_limit(tmp_path):
     """There are a hundred in a row over one connection."""
     async with running(tmp_path) as gateway:
         caller = Caller(gateway.hbone, material(gateway.ca, FRONT), GATEWAY_IDENTITY, "east-net")
@@ -163,7 +163,7 @@ async def test_a_connection_without_a_tunnel_ends(tmp_path, monkeypatch):
         await gateway.until_counted("envoy_http_downstream_cx_idle_timeout")
 
 
-async def test_headers_that_never_end_are_not_waited_for(tmp_path, monkeypatch):
+async def test_unfinished_headers_time_out(tmp_path, monkeypatch):
     """GATEWAY_HEAD_S, here one second: HEADERS without END_HEADERS."""
     lower(monkeypatch, limits, "GATEWAY_HEAD_S", 1)
     async with running(tmp_path) as gateway, connected(gateway) as http:
@@ -175,7 +175,7 @@ async def test_headers_that_never_end_are_not_waited_for(tmp_path, monkeypatch):
         await gateway.until_counted("envoy_http_downstream_rq_header_timeout")
 
 
-async def test_a_handshake_that_never_ends_is_not_waited_for(tmp_path, monkeypatch):
+async def test_an_unfinished_handshake_times_out(tmp_path, monkeypatch):
     """GATEWAY_HANDSHAKE_S, here one second: a connection that says nothing."""
     lower(monkeypatch, limits, "GATEWAY_HANDSHAKE_S", 1)
     async with running(tmp_path) as gateway:
@@ -202,7 +202,7 @@ async def third_is_refused(gateway):
     return False
 
 
-async def test_connections_past_the_bound_are_not_taken(tmp_path, monkeypatch):
+async def test_connections_above_the_limit_are_not_accepted(tmp_path, monkeypatch):
     """GATEWAY_CONNECTIONS, here two. Probes and scrapes still work."""
     lower(monkeypatch, envoy_bootstrap, "GATEWAY_CONNECTIONS", 2)
     async with running(tmp_path) as gateway:

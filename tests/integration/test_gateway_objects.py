@@ -39,7 +39,7 @@ async def cluster(api_server, mesh):
     return east
 
 
-async def test_a_gateway_becomes_its_objects(cluster):
+async def test_objects_are_created_for_a_gateway(cluster):
     """They are those of the recorded file, as the API server returned them."""
     story = GatewayStory(cluster)
     await story.create(a_gateway("istio-eastwest"))
@@ -140,7 +140,7 @@ async def test_roots_of_other_trust_domains_reach_the_gateway(cluster, tmp_path)
     await story.until(lambda: handed() is None, "no roots any more")
 
 
-async def test_bad_parameters_change_nothing_and_are_told(cluster):
+async def test_bad_parameters_change_nothing_and_are_reported(cluster):
     """The Gateway has the message. The running Deployment stays."""
     story = GatewayStory(cluster)
     await story.create(
@@ -161,7 +161,7 @@ async def test_bad_parameters_change_nothing_and_are_told(cluster):
     await story.until(lambda: ("Accepted", "True") in story.conditions("istio-eastwest"), "accepted again")
 
 
-async def test_two_gateways_do_not_mix_and_each_goes_with_its_own(cluster):
+async def test_two_gateways_have_separate_objects_and_are_deleted_separately(cluster):
     """This also holds if a Gateway is deleted while peerd does not run."""
     story = GatewayStory(cluster)
     await story.create(a_gateway("one"))
@@ -178,7 +178,7 @@ async def test_two_gateways_do_not_mix_and_each_goes_with_its_own(cluster):
     await story.until(lambda: not story.objects("two"), "the end of two")
 
 
-async def test_what_is_not_ours_is_left_alone(cluster):
+async def test_objects_of_others_are_not_changed(cluster):
     """peerd does not change a Deployment of that name that somebody else made."""
     theirs = deployment("istio-eastwest", {"name": "c", "image": "i"}, labels={"app": "theirs"})
     cluster.api.admin.create(theirs)

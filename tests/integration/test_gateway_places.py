@@ -121,7 +121,7 @@ async def test_each_gateway_prefers_what_is_near_it_and_fails_over(west):
     await west.until(in_c, {10, 11, 12})
 
 
-async def test_a_near_endpoint_that_takes_no_connection_costs_no_request(west):
+async def test_no_request_fails_when_a_near_endpoint_accepts_no_connection(west):
     """peerd thinks that the endpoint is healthy. The first request gets an answer from the next zone."""
     in_a = await west.replica(1, locality="r1/a")
     await west.receivers[f"{west.block}.10"].stop()

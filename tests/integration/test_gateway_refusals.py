@@ -160,7 +160,7 @@ async def test_an_authority_of_another_form_is_malformed(west):
     assert await answered(west, f"{HOST}:80") == f"west {west.block}.10 hello".encode()
 
 
-async def test_what_is_not_exported_is_unknown(west):
+async def test_a_service_that_is_not_exported_is_unknown(west):
     """A local service, another port, another cluster's service or an unknown name: 503, logged as unknown."""
     names = (
         "ratings.shop.mesh.internal:80",
@@ -182,7 +182,7 @@ async def test_what_is_not_exported_is_unknown(west):
         assert await answered(west, name) == f"west {west.block}.10 hello".encode()
 
 
-async def test_what_is_no_longer_exported_is_unknown_at_once(west):
+async def test_a_service_is_unknown_as_soon_as_its_export_ends(west):
     """It ends when the label is removed."""
     await answered(west, f"{HOST}:80")
     await west.deploy("reviews", 10, everywhere=False)
@@ -242,7 +242,7 @@ async def test_an_inner_tunnel_without_a_certificate_is_refused_by_the_pod(west)
     assert "PEER_DID_NOT_RETURN_A_CERTIFICATE" in receiver.refused[0]
 
 
-async def test_the_inner_identity_is_the_callers_business(west):
+async def test_the_caller_verifies_the_inner_identity(west):
     """If another identity answers behind the name, the caller refuses it."""
     caller = Caller(west.replicas[0].hbone, west.front, GATEWAY_IDENTITY, "east-net")
     with pytest.raises(HboneError, match=r"expected spiffe://cluster\.local/ns/shop/sa/other"):

@@ -49,7 +49,7 @@ def messages(cluster, reason):
     ]
 
 
-async def test_edits_and_deletions_are_undone_and_told(east):
+async def test_edits_and_deletions_are_undone_and_reported(east):
     """The edits are a changed field, a new field, our label, and a deletion. The address stays, and an Event
     says so.
     """
@@ -90,7 +90,7 @@ async def test_labels_and_annotations_of_others_stay(east):
     assert "team" not in str(messages(east, REVERTED))
 
 
-async def test_a_name_that_is_taken_is_told_and_used_once_it_is_free(east):
+async def test_a_name_in_use_is_reported_and_used_once_it_is_free(east):
     """A user's object of that name stays and gets an Event. When it is deleted, peerd creates its own."""
     admin = east.api.admin
     ports = [{"number": 443, "name": "tls"}]

@@ -34,7 +34,7 @@ async def test_every_peer_has_an_entry_whatever_it_is_called(either_api):
     assert rig.api.objects == {}
 
 
-async def test_two_things_that_could_come_to_one_name_have_two(either_api):
+async def test_names_that_could_collide_stay_distinct(either_api):
     """Namespaces, services and clusters whose names would be equal when they are joined."""
     rig = Rig(either_api)
     rig.api.namespace("shop-cart")

@@ -112,7 +112,7 @@ def as_nobody(command, **options):
     return subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, **options)
 
 
-def test_the_image_runs_as_nobody_what_was_installed():
+def test_the_image_runs_the_installed_peerd_as_user_nobody():
     """User, entry point and paths of the Dockerfile are those that these tests use."""
     steps = instructions()
     assert ("USER", f"{NOBODY}:{NOBODY}") in steps

@@ -69,7 +69,7 @@ def test_ztunnels_find_peerd(mode, fields):
 
 @pytest.mark.skipif(not ISTIO, reason="a part of `make test-istiod`")
 @pytest.mark.parametrize(("mode", "fields"), SETUPS)
-def test_istios_own_charts_agree(mode, fields):
+def test_istios_charts_render_consistent_names_addresses_and_versions(mode, fields):
     """What they make has the same names, addresses and versions everywhere."""
     plan = planned(mode, fields)
     trees: dict[tuple[str, str], Any] = {}

@@ -93,6 +93,6 @@ async def test_a_consul_catalogue_and_a_directory_are_one_cluster(consul, tmp_pa
         ("dir:/,kube", "is not a directory"),
     ],
 )
-def test_what_is_no_source_is_refused(text, problem):
+def test_an_invalid_source_is_refused(text, problem):
     with pytest.raises(ConfigError, match=problem):
         choose(text)

@@ -20,5 +20,5 @@ def test_a_resource_is_served_as_the_table_has_it(api_server, name):
     )
 
 
-def test_no_two_rows_are_one_resource():
+def test_each_resource_is_in_the_table_once():
     assert len({(each.group, each.plural) for each in TABLE.values()}) == len(TABLE)

@@ -42,7 +42,7 @@ def end(process):
     return process.returncode
 
 
-def test_an_api_server_that_is_away_is_waited_for_and_sigterm_ends_the_wait(tmp_path):
+def test_peerd_waits_for_an_unreachable_api_server_until_sigterm(tmp_path):
     """The log has the reason, and the exit code is 0."""
     kubeconfig = tmp_path / "kubeconfig"
     kubeconfig.write_text(
@@ -63,7 +63,7 @@ def test_an_api_server_that_is_away_is_waited_for_and_sigterm_ends_the_wait(tmp_
     assert time.monotonic() - began < 20
 
 
-def test_a_kubeconfig_that_is_not_there_is_one_line_and_exit_code_2(tmp_path):
+def test_a_missing_kubeconfig_prints_one_line_and_exits_with_2(tmp_path):
     """It names the flag, the file and the fix."""
     process = serve(tmp_path, tmp_path / "none")
     output, _ = process.communicate(timeout=_PATIENCE)
@@ -83,7 +83,7 @@ def started(api_server, tmp_path):
     process.communicate()
 
 
-def test_a_cluster_is_served_as_it_is(api_server, started):
+def test_peerd_serves_a_cluster_from_its_api_server(api_server, started):
     """Its lineage is the system Namespace's uid, its root is in a Secret, and it ends cleanly."""
     seen = {}
     for event in events(started):

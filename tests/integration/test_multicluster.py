@@ -167,7 +167,7 @@ async def test_proxy_status_shows_who_is_served_and_who_is_not(pair, tmp_path):
     assert "ask for the right to list pods" in done.stderr
 
 
-async def test_links_of_helm_are_changed_by_helm(pair, tmp_path):
+async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
     """The command only says what to change, and prints values for helm."""
     east, west = pair
     config = write_kubeconfig(tmp_path / "config", {"east": east.api, "west": west.api})

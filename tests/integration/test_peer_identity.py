@@ -67,7 +67,7 @@ async def test_good_certificates_of_two_clusters_are_let_in(pair):
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-async def test_a_server_that_is_not_who_the_gateway_means_is_refused_by_the_dialler(pair, root, fault):
+async def test_the_dialler_refuses_a_server_with_an_unexpected_identity(pair, root, fault):
     """The peer's state has the reason."""
     east, west = pair
     make, reasons, _ = FAULTS[fault]
@@ -93,7 +93,7 @@ async def test_a_client_that_is_no_peer_is_refused_by_the_server(pair, root, fau
     assert seen_by_tls or any(words in reason for words in reasons.split("|")), reason
 
 
-async def test_a_root_speaks_for_its_own_trust_domain_only(pair, root):
+async def test_a_root_is_trusted_only_for_its_own_trust_domain(pair, root):
     """Both roots are trusted. A name of one trust domain under the root of the other is refused."""
     east, west = pair
     other = new_root()

@@ -71,14 +71,14 @@ async def test_changes_and_removals_follow(pair):
     await east.until(lambda: east.imports[key] == {"shop/reviews": service("reviews", 9)})
 
 
-async def test_a_change_of_peer_info_that_leaves_the_peer_who_it_is_is_an_update(pair):
+async def test_a_peer_info_update_for_the_same_cluster_keeps_the_peer_live(pair):
     east, west, key = await linked(pair)
     west.service.commit_info(renamed(west.info, version="newer"))
     await east.until(lambda: east.row(key).counts.info.version == "newer")
     assert east.row(key).status.state is PeerState.LIVE
 
 
-async def test_after_changes_behind_its_back_only_the_difference_is_sent(root, cluster):
+async def test_after_missed_changes_only_the_difference_is_sent(root, cluster):
     """Changed resources are sent, deleted ones are removed, and the rest is not sent."""
     east = cluster("east")
     authority = Authority("west", root)
@@ -116,7 +116,7 @@ async def test_a_peer_whose_sources_are_not_complete_is_never_in_sync(cluster):
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
 
 
-async def test_resources_that_cannot_be_believed_are_refused_one_by_one(pair):
+async def test_invalid_resources_are_refused_one_by_one(pair):
     east, west, key = await linked(pair)
     west.service.commit(
         [
@@ -169,7 +169,7 @@ async def test_a_change_of_our_own_segment_is_told_to_peers_by_new_streams(pair)
     await east.until(lambda: "shop/secret" in east.imports[key], "back again")
 
 
-async def test_a_segment_that_a_peer_of_ours_is_known_not_to_be_in_is_not_shown_to_it(pair):
+async def test_a_peer_cannot_see_another_segment_by_claiming_it(pair):
     """The Hello has no proof, so what the cluster said on our own link wins (D25)."""
     east, west, key = await linked(pair)
     secret = service("secret", scope=FederationScope.SEGMENT)
@@ -224,7 +224,7 @@ async def test_a_peer_that_is_not_who_its_gateway_says_is_refused_with_the_reaso
     assert not east.imports.get(key)
 
 
-async def test_a_refusal_ends_when_the_gateway_is_mended(pair):
+async def test_a_refusal_ends_when_the_gateway_is_corrected(pair):
     east, west = pair
     key = east.link(west, network="elsewhere")
     await east.until(lambda: east.row(key).status.state is PeerState.REFUSED)
@@ -252,7 +252,7 @@ async def test_our_certificate_refused_by_the_peer_is_named_as_the_likely_cause(
     await east.until(lambda: "refused our certificate" in east.row(key).status.last_error)
 
 
-async def test_an_identity_that_is_not_accepted_hears_what_it_showed(cluster):
+async def test_a_refusal_names_the_presented_identity(cluster):
     """The log of the side that refused says what would be accepted."""
     east = cluster("east")
     east.tls.material = east.authority.leaf("spiffe://cluster.local/ns/shop/sa/reviews")
@@ -297,7 +297,7 @@ async def test_a_graceful_shutdown_is_no_error(pair):
     assert set(east.imports[key]) == {"shop/reviews", "shop/ratings"}
 
 
-async def test_unlinking_withdraws_everything_and_hangs_up(pair):
+async def test_unlinking_withdraws_everything_and_disconnects(pair):
     east, west, key = await linked(pair)
     east.dialer.configure([(key, None)])
     assert east.imports[key] == {}
@@ -340,7 +340,7 @@ async def test_a_name_is_resolved_anew_for_each_dial(cluster):
     assert east.row(key).traffic.address.startswith("127.0.0.1:")
 
 
-async def test_the_newest_stream_of_an_instance_wins_and_other_instances_stand_beside(pair):
+async def test_the_newest_stream_of_an_instance_wins_and_other_instances_stay_connected(pair):
     east, west = pair
     key = east.link(west)
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
@@ -368,7 +368,7 @@ async def test_an_instance_is_not_displaced_by_a_certificate_of_another_issuer(p
     await channel.close()
 
 
-async def test_versions_that_have_none_in_common_are_refused_in_words_for_both_owners(pair):
+async def test_incompatible_versions_are_refused_with_the_versions_of_both_sides(pair):
     east, west = pair
     channel = east.connect(*_target(west))
     stream = await channel.open(DELTA_METHOD, Hello("east", "x", versions=("7", "8")).metadata())
@@ -379,7 +379,7 @@ async def test_versions_that_have_none_in_common_are_refused_in_words_for_both_o
     await channel.close()
 
 
-async def test_heartbeats_alone_keep_a_peer_live_for_many_times_its_silence(cluster):
+async def test_heartbeats_alone_keep_a_peer_live(cluster):
     """The data stream is not read in all that time, and continues later. Without heartbeats the link ends."""
     rules, clock = HeartbeatRules(4.0, 12.0), SteppedTime()
     west = cluster("west", rules=rules, clock=clock)
@@ -450,7 +450,7 @@ def _target(cluster):
     return remote.addresses[0], remote.port
 
 
-async def test_of_a_peer_with_much_to_say_little_waits_for_derivation_at_a_time(cluster):
+async def test_few_imports_of_a_large_peer_wait_for_derivation_at_a_time(cluster):
     """Each batch has only a few changes of this peer, also in the first sync, so others can run."""
     handed_on: list[int] = []
 

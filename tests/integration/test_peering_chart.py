@@ -94,7 +94,7 @@ def test_every_value_of_peering_is_tried():
 
 
 @pytest.mark.parametrize("name", OTHER_EASTWEST)
-def test_a_value_of_the_gateway_changes_what_is_made(charts_cluster, name):
+def test_each_gateway_value_changes_the_rendered_objects(charts_cluster, name):
     """The API server accepts all objects, strictly."""
     before = template("peering", {"eastwest": EASTWEST}, namespace=SYSTEM)
     after = template("peering", {"eastwest": EASTWEST | {name: OTHER_EASTWEST[name]}}, namespace=SYSTEM)
@@ -103,7 +103,7 @@ def test_a_value_of_the_gateway_changes_what_is_made(charts_cluster, name):
 
 
 @pytest.mark.parametrize("name", OTHER_REMOTE)
-def test_a_field_of_a_remote_changes_what_is_made(charts_cluster, name):
+def test_each_field_of_a_remote_changes_the_rendered_objects(charts_cluster, name):
     """The API server accepts the Gateway, strictly."""
     before, after = (
         template("peering", {"remote": {"create": True, "items": [item]}}, namespace=SYSTEM)
@@ -138,5 +138,5 @@ def test_the_documented_values_of_gateways_and_peers_work(charts_cluster):
     dry_run(charts_cluster, rendered)
 
 
-def test_nothing_is_made_of_the_default_values_of_peering():
+def test_the_default_values_of_peering_render_nothing():
     assert template("peering", PEERING, namespace=SYSTEM) == []

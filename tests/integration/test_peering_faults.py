@@ -92,7 +92,7 @@ async def healed(link):
 
 
 @pytest.mark.parametrize("how", ["reset", "close_connections"])
-async def test_a_broken_connection_is_named_and_made_anew(link, how):
+async def test_a_broken_connection_is_reported_and_reopened(link, how):
     link.proxy.faults.refuse = True
     getattr(link.proxy, how)()
     await link.until(PeerState.CONNECTING)
@@ -121,7 +121,7 @@ async def test_a_half_open_connection_is_noticed_by_heartbeats(link):
     await healed(link)
 
 
-async def test_latency_and_a_thin_line_slow_a_sync_and_do_not_break_it(link):
+async def test_latency_and_low_bandwidth_slow_a_sync_but_do_not_break_it(link):
     link.proxy.faults = Faults(latency=0.05, bandwidth=200_000)
     link.proxy.reset()
     link.west.service.commit([(f"shop/s{n}", service(f"s{n}", 4)) for n in range(100)])
@@ -175,7 +175,7 @@ async def test_a_process_that_is_paused_longer_than_the_heartbeat_recovers(link)
     await healed(link)
 
 
-async def test_our_own_pause_is_not_taken_for_the_peers(link):
+async def test_a_link_recovers_after_our_own_pause(link):
     """This process stops for longer than `stale_after`. Then the connection continues, or is made again."""
     time.sleep(FAST.stale_after * 1.3)  # noqa: ASYNC251 (the pause is what is tested)
     await healed(link)
@@ -190,7 +190,7 @@ async def test_rotated_certificates_of_both_sides_are_taken_up_by_the_next_dial(
     await healed(link)
 
 
-async def test_a_peer_that_becomes_another_cluster_is_taken_for_what_it_is(link):
+async def test_a_rebuilt_peer_replaces_its_old_services(link):
     """Address and identity are the same, but lineage and services are new. The old services are removed."""
     other = PeeringCluster("west", link.west.authority, lineage="built anew", rules=FAST)
     await other.start(service("s1", 3), service("fresh"))

@@ -64,7 +64,7 @@ async def test_a_replaced_pod_is_one_workload_each_way_and_at_once(pair):
     ]
 
 
-async def test_a_peer_that_leaves_the_network_takes_its_endpoints_with_it(pair):
+async def test_endpoints_are_removed_when_their_peer_leaves_the_network(pair):
     """Both sides open new streams. Without the name of a network, nobody is on the same one."""
     east, west, key = pair
     for network in ("another", ""):
@@ -78,7 +78,7 @@ async def test_a_peer_that_leaves_the_network_takes_its_endpoints_with_it(pair):
     await east.until(lambda: east.row(key).status.state is PeerState.REFUSED, "its Gateway's label says flat")
 
 
-async def test_a_network_that_a_peer_of_ours_is_known_not_to_be_on_is_not_shown_to_it(pair):
+async def test_a_peer_cannot_see_endpoints_of_another_network_by_claiming_it(pair):
     """The Hello has no proof, so what the cluster said on our own link wins."""
     east, west, key = pair
     west.locations.put(ObjectKey("istio-system", "peer-east"), renamed(east.info, network="far away"))

@@ -78,7 +78,7 @@ async def test_a_dialler_that_breaks_the_protocol_is_told_why(clusters, message,
     assert NAMES_PER_STREAM.value == 50_000
 
 
-async def test_a_dialler_with_endless_names_of_its_own_is_told_which(clusters):
+async def test_a_dialler_with_too_long_names_is_refused_with_the_reason(clusters):
     west, east, other = clusters
     before = hits(PEER_METADATA_CHARACTERS)
     channel, stream = await dial(west, other, Hello("x" * 20_000, "one"))
@@ -90,7 +90,7 @@ async def test_a_dialler_with_endless_names_of_its_own_is_told_which(clusters):
     await healthy(east, west)
 
 
-async def test_a_dialler_that_never_acknowledges_is_cut_off_while_its_heart_still_beats():
+async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbeats():
     """This happens 90 s after the write. It got one response and no more."""
     root, clock = Authority("root"), SteppedTime()
     rules = HeartbeatRules(PEER_REST_S.value / 4, PEER_REST_S.value / 2)

@@ -91,6 +91,6 @@ async def test_a_pod_as_protobuf_is_the_pod_as_json(api_server: ApiServer) -> No
 
 
 @pytest.mark.parametrize("event", [b"\n\x05ADDED", b"\n\x05ADDED\x12\x01\x00", b"\xff"])
-def test_what_is_no_event_of_a_pod_is_malformed(event: bytes) -> None:
+def test_invalid_pod_events_are_refused(event: bytes) -> None:
     with pytest.raises(MalformedResponseError):
         read_pod_event(event)

@@ -29,7 +29,7 @@ async def _page(reader, writer):
     writer.close()
 
 
-async def test_bytes_go_both_ways_and_a_refusal_is_told(api_server):
+async def test_bytes_go_both_ways_and_a_refusal_is_reported(api_server):
     """Large data arrives completely. The reason says if a port has no listener, or if the Pod is unknown."""
     api_server.admin.create(kube_object("Namespace", "istio-system"))
     server = await asyncio.start_server(_echo, "127.0.0.1", 0)

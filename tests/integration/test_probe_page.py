@@ -99,7 +99,7 @@ async def test_a_peer_that_has_moved_is_dialled_where_it_says_that_it_is(pair, m
         assert [each["failed"] for each in attempts] == answers
 
 
-async def test_a_name_that_does_not_resolve_and_a_wrong_request_are_told(pair):
+async def test_an_unresolved_name_and_an_invalid_request_are_reported(pair):
     east, west = pair
     east.link_west(west.peer_port, 15008, address="gone.invalid")
     await east.until_peer("west", lambda row: bool(row.status.last_error))

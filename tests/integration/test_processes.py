@@ -140,7 +140,7 @@ async def killed(cluster):
     assert await cluster.stop() == -signal.SIGKILL
 
 
-async def test_a_killed_peer_takes_nothing_with_it(pair):
+async def test_imports_stay_when_the_peer_is_killed(pair):
     """Its return changes nothing, because it sends what was already there."""
     await killed(pair.west)
     await pair.peer_is("connecting")
@@ -150,7 +150,7 @@ async def test_a_killed_peer_takes_nothing_with_it(pair):
     pair.nothing_was_removed()
 
 
-async def test_our_own_kill_takes_nothing_from_clients_even_with_the_peer_away(pair):
+async def test_clients_lose_nothing_when_peerd_is_killed_while_the_peer_is_down(pair):
     """The client connects again and gets no removal, because imports were kept (D13, D22)."""
     kept = pair.east.root / "state" / "imports"
     await wait_for(pair.east, "imports", lambda: b"shop/web" in kept.read_bytes())
@@ -190,7 +190,7 @@ async def test_our_own_pause_longer_than_the_heartbeat_removes_nothing(pair):
 
 
 @pytest.mark.skipif(not can_mount(), reason="a disk of its own takes a mount namespace")
-async def test_a_full_disk_costs_nothing_but_what_a_restart_would_know(tmp_path, monkeypatch):
+async def test_a_full_disk_affects_only_the_saved_state(tmp_path, monkeypatch):
     """Imports continue in memory. The problem is reported once, and everything is saved later."""
     monkeypatch.setenv("PEERD_HEARTBEAT_SECONDS", str(HEARTBEAT))
     pair = Pair(tmp_path, small_disk=True)

@@ -40,7 +40,7 @@ async def lacking(cluster):
     return [each for each in problems if each["object"] == "Namespace/istio-system"]
 
 
-async def test_a_right_that_is_taken_away_is_named_and_holds_nothing_else_up(east):
+async def test_a_removed_right_is_reported_and_blocks_nothing_else(east):
     """Without the right to write Services' status, diagnostics and one Event say so, and everything else
     continues.
     """

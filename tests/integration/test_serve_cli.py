@@ -160,7 +160,7 @@ async def test_sigterm_drains_within_ten_seconds_with_streams_open(cluster, ztun
     assert "draining" in events
 
 
-async def test_unreachable_peers_hold_up_nothing(cluster, ztunnel):
+async def test_unreachable_peers_block_nothing(cluster, ztunnel):
     """With twenty unreachable peers and an empty state directory, it becomes ready and serves the Pod."""
     with socket.socket() as dead:
         dead.bind(("127.0.0.1", 0))

@@ -39,7 +39,7 @@ def events(cluster, manifest):
     }
 
 
-async def test_what_others_say_stays_and_what_they_edit_is_undone(east):
+async def test_conditions_of_others_stay_and_edits_of_ours_are_undone(east):
     """Each writer has its own types of conditions. If somebody overwrites ours, they are restored."""
     broken = east.gateway(NOBODY)
     broken["metadata"]["name"] = "broken"

@@ -71,7 +71,7 @@ async def test_a_root_that_is_not_configured_is_refused_until_it_is(clusters):
     await west.until_peer("east", is_live)
 
 
-async def test_a_root_configured_for_another_domain_does_not_speak_for_the_peers(clusters):
+async def test_a_root_of_another_trust_domain_is_not_trusted_for_the_peer(clusters):
     """West's root is trusted only for `north`. Its chain is valid, but not for this name."""
     east, west = clusters
     east.trust(west, {"north": ROOTS["west"]})

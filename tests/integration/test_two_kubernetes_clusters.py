@@ -135,7 +135,7 @@ def removed(client):
     return sum(message.removed for message in client.messages)
 
 
-async def test_a_service_is_shared_kept_and_written_about_whoever_dies(pair):
+async def test_a_shared_service_and_its_status_survive_a_killed_writer_or_peer(pair):
     """The Service is labelled and unlabelled; the writer and the peer are killed."""
     east, west = pair.east, pair.west
     marks = [(each.api, each.api.audit.mark()) for each in (east, west)]

@@ -65,7 +65,7 @@ async def settled(cluster):
     cluster.peerd.ads.window.publish()
 
 
-async def test_a_service_that_only_a_peer_has_is_told_whole(clusters):
+async def test_ztunnel_gets_all_fields_of_a_service_that_only_a_peer_has(clusters):
     """The Service has name, VIPs, port and identities; its one endpoint has capacity, network and gateway."""
     east, _, client = await peered(clusters)
     service = client.services[NAME]
@@ -90,7 +90,7 @@ async def test_a_service_that_only_a_peer_has_is_told_whole(clusters):
     assert east.peerd.problems.present() == ()
 
 
-async def test_who_answers_at_the_peers_gateway_is_told(clusters):
+async def test_ztunnel_gets_the_identity_of_the_peers_gateway(clusters):
     """ztunnel compares the identity of the outer tunnel with this workload before it sends anything."""
     _, _, client = await peered(clusters)
     gateways = [each for each in client.workloads.values() if each.addresses == (bytes((127, 0, 0, 1)),)]
@@ -124,7 +124,7 @@ async def test_a_restart_alone_withholds_nothing_of_our_own(clusters):
     assert held(resumed) == before
 
 
-async def test_what_was_withheld_is_told_once_the_peer_has_spoken(clusters):
+async def test_withheld_removals_are_sent_once_the_peer_has_synced(clusters):
     """West has deleted reviews in the meantime, and its first sync says so (D13)."""
     east, west, client = await peered(clusters)
     await west.stop()
@@ -138,7 +138,7 @@ async def test_what_was_withheld_is_told_once_the_peer_has_spoken(clusters):
     await resumed.until(lambda: held(resumed) == (None, []), PATIENCE, "the removal that was withheld")
 
 
-async def test_a_gateway_deleted_while_peerd_was_down_takes_its_imports_along(clusters):
+async def test_imports_are_removed_if_their_gateway_was_deleted_while_peerd_was_down(clusters):
     """No peer remains that could own them, so nothing waits."""
     east, west, client = await peered(clusters)
     await west.stop()
@@ -164,7 +164,7 @@ async def test_a_peer_of_another_network_than_its_gateway_says_is_refused(cluste
     await client.until(lambda: capacity(client) == 4, PATIENCE, "reviews, once the label is right")
 
 
-async def test_both_have_it_and_each_tells_the_other(clusters):
+async def test_a_service_in_both_clusters_has_local_and_remote_endpoints(clusters):
     """The global name has a local and a remote endpoint. The name of the ClusterIP stays local."""
     east, west = clusters
     east.service("reviews", 1, first=50)

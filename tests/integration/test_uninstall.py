@@ -212,7 +212,7 @@ async def test_the_control_plane_is_stopped_first(cluster):
     assert cluster.admin.get(entry("autogen.shop.cart")) is None
 
 
-async def test_another_peerd_of_the_cluster_keeps_what_is_generated(cluster):
+async def test_generated_objects_stay_while_another_revision_runs(cluster):
     """Uninstalling one revision removes nothing that a running revision needs."""
     peerd_writes(cluster)
     cluster.admin.create(control_plane("peerd", 1))
@@ -228,7 +228,7 @@ async def test_another_peerd_of_the_cluster_keeps_what_is_generated(cluster):
     assert cluster.admin.get(entry("autogen.shop.cart")) is not None
 
 
-async def test_who_is_not_allowed_is_told_what(cluster):
+async def test_a_missing_right_is_named_in_the_error(cluster):
     """A missing right is one line that names it, and exit code 2."""
     cluster.admin.create(kube_object("ServiceAccount", "nobody", SYSTEM))
     kubeconfig = cluster.kubeconfig(cluster.token(SYSTEM, "nobody"), name="nobody")
@@ -238,7 +238,7 @@ async def test_who_is_not_allowed_is_told_what(cluster):
     assert "cannot list resource" in output
 
 
-def test_the_hook_runs_the_command_as_it_is():
+def test_the_hook_passes_valid_options_to_the_command():
     """The Job's arguments are options that the command has."""
     rendered = template("peerd", {"uninstall": {"purge": True}}, namespace=SYSTEM)
     job = next(yaml.safe_load(yaml.safe_dump(each)) for each in rendered if each["kind"] == "Job")

@@ -163,7 +163,7 @@ async def test_a_large_peer_is_unlinked_in_small_batches(cluster):
     assert cluster.peerd.federation.table.row(LARGE) is None
 
 
-async def test_a_large_peer_that_is_linked_again_meanwhile_is_another_one(cluster):
+async def test_a_large_peer_that_is_linked_again_meanwhile_counts_as_new(cluster):
     """Nothing of the old one stays; the new one is dialled."""
     cluster.source.sink.apply([ObjectChange("Gateway", LARGE, None)])
     await until(lambda: cluster.importer.resource_count(LARGE) <= MANY - IMPORT_BATCH)

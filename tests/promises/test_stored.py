@@ -36,7 +36,7 @@ async def east(tmp_path, certificates):
     await cluster.close()
 
 
-async def test_a_state_directory_opens_whole(east):
+async def test_a_released_state_directory_is_read_completely(east):
     """Imports, addresses, takeovers and the lineage are as they were."""
     ztunnel = await east.ztunnel()
     served = {
@@ -73,7 +73,7 @@ async def test_metrics_keep_their_names(east):
         assert name.removesuffix("_total") in text, name
 
 
-async def test_generated_objects_are_known_again():
+async def test_released_generated_objects_are_recognised():
     """They are neither recreated nor orphaned."""
     api = FakeObjects()
     for each in json.loads((HERE / "generated-1.json").read_text()):

@@ -251,7 +251,7 @@ def play(tmp_path_factory):
 
 
 @pytest.mark.parametrize("seed", _SEEDS)
-def test_whatever_fails_nothing_is_deleted_wrongly_and_all_comes_right(seed, play):
+def test_faults_cause_no_wrong_deletion_and_publishing_recovers(seed, play):
     play(seed)
 
 

@@ -25,7 +25,7 @@ def test_missing_events_are_reported():
     } <= set(total.missing())
 
 
-def test_one_seed_is_one_history_whatever_the_hash_seed(tmp_path):
+def test_a_seed_gives_the_same_history_with_any_hash_seed(tmp_path):
     """Two processes with different string hashes give the same history, bit for bit."""
     code = (
         "from pathlib import Path; from tests.simulation.seeds import make_ca, run_seed;"

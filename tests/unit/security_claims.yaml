@@ -8,7 +8,7 @@
 - statement: >-
     Each statement on this page is held by a test: `tests/unit/security_claims.yaml` names it.
   tests:
-    - tests/unit/test_security_page.py::test_each_statement_is_held_by_a_test
+    - tests/unit/test_security_page.py::test_each_statement_is_covered_by_a_test
 - statement: >-
     | the CA's signing key | `--ca-dir` (`ca-key.pem`) or the CA's Secret, and memory | issue any identity of
     the trust domain, in every cluster that trusts the root |
@@ -23,7 +23,7 @@
     | the key of peerd's own identity | memory only | pose as this control plane to peers until its
     certificate expires |
   tests:
-    - tests/unit/identity/test_own_certificate.py::test_it_is_one_object_until_half_life
+    - tests/unit/identity/test_own_certificate.py::test_the_certificate_is_reused_for_half_its_lifetime
     - tests/unit/transport/test_tls.py::test_a_key_is_never_printed
 - statement: >-
     | an east-west gateway's key | its own Pod only | pose as this gateway until its certificate expires, but
@@ -41,40 +41,40 @@
     | exports of peers, allocated addresses | `--state-dir`, readable by its owner only | learn service names,
     and change what is served after a restart |
   tests:
-    - tests/unit/state/test_directory.py::test_it_is_made_with_its_parents_for_the_owner_only
+    - tests/unit/state/test_directory.py::test_the_directory_is_private_and_created_with_its_parents
     - tests/unit/state/test_journal.py::test_the_file_is_for_its_owner_only
 - statement: >-
     | `--xds-addr` (15012), TLS 1.2 or 1.3 | a service account of this cluster with a valid token | *ztunnel*: the
     account is in `--trusted-ztunnel-accounts` | read all addresses and policies; get certificates for
     accounts with a Pod on its own node |
   tests:
-    - tests/unit/identity/test_authorisation.py::test_identity_by_type
-    - tests/unit/identity/test_certificate_rules.py::test_a_ztunnel_may_have_what_runs_on_its_node
+    - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
+    - tests/unit/identity/test_certificate_rules.py::test_a_ztunnel_may_request_identities_of_pods_on_its_node
     - tests/unit/transport/test_tls.py::test_tls_1_2_is_refused
 - statement: >-
     | | | *operator*: another account of the system namespace | read istioctl's debug types; get a certificate
     for itself |
   tests:
-    - tests/unit/identity/test_authorisation.py::test_identity_by_type
+    - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
     - tests/unit/identity/test_certificate_service.py::test_the_caller_gets_its_own_identity
 - statement: >-
     | | | *machine*: an account that a WorkloadEntry names, where the Namespace has the label
     `peerd.io/machines=true` | read all addresses and policies; get a certificate and new tokens for itself |
   tests:
-    - tests/unit/identity/test_authorisation.py::test_identity_by_type
+    - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
     - tests/unit/identity/test_machines.py::test_only_the_account_that_an_entry_names_is_a_machine
     - tests/unit/identity/test_machines.py::test_a_machine_gets_a_new_token_for_its_own_account
 - statement: >-
     | | | *workload*: any other account | get a certificate for itself, nothing else |
   tests:
-    - tests/unit/identity/test_authorisation.py::test_identity_by_type
+    - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
     - tests/unit/identity/test_certificate_rules.py::test_without_trusted_accounts_every_caller_is_refused
 - statement: >-
     | `--peer-addr`, mutual TLS 1.3 | a control plane: its certificate names the account that
     `--peer-service-account` or an istio-remote Gateway says | *peer* | read exported services, segments and
     peer information |
   tests:
-    - tests/unit/identity/test_authorisation.py::test_identity_by_type
+    - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
     - tests/integration/test_peer_identity.py::test_a_client_that_is_no_peer_is_refused_by_the_server
     - tests/unit/peering/test_peer_acceptance.py::test_everybody_else_is_refused_with_the_reason
 - statement: >-
@@ -115,12 +115,12 @@
     Everything else is refused. [peerd/identity/authorisation.py](peerd/identity/authorisation.py) is the one table
     of who may read what.
   tests:
-    - tests/unit/identity/test_authorisation.py::test_identity_by_type
+    - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
 - statement: >-
     A token is valid if this cluster signed it, it has not expired, and its audience is one of
     `--token-audiences`.
   tests:
-    - tests/unit/identity/test_tokens.py::test_claims_that_do_not_hold_say_which
+    - tests/unit/identity/test_tokens.py::test_an_invalid_claim_is_named
     - tests/unit/identity/test_tokens.py::test_tokens_of_other_issuers_are_refused
 - statement: >-
     peerd can make tokens for the accounts of machines, and for no other accounts.
@@ -134,7 +134,7 @@
 - statement: >-
     A refused caller receives `authentication failure` and no reason. The reason is in peerd's log.
   tests:
-    - tests/unit/identity/test_authentication.py::test_no_good_token_is_refused
+    - tests/unit/identity/test_authentication.py::test_a_caller_without_a_valid_token_is_refused
 - statement: >-
     Sidecars and other containers of the same Pod are loopback callers. With `hostNetwork` every process of
     the node does.
@@ -154,7 +154,7 @@
 - statement: >-
     A refused control plane receives the identity and issuer that it showed, not those that would be accepted.
   tests:
-    - tests/integration/test_peering.py::test_an_identity_that_is_not_accepted_hears_what_it_showed
+    - tests/integration/test_peering.py::test_a_refusal_names_the_presented_identity
 - statement: >-
     A ztunnel gets a certificate for a workload's account only if all of this is true:
   tests:
@@ -225,7 +225,7 @@
 - statement: >-
     A copy of an object that peerd generates records nothing about services of other namespaces.
   tests:
-    - tests/unit/app/test_generated_entries.py::test_a_copy_of_our_object_records_nothing_of_others
+    - tests/unit/app/test_generated_entries.py::test_a_copy_of_our_object_cannot_record_addresses_or_takeovers_of_others
 - statement: >-
     A WorkloadEntry lets a [machine](docs/machines.md) read addresses only where a user who may change the
     Namespace allows it.
@@ -242,12 +242,12 @@
     Both ends verify the other's certificate: its root, its trust domain, its namespace and its account.
     Certificates of workloads and gateways are refused.
   tests:
-    - tests/integration/test_peer_identity.py::test_a_server_that_is_not_who_the_gateway_means_is_refused_by_the_dialler
+    - tests/integration/test_peer_identity.py::test_the_dialler_refuses_a_server_with_an_unexpected_identity
     - tests/integration/test_peer_identity.py::test_a_client_that_is_no_peer_is_refused_by_the_server
 - statement: >-
     A root speaks only for the trust domains that it is configured for.
   tests:
-    - tests/integration/test_peer_identity.py::test_a_root_speaks_for_its_own_trust_domain_only
+    - tests/integration/test_peer_identity.py::test_a_root_is_trusted_only_for_its_own_trust_domain
 - statement: >-
     Every handshake verifies in full, so the removal of a root applies at once.
   tests:
@@ -301,7 +301,7 @@
 - statement: >-
     Services of scope `segment` are not shown to a peer that our own link knows in another segment.
   tests:
-    - tests/integration/test_peering.py::test_a_segment_that_a_peer_of_ours_is_known_not_to_be_in_is_not_shown_to_it
+    - tests/integration/test_peering.py::test_a_peer_cannot_see_another_segment_by_claiming_it
 - statement: >-
     An [automatic link](docs/peering.md#automatic-links) leads only to clusters that `linking-allow` admits: by
     id, trust domain and issuer.
@@ -313,13 +313,13 @@
     cluster.
   tests:
     - tests/simulation/test_linked.py::test_members_link_to_each_other_and_to_no_others
-    - tests/unit/app/test_linking.py::test_a_link_requires_the_issuer_that_was_told
+    - tests/unit/app/test_linking.py::test_a_link_requires_the_announced_issuer
     - tests/unit/peering/test_peer_acceptance.py::test_an_automatic_link_adds_a_control_plane_only_once_that_one_has_answered_there
 - statement: >-
     An issuer speaks for one cluster, unless `linking-allow` names it. So a member cannot invent clusters and
     answer for them.
   tests:
-    - tests/unit/peering/test_linking.py::test_a_member_cannot_invent_clusters_that_it_answers_for_itself
+    - tests/unit/peering/test_linking.py::test_a_member_cannot_invent_clusters_under_its_own_ca
     - tests/simulation/test_linked.py::test_a_lying_member_is_noticed
 - statement: >-
     A cluster that connects says itself where it is, and this replaces the data of others.
@@ -335,11 +335,11 @@
     With [shared views](docs/peering.md#the-whole-mesh) a peer sees our links with their last errors, which may
     name addresses, and how many global names and problems we have: no names of services, Pods or objects.
   tests:
-    - tests/unit/app/test_shared_view.py::test_broken_links_come_first_and_all_is_limited
+    - tests/unit/app/test_shared_view.py::test_broken_links_come_first_and_the_view_is_limited
 - statement: >-
     What other clusters show is text on our pages, of limited length.
   tests:
-    - tests/unit/observe/test_mesh.py::test_the_page_has_the_links_of_others_and_their_text_as_text
+    - tests/unit/observe/test_mesh.py::test_the_page_shows_links_of_other_clusters_and_escapes_their_text
 - statement: >-
     **This is not protected.** With automatic links each accepted control plane learns the ids and addresses
     of all members. In a shared trust domain, a new cluster can take an id that no cluster has at the moment,
@@ -358,11 +358,11 @@
 - statement: >-
     Callers reach exported services only.
   tests:
-    - tests/integration/test_gateway_refusals.py::test_what_is_not_exported_is_unknown
+    - tests/integration/test_gateway_refusals.py::test_a_service_that_is_not_exported_is_unknown
 - statement: >-
     A gateway sees who calls and which name, but nothing that is said: the inner tunnel ends at the Pod.
   tests:
-    - tests/integration/test_gateway_refusals.py::test_the_inner_identity_is_the_callers_business
+    - tests/integration/test_gateway_refusals.py::test_the_caller_verifies_the_inner_identity
 - statement: >-
     The Pod judges the caller by the caller's own certificate, and by authorization policies.
   tests:
@@ -420,7 +420,7 @@
     A caller proves who it is before it takes a place or a turn.
   tests:
     - tests/unit/xds/test_ads.py::test_an_unauthorized_caller_takes_no_place_from_others
-    - tests/unit/identity/test_certificate_service.py::test_an_unauthenticated_caller_takes_no_turn
+    - tests/unit/identity/test_certificate_service.py::test_an_unauthenticated_caller_takes_no_place_in_the_queue
 - statement: >-
     Requests for certificates go in turn by caller, so a thousand of one caller do not delay others.
   tests:

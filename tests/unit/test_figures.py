@@ -33,7 +33,7 @@ def test_lines_and_raw_file(capsys, tmp_path):
 
 @pytest.mark.parametrize("bar", [{"at_most": 1.0}, {"at_least": 3.0}])
 @pytest.mark.parametrize("value", [2.0, math.nan])
-def test_a_missed_bar_is_named_and_is_exit_code_1(capsys, tmp_path, bar, value):
+def test_a_missed_bar_is_named_and_exits_with_1(capsys, tmp_path, bar, value):
     """A figure without a value also misses its bar."""
     figures = Figures("b", results=tmp_path)
     figures.figure("x", value, "s", **bar)

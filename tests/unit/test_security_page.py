@@ -47,7 +47,7 @@ def test_the_text_of_a_refusal_and_the_annotation_are_the_real_ones():
 CLAIMS = yaml.safe_load((ROOT / "tests/unit/security_claims.yaml").read_text("utf-8"))
 
 
-def test_each_statement_is_held_by_a_test():
+def test_each_statement_is_covered_by_a_test():
     assert [claim["statement"] for claim in CLAIMS] == list(statements(PAGE))
     assert all(claim.get("tests") or claim.get("untested") for claim in CLAIMS)
 
@@ -60,6 +60,6 @@ def _tests_of(path):
 
 
 @pytest.mark.parametrize("name", sorted({name for claim in CLAIMS for name in claim.get("tests", ())}))
-def test_every_test_that_holds_a_statement_exists(name):
+def test_every_test_that_a_statement_names_exists(name):
     path, _, function = name.partition("::")
     assert function in _tests_of(path)

@@ -118,7 +118,7 @@ def _reviewed(name, written, request):
 
 @pytest.mark.parametrize("read", [None, UNSAFE], ids=["unknown", "wrong"])
 @pytest.mark.parametrize("name", NAMES)
-def test_nothing_ordinary_gains_an_endpoint(name, read):
+def test_no_ordinary_service_gains_an_endpoint(name, read):
     """If istiod's flags are unknown or wrong, no ordinary Service gets an endpoint because of peerd."""
     beside = Beside(name, read)
     for step in beside.play():

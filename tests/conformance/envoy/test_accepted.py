@@ -99,7 +99,7 @@ def corpus():
     return block, states
 
 
-def test_the_corpus_gives_gateways_something_to_do(corpus):
+def test_the_scenarios_give_varied_gateway_configurations(corpus):
     """The scenarios have names with and without endpoints, and several localities."""
     clusters = {name for state in corpus[1] for kind, name in state if kind == CLUSTER}
     places = [
@@ -112,7 +112,7 @@ def test_the_corpus_gives_gateways_something_to_do(corpus):
     assert {0, 1, 2} <= set(places)
 
 
-def test_envoy_takes_it_as_a_file(corpus, tmp_path):
+def test_envoy_accepts_the_configuration_as_a_file(corpus, tmp_path):
     """Envoy's own messages know every field, and `--mode validate` accepts one file with all of them."""
     versions = {(*key, each.version): each for state in corpus[1] for key, each in state.items()}
     listeners, clusters = [], []
@@ -179,7 +179,7 @@ def test_an_unknown_envoy_field_is_noticed():
     assert unknown(listener_pb2.Listener.FromString(b"\xd2\x3e\x00")) != []
 
 
-async def test_envoy_takes_it_live(corpus, tmp_path):
+async def test_envoy_accepts_the_configuration_over_xds(corpus, tmp_path):
     """One Envoy gets every state of every scenario, one after the other. It ACKs each revision."""
     block, states = corpus
     store = ResourceStore(TYPES, "test")

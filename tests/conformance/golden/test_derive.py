@@ -19,13 +19,13 @@ def test_there_are_cases():
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_addresses_are_istiods(case):
+def test_addresses_match_istiod(case):
     actual = {name: golden.address_json(record) for name, record in golden.derive(case).addresses if record}
     assert actual == expected_addresses(case)[0]
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_versions_are_istiods(case):
+def test_versions_match_istiod(case):
     """A mesh that moves from istiod to peerd resends nothing, because versions are equal."""
     ours = {name: encode_address(record).version for name, record in golden.derive(case).addresses if record}
     versions = expected_addresses(case)[1]
@@ -33,7 +33,7 @@ def test_versions_are_istiods(case):
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_policies_are_istiods(case):
+def test_policies_match_istiod(case):
     actual = {name: golden.policy_json(record) for name, record in golden.derive(case).policies if record}
     assert actual == expected_policies(case)
 

@@ -15,7 +15,7 @@ from tests.support.kube_read import read
 
 
 @pytest.mark.parametrize("case", golden.cases())
-async def test_the_api_server_tells_what_the_directory_tells(api_server, case):
+async def test_api_server_and_directory_give_the_same_result(api_server, case):
     await asyncio.to_thread(golden_cluster.load, api_server, golden.DERIVE / case / "input.yaml")
     commit = golden.derived(await read(api_server))
     addresses = {name: record for name, record in commit.addresses if record}

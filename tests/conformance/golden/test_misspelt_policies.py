@@ -150,7 +150,7 @@ CASES = [
 
 
 @pytest.mark.parametrize(("case", "policy"), CASES)
-def test_no_mistake_lets_in_more(case, policy):
+def test_a_misspelt_policy_admits_no_additional_caller(case, policy):
     around = [change for change in golden.input_of(case) if change.kind in {"Pod", "Namespace"}]
     others = golden.changes(OPEN.encode() % {b"namespace": policy["metadata"]["namespace"].encode()})
     known = {}

@@ -65,7 +65,7 @@ def modes():
 
 
 @pytest.mark.parametrize("folder", ["split", "sidecars", "beside"])
-def test_the_written_objects_are_those_that_istiod_answered_for(modes, folder):
+def test_the_written_objects_match_the_recording(modes, folder):
     """If this fails, record istiod's answer to the new objects before you expect them here."""
     written = manifests(modes[folder][0].generated)
     recorded = {}
@@ -208,7 +208,7 @@ async def waypoint(tmp_path, certificates):
         server.close()
 
 
-async def test_a_waypoint_takes_calls_of_other_clusters_and_holds_its_policies(waypoint):
+async def test_a_waypoint_accepts_calls_of_other_clusters_and_applies_its_policies(waypoint):
     """Gateways call it by host name. A policy that names the Service does not apply to that name."""
     assert await waypoint("/") == "HTTP/1.1 200 OK"
     assert await waypoint("/by-gateway") == "HTTP/1.1 403 Forbidden"

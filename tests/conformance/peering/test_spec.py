@@ -109,7 +109,7 @@ async def test_changes_wait_for_the_answer_and_are_merged(west, dial):
     assert spec.fields(capacity)[3] == [8]
 
 
-async def test_it_resumes_for_nothing_and_by_difference(west, dial):
+async def test_a_resume_transfers_only_differences(west, dial):
     client = await dial.synced(west)
     held = dict(client.held[spec.SERVICES].versions)
     client.transcript.clear()
@@ -243,7 +243,7 @@ async def test_workloads_are_for_a_dialler_on_the_same_network(west, dial):
     ],
 )
 @pytest.mark.parametrize("method", [spec.DATA, spec.BEATS])
-async def test_it_is_refused_as_written(  # noqa: PLR0917 (the table's columns)
+async def test_refusals_follow_the_specification(  # noqa: PLR0917 (the table's columns)
     west, dial, metadata, code, words, method
 ):
     connection = await dial(west)

@@ -66,7 +66,7 @@ def test_every_scenario_asks_where_a_request_goes():
     assert [name for name, scenario in SCENARIOS.items() if not _asks(scenario)] == []
 
 
-def test_one_in_three_scenarios_goes_on_after_its_start():
+def test_one_in_three_scenarios_has_later_steps():
     """Most faults are changes, such as a removed label, a new gateway or a silent peer."""
     assert 3 * len([name for name, scenario in SCENARIOS.items() if scenario.get("then")]) >= len(SCENARIOS)
 

@@ -216,7 +216,7 @@ def _played(seed):
 
 
 @pytest.mark.parametrize("seed", range(24))
-def test_whatever_the_server_does_nothing_is_deleted_wrongly_and_all_comes_right(seed):
+def test_api_server_faults_cause_no_wrong_deletion_and_the_source_recovers(seed):
     _played(seed)
 
 

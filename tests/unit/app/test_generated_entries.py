@@ -168,7 +168,9 @@ async def test_the_record_of_a_deleted_entry_is_deleted_too():
         ("tenant", "tenant/reviews", False),
     ],
 )
-async def test_a_copy_of_our_object_records_nothing_of_others(namespace, service, believed):
+async def test_a_copy_of_our_object_cannot_record_addresses_or_takeovers_of_others(
+    namespace, service, believed
+):
     rig = Rig(leads=False)
     annotations = {"peering.peerd.io/service": service, "peering.peerd.io/takeover": "label"}
     tree = {

@@ -66,7 +66,7 @@ class Cluster:
         return revision == "ended"
 
 
-def test_a_link_requires_the_issuer_that_was_told():
+def test_a_link_requires_the_announced_issuer():
     cluster = Cluster(WEST)
     (gateway,) = cluster.written
     assert cluster.proven
@@ -171,7 +171,7 @@ def test_a_link_of_another_revision_stays_if_only_this_one_refuses_it(allow):
 
 
 @pytest.mark.parametrize("allow", [None, ("north",)])
-async def test_a_link_of_a_revision_that_has_ended_is_as_our_own(allow):
+async def test_a_link_of_an_ended_revision_is_treated_as_our_own(allow):
     ended, green = link("edge", revision="ended"), link("edge", revision="green")
     cluster = Cluster(allow=allow, links=(ended, green))
     assert cluster.deleted == []

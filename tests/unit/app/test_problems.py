@@ -44,7 +44,7 @@ def test_new_problems_of_a_source_replace_its_old_ones():
     assert problems.present() == (problem("b"), problem("c"))
 
 
-def test_a_place_that_reports_nothing_is_cleared_and_others_are_not():
+def test_an_empty_report_clears_only_the_problems_of_its_source():
     problems = Problems()
     problems.replace("x", [problem("a")])
     problems.replace("y", [problem("b")])

@@ -15,7 +15,7 @@ from tests.support.page_facts import peer
 from tests.support.virtual import virtual
 
 
-def test_broken_links_come_first_and_all_is_limited():
+def test_broken_links_come_first_and_the_view_is_limited():
     fine = [peer(f"c{number:03}") for number in range(VIEW_NEIGHBOURS.value + 1)]
     broken = peer("zebra", PeerState.REFUSED, "x" * (VIEW_CHARACTERS.value + 1))
     view = view_of([*fine, broken, peer("self", PeerState.SELF)], 3, 1)

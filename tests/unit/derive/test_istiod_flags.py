@@ -78,7 +78,7 @@ def test_multi_network_may_be_false():
         ),
     ],
 )
-def test_an_istiod_of_envoys_alone_must_know_other_networks(env, wrong):
+def test_an_istiod_that_serves_only_envoys_needs_multi_network(env, wrong):
     """This is needed if peerd serves the ztunnels. Otherwise waypoints know no gateways and no host names."""
     flags = read(deployment(RIGHT, *env), multi_network=True)
     assert (flags.safe, flags.flag) == (not wrong, wrong)

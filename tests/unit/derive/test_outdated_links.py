@@ -183,7 +183,7 @@ NODES = [f"203.0.113.{number}" for number in range(100, 100 + TOLD_NODES.value)]
     ],
     ids=["no address", "many nodes", "older version"],
 )
-def test_these_changes_do_not_mean_that_the_gateway_has_moved(before, now):
+def test_harmless_address_changes_do_not_make_a_link_outdated(before, now):
     east = East(before, now)
     assert (east.used, east.link_problems) == ({f"{OLD}:15008"}, [])
 

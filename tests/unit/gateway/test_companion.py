@@ -229,7 +229,7 @@ async def test_a_root_that_is_taken_away_is_trusted_no_longer(ca, companion, tmp
     assert trusted(tmp_path).strip() == new.strip()
 
 
-async def test_a_root_that_only_the_ca_names_is_trusted_and_asked_about_once(ca, companion, tmp_path):
+async def test_a_root_that_only_the_ca_names_is_trusted_after_one_request(ca, companion, tmp_path):
     before = (tmp_path / "root-cert.pem").read_text()
     make_ca(tmp_path)
     after = (tmp_path / "root-cert.pem").read_text()
@@ -253,6 +253,6 @@ async def test_new_roots_are_trusted_while_the_ca_is_away(ca, companion, tmp_pat
         await until(lambda: new.strip() in trusted(tmp_path))
 
 
-async def test_an_envoy_that_does_not_answer_is_no_reason_to_hang(companion):
+async def test_a_silent_envoy_does_not_block_the_companion(companion):
     async with asyncio.timeout(30):
         await companion.stop()

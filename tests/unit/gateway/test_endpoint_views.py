@@ -112,14 +112,14 @@ def test_places_without_gateways_are_forgotten():
 
 
 @pytest.mark.parametrize("prefers", [(Scope.REGION,), (Scope.REGION, Scope.ZONE), ()])
-def test_another_preference_is_another_version(prefers):
+def test_a_changed_preference_changes_the_version(prefers):
     before = encode_endpoints(endpoints(prefers=(Scope.NODE,)))
     after = encode_endpoints(endpoints(prefers=prefers))
     assert decode_frame(before.frame).payload == decode_frame(after.frame).payload
     assert before.version != after.version
 
 
-def test_an_endpoint_on_another_node_is_another_version():
+def test_moving_an_endpoint_to_another_node_changes_the_version():
     def on(*nodes):
         places = tuple(
             GatewayPlace(Locality(), (GatewayEndpoint(bytes((10, 0, 0, number)), 15008, 1),), node=each)

@@ -27,7 +27,7 @@ from peerd.xds.core.protobuf import decode_frame
 NAME = "reviews.shop.mesh.internal:80"
 
 
-def test_a_cluster_is_called_as_its_authority_and_finds_its_endpoints_by_service():
+def test_a_cluster_is_named_after_its_authority_and_finds_its_endpoints_by_service():
     resource = encode_cluster(GatewayCluster(NAME, "shop/reviews:80"))
     cluster = cluster_pb2.Cluster.FromString(decode_frame(resource.frame).payload)
     assert (resource.name, cluster.name, cluster.eds_cluster_config.service_name) == (
@@ -77,7 +77,7 @@ def listener(kind):
 
 
 @pytest.mark.parametrize(("bind", "both"), [("::", True), ("0.0.0.0", False), ("fd00::1", False)])
-def test_any_address_of_ipv6_is_any_of_ipv4_too(bind, both):
+def test_the_ipv6_wildcard_address_also_accepts_ipv4(bind, both):
     resource = encode_listener(GatewayListener("istio-system/ew", ListenerKind.HBONE, bind, 15008))
     listener = listener_pb2.Listener.FromString(decode_frame(resource.frame).payload)
     assert listener.address.socket_address.address == bind

@@ -34,7 +34,7 @@ def test_a_file_is_replaced_by_rename_and_readable_by_its_owner_alone(tmp_path):
     assert [each.name for each in path.parent.iterdir()] == ["a.yaml"]
 
 
-def test_a_draft_of_a_crashed_run_is_no_obstacle(tmp_path):
+def test_a_temporary_file_left_by_a_crash_does_no_harm(tmp_path):
     (tmp_path / ".a.yaml.new").write_text("half")
     assert write(tmp_path, "a.yaml", "whole")
     assert (tmp_path / "a.yaml").read_text() == "whole"

@@ -88,13 +88,13 @@ def test_two_gateways_share_nothing():
     assert first != second
 
 
-def test_the_account_is_the_annotations():
+def test_the_account_comes_from_the_annotation():
     manifests = workloads(gateway(annotations={"gateway.istio.io/service-account": "edge"}), {}, INSTALLATION)
     names = {ref.resource.kind: ref.name for ref in manifests}
     assert (names["ServiceAccount"], names["Deployment"]) == ("edge", "istio-eastwest")
 
 
-def test_a_scaled_deployment_says_nothing_of_replicas():
+def test_an_autoscaled_deployment_sets_no_replicas():
     manifests = workloads(gateway(), {"horizontalPodAutoscaler": {"spec": {"maxReplicas": 3}}}, INSTALLATION)
     deployment = only(manifests, DEPLOYMENT)
     assert "replicas" not in deployment["spec"]
@@ -167,7 +167,7 @@ def test_objects_are_written_in_order():
         ({"spec": {"type": "ClusterIP", "clusterIPs": ["None"]}}, ()),
     ],
 )
-def test_addresses_are_the_services(service, addresses):
+def test_addresses_come_from_the_service(service, addresses):
     """Only the addresses of its own load balancer count."""
     assert service_addresses(service) == addresses
 
@@ -180,7 +180,7 @@ def test_addresses_are_the_services(service, addresses):
         (GatewayFacts(problem="because"), [("Accepted", "False"), ("Programmed", "False")]),
     ],
 )
-def test_its_status_says_how_far_it_is(facts, expected):
+def test_the_status_shows_whether_a_gateway_is_accepted_and_programmed(facts, expected):
     """It is Accepted if it can run, and Programmed if it can be reached (D33)."""
     status = gateway_status(gateway(), facts)
     assert [(each["type"], each["status"]) for each in status["conditions"]] == expected
@@ -229,7 +229,7 @@ def test_all_objects_have_the_labels_and_annotations_of_infrastructure():
     assert metas["Pod"]["labels"]["istio.io/dataplane-mode"] == "none"
 
 
-def test_parameters_count_before_the_infrastructure():
+def test_parameters_override_the_infrastructure_field():
     wanted = gateway(infrastructure={"annotations": {"a": "1", "b": "1"}})
     manifests = workloads(wanted, {"service": {"metadata": {"annotations": {"a": "2"}}}}, INSTALLATION)
     service = only(manifests, SERVICE)
@@ -256,7 +256,7 @@ def test_a_budget_has_one_bound():
     assert budget["spec"].keys() == {"minAvailable", "selector"}
 
 
-def test_a_gateway_that_is_not_run_as_it_says_keeps_its_addresses():
+def test_a_gateway_with_a_problem_keeps_its_addresses():
     status = gateway_status(gateway(), GatewayFacts((("IPAddress", "203.0.113.7"),), problem="because"))
     assert status["addresses"] == [{"type": "IPAddress", "value": "203.0.113.7"}]
     assert "addresses" not in gateway_status(gateway(), GatewayFacts(problem="because"))

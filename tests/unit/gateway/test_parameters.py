@@ -51,7 +51,7 @@ NEEDED = {
 }
 
 
-def test_what_a_gateway_needs_is_taken():
+def test_settings_that_a_gateway_needs_are_accepted():
     assert read({key: yaml.safe_dump(tree) for key, tree in NEEDED.items()}) == NEEDED
 
 
@@ -117,7 +117,7 @@ def test_a_misspelt_field_is_reported_with_the_likely_name():
         ("!!python/object:os.system x", "is not YAML"),
     ],
 )
-def test_text_that_costs_or_means_too_much_is_refused(text, message):
+def test_invalid_or_unsafe_yaml_is_refused(text, message):
     for any_field in (False, True):
         with pytest.raises(ParameterError, match=message):
             read({"deployment": text}, any_field=any_field)

@@ -89,7 +89,7 @@ def rig():
     return Rig()
 
 
-async def test_the_expected_identity_makes_it_reached(rig):
+async def test_a_gateway_with_the_expected_identity_counts_as_reached(rig):
     assert rig.path is Path.UNKNOWN
     rig.probes.ways([way()])
     assert rig.path is Path.PROBING
@@ -201,7 +201,7 @@ async def test_a_peer_cannot_make_us_probe_our_own_addresses(rig, value, resolve
     assert rig.asked == [("10.0.0.1", 15008)]
 
 
-async def test_probes_a_second_are_bounded(rig):
+async def test_probes_per_second_are_limited(rig):
     """The limit is PROBES, and every gateway gets its turn."""
     before = hits(PROBES)
     count = PROBES.value * 5

@@ -80,7 +80,7 @@ def test_of_a_damaged_text_the_readable_lists_and_the_last_good_text_count(tmp_p
     table.close()
 
 
-def test_of_too_many_the_last_revoked_count(monkeypatch):
+def test_above_the_limit_the_newest_revocations_count(monkeypatch):
     monkeypatch.setattr(limits, "GATEWAY_REVOKED", limits.GATEWAY_REVOKED._replace(value=2))
     revocations = Revocations("istio-system")
     revocations.apply([config_map(cas.revocations(ROOT, 3, 2, 1).decode())])

@@ -120,7 +120,7 @@ async def test_a_caller_with_a_token_is_judged_by_its_token():
     assert (await ask("ztunnel's", OPEN, host="localhost")).status == 401
 
 
-async def test_a_token_of_another_cluster_does_not_hold():
+async def test_a_token_of_another_cluster_is_refused():
     headers = {"authorization": "Bearer istioctl's", "clusterid": "west"}
     assert await TOKENS(headers, "127.0.0.1") == (401, REFUSAL)
 

@@ -48,7 +48,7 @@ async def _refused(authenticate, stream):
 
 @pytest.mark.parametrize("header", ["Bearer good", "bearer good", "Bearer good\n", "BEARER  good"])
 @pytest.mark.parametrize("cluster", [None, "", "east", "Kubernetes"])
-async def test_a_good_token_makes_a_workload(header, cluster):
+async def test_a_valid_token_authenticates_a_workload(header, cluster):
     metadata = {"authorization": header} | ({} if cluster is None else {"clusterid": cluster})
 
     caller = await chain(tokens)(FakeStream(metadata=metadata))
@@ -68,7 +68,7 @@ async def test_a_good_token_makes_a_workload(header, cluster):
         ({"authorization": "Bearer good", "clusterid": "west"}, "clusterid is 'west', this cluster is"),
     ],
 )
-async def test_no_good_token_is_refused(metadata, reason):
+async def test_a_caller_without_a_valid_token_is_refused(metadata, reason):
     """The status is UNAUTHENTICATED with istiod's text."""
     assert reason in await _refused(chain(tokens), FakeStream(metadata=metadata))
 
@@ -89,7 +89,7 @@ async def test_only_a_few_refusals_are_logged_and_the_rest_are_counted():
     await asyncio.to_thread(run, scenario())
 
 
-async def test_a_peers_certificate_makes_a_peer():
+async def test_a_peers_certificate_authenticates_a_peer():
     caller = await chain(peers)(FakeStream(certificate=_certificate(str(WEST))))
 
     assert caller == Caller(CallerKind.PEER, WEST, issuer_key_sha256="abc")
@@ -108,7 +108,7 @@ async def test_a_workloads_certificate_is_no_peer(uri, reason):
     assert reason in await _refused(chain(peers), FakeStream(certificate=_certificate(uri)))
 
 
-async def test_a_chain_takes_the_first_credential_that_holds():
+async def test_a_chain_uses_the_first_valid_credential():
     both = chain(peers, tokens)
     good = {"authorization": "Bearer good"}
 

@@ -65,7 +65,7 @@ ALLOWED = {
 
 @pytest.mark.parametrize("type_name", TYPES)
 @pytest.mark.parametrize("caller", CALLERS)
-def test_identity_by_type(caller, type_name):
+def test_each_identity_may_read_only_its_types(caller, type_name):
     assert TABLE.allowed(CALLERS[caller], TYPES[type_name]) is (type_name in ALLOWED[caller])
 
 

@@ -156,7 +156,7 @@ def test_an_error_for_an_empty_directory_lists_the_expected_files(tmp_path):
     [(NOW + 366 * DAY, "expired on"), (NOW - DAY, "is valid only from")],
     ids=["expired", "not-yet-valid"],
 )
-def test_a_ca_out_of_its_time_is_refused(tmp_path, moment, message):
+def test_a_ca_outside_its_validity_period_is_refused(tmp_path, moment, message):
     directory = _write(tmp_path, cas.three_level_files())
 
     with pytest.raises(BundleError, match=message):

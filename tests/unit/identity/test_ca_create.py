@@ -10,7 +10,7 @@ from peerd.identity.ca_create import ensure_self_signed
 from tests.support.cas import NOW
 
 
-def test_it_is_made_once_and_kept(tmp_path):
+def test_the_root_is_created_once_and_kept(tmp_path):
     first = load_bundle(ensure_self_signed(tmp_path / "ca", "test", NOW), NOW)
     again = load_bundle(ensure_self_signed(tmp_path / "ca", "test", NOW + 86_400 * 365), NOW)
 
@@ -62,7 +62,7 @@ def test_a_given_ca_is_left_alone(tmp_path):
         load_bundle(tmp_path / "ca", NOW)
 
 
-def test_a_place_that_cannot_hold_it_is_named(tmp_path):
+def test_an_unusable_directory_is_reported(tmp_path):
     (tmp_path / "full").mkdir()
     (tmp_path / "full" / "notes.txt").write_text("mine")
     (tmp_path / "file").write_text("mine")

@@ -23,7 +23,7 @@ def east(tmp_path, root):
     return tmp_path / "east"
 
 
-def test_nothing_new_changes_nothing(east):
+def test_unchanged_files_have_no_effect(east):
     """This holds for files that only got a new time."""
     directory = CaDirectory(east, Turned())
     before = directory.bundle
@@ -34,7 +34,7 @@ def test_nothing_new_changes_nothing(east):
     assert directory.bundle == before
 
 
-def test_a_new_issuer_is_taken_up_after_it_rested(east, root):
+def test_a_new_issuer_is_used_once_its_files_stop_changing(east, root):
     directory = CaDirectory(east, Turned())
     before = directory.bundle.certificate
 
@@ -63,7 +63,7 @@ def test_a_half_written_file_changes_nothing(east, name, share):
     assert directory.problem == ""
 
 
-def test_a_directory_that_never_rests_is_not_read(east, root):
+def test_a_directory_that_keeps_changing_is_not_read(east, root):
     directory = CaDirectory(east, Turned())
     before = directory.bundle
 
@@ -94,7 +94,7 @@ def test_a_secret_volume_is_followed_through_its_links(tmp_path, root):
     assert directory.bundle.intermediates_pem == (tmp_path / "two" / "cert-chain.pem").read_bytes()
 
 
-def test_at_the_start_there_must_be_a_good_one(tmp_path):
+def test_the_start_requires_a_valid_ca(tmp_path):
     with pytest.raises(BundleError, match="holds no CA"):
         CaDirectory(tmp_path, Turned())
 
@@ -113,7 +113,7 @@ def test_a_damaged_revocation_list_does_not_prevent_the_start(east, root):
     assert directory.problem == ""
 
 
-async def test_watching_tells_changes_and_each_problem_once(east, root):
+async def test_watching_reports_changes_and_each_problem_once(east, root):
     """`watch` reports a broken file once, and then the files that replace it."""
     directory = CaDirectory(east, Turned())
     messages = []

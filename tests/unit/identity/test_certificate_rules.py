@@ -8,7 +8,7 @@ from peerd.model.identity import Caller, CallerKind, SpiffeId
 from tests.support.pods import REVIEWS, TRUSTED, ZTUNNEL, Pods
 
 
-def test_a_ztunnel_may_have_what_runs_on_its_node():
+def test_a_ztunnel_may_request_identities_of_pods_on_its_node():
     assert check_impersonation(ZTUNNEL, REVIEWS, TRUSTED, Pods()) == REVIEWS
 
 

@@ -81,7 +81,7 @@ async def test_a_silent_caller_is_not_waited_for(monkeypatch):
     assert caught.value.code is StatusCode.DEADLINE_EXCEEDED
 
 
-async def test_an_unauthenticated_caller_takes_no_turn(monkeypatch):
+async def test_an_unauthenticated_caller_takes_no_place_in_the_queue(monkeypatch):
     monkeypatch.setattr(limits, "CSRS_WAITING", limits.CSRS_WAITING._replace(value=2))
     nobody = asyncio.Event()
     bundle = cas.bundle_of(cas.cluster_files(ca_create.make_root("test", NOW), days=30))

@@ -34,7 +34,7 @@ class Process:
         await asyncio.wait([self.running])
 
 
-async def test_on_disk(tmp_path):
+async def test_the_longest_lifetime_is_saved_on_disk(tmp_path):
     for expected in (DAY, 30 * DAY):
         table = Table(tmp_path / "certificates")
         process = Process(partial(OnDisk, table=table))
@@ -68,7 +68,7 @@ async def test_a_full_disk_is_tried_again(tmp_path, monkeypatch):
     table.close()
 
 
-def test_an_expired_certificate_no_longer_counts_with_a_later_one():
+def test_an_expired_certificate_does_not_extend_the_longest_lifetime():
     holders = Holders()
     holders.note(GATEWAY, "gateway", NOW, 90 * DAY)
     old = holders.longest
@@ -78,7 +78,7 @@ def test_an_expired_certificate_no_longer_counts_with_a_later_one():
 
 
 @virtual
-async def test_in_the_cluster():
+async def test_the_longest_lifetime_is_saved_in_the_cluster():
     api = FakeObjects()
     remember = partial(InCluster, client=KubeClient(api), namespace="istio-system")
     first, other = Process(remember), Process(remember)

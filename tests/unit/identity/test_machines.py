@@ -118,7 +118,7 @@ async def test_a_machine_gets_a_new_token_for_its_own_account():
         (caller(), Api(0), StatusCode.UNAVAILABLE, "try again"),
     ],
 )
-async def test_everybody_else_gets_none(who, api, code, text):
+async def test_other_callers_get_no_token(who, api, code, text):
     with pytest.raises(StreamClosed, match=text) as refused:
         await renew(who, api)
     assert refused.value.code is code

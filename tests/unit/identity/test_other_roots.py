@@ -73,7 +73,7 @@ def test_an_unreadable_file_changes_nothing():
     assert [each["field"] for each in logs] == ["caCertificates[0].pem", "caCertificates[1].pem"]
 
 
-def test_other_objects_are_passed_over():
+def test_other_objects_are_ignored():
     roots = OtherRoots(Settings())
     before = roots.current()
 

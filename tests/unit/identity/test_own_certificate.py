@@ -45,7 +45,7 @@ def _leaf(material):
     return x509.load_pem_x509_certificates(material.certificate_chain)[0]
 
 
-def test_it_is_one_object_until_half_life(ca):
+def test_the_certificate_is_reused_for_half_its_lifetime(ca):
     clock = Turned()
     own = _own(ca, clock)
     first = own.current()

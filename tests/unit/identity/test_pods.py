@@ -51,7 +51,7 @@ def test_a_failed_pod_does_not_run_and_the_last_one_counts():
     assert index.pod("shop", "b") == PodFacts("u", "n1", "reviews", failed=True)
 
 
-def test_everything_but_pods_is_passed_over():
+def test_objects_other_than_pods_are_ignored():
     index = PodIndex()
 
     index.apply(

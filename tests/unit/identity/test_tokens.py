@@ -60,7 +60,7 @@ async def test_a_projected_token_proves_account_and_pod(jwks):
         _claims(nbf=NOW + 59),
     ],
 )
-def test_claims_that_hold(claims):
+def test_valid_claims_are_accepted(claims):
     """There may be one audience or several, and a start within the tolerance of clocks."""
     read = read_claims(claims, frozenset({"istio-ca"}), "", NOW)
 
@@ -114,7 +114,7 @@ def test_a_token_that_is_bound_to_no_pod(changes):
         ({"kubernetes.io": {"namespace": "istio-system"}}, "contradicts"),
     ],
 )
-def test_claims_that_do_not_hold_say_which(changes, message):
+def test_an_invalid_claim_is_named(changes, message):
     with pytest.raises(TokenRefusedError, match=message):
         read_claims(_claims(**changes), frozenset({"istio-ca"}), "https://issuer", NOW)
 

@@ -51,7 +51,7 @@ def test_other_encodings_are_refused_with_a_fix(reader, text, encoding, message)
         ("a: 1\nb: [\n", r"line 3, column 1: [^(]*$"),
     ],
 )
-def test_what_is_hard_to_see_is_named(text, hint):
+def test_errors_that_are_hard_to_see_get_a_hint(text, hint):
     with pytest.raises(UnreadableFileError, match=hint):
         read_yaml(text.encode())
 
@@ -85,6 +85,6 @@ def test_merged_fields_are_not_duplicates():
 @pytest.mark.parametrize(
     "text", ["12e5", "1E+3", "0o17", "y", "N", "1_000", "012", "yes", "1.30", "~", "a: b"]
 )
-def test_text_is_written_so_that_go_reads_text(text):
+def test_strings_are_written_so_that_go_parses_them_as_strings(text):
     """Go's parsers read more words as numbers or booleans than Python's. Quoted values are always strings."""
     assert write_yaml([{"a": text}]) == f"---\na: '{text}'\n"

@@ -59,7 +59,7 @@ def test_a_peer_that_no_longer_shares_its_view_shows_nothing():
     assert mesh(snapshot(peers=(quiet, peer("north")), view=OWN))[1].view is None
 
 
-def test_the_page_has_the_links_of_others_and_their_text_as_text():
+def test_the_page_shows_links_of_other_clusters_and_escapes_their_text():
     text = page(SHARED, NAMES, {}).decode()
     assert "Whole mesh" in text
     assert "links broken" in text

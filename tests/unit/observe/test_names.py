@@ -66,7 +66,7 @@ def test_a_search_finds_parts_of_names_in_any_case():
     assert (page["total"], [name.name for name in page["names"]]) == (1, ["s7"])
 
 
-def test_only_names_of_a_link_are_returned_and_looked_for_in_pages(monkeypatch):
+def test_names_can_be_filtered_by_link_and_searched_in_pages(monkeypatch):
     """The unlinked cluster may serve a few of very many names."""
     names = Names()
     gateway = next(each.gateway for each in names.get(names.keys()[0]).clusters if each.gateway)

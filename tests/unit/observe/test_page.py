@@ -39,7 +39,7 @@ def rows(document, table):
 # -- what it says ----------------------------------------------------------------------------------------
 
 
-def test_a_healthy_cluster_is_well_in_one_sentence():
+def test_a_healthy_cluster_has_a_summary_of_one_sentence():
     document = show()
     summary = document.find(class_="summary good")
     assert summary.text == "All is well: 2 peers, 2 global names and 1 client."
@@ -154,7 +154,7 @@ def test_a_long_table_has_pages():
 
 
 @pytest.mark.parametrize("number", ["0", "-1", "99999999999999999999", "x", "²", "١"])
-def test_a_page_that_does_not_exist_is_the_nearest(number):
+def test_a_page_number_out_of_range_shows_the_nearest_page(number):
     assert rows(show(peers=number), "peers")
 
 
@@ -207,7 +207,7 @@ HOSTILE = snapshot(
     ],
     ids=["fault", "pair"],
 )
-def test_every_text_stays_text(traffic):
+def test_all_text_is_escaped(traffic):
     """Names of users and peers cannot become HTML. Their control characters are visible."""
     names = Names(name(EVIL, (EVIL, 1, False), conflict=EVIL))
     text = page.page(HOSTILE, names, {"q": EVIL, "peers": EVIL, EVIL: EVIL}, traffic).decode()
@@ -249,7 +249,7 @@ def test_the_policy_allows_the_style_sheet_and_nothing_else():
 
 
 @pytest.mark.parametrize("facts", [HEALTHY, ILL, HOSTILE], ids=["healthy", "ill", "hostile"])
-def test_a_screen_reader_finds_its_way(facts):
+def test_the_page_supports_screen_readers(facts):
     document = show(facts)
     assert next(document.all("html"))["lang"] == "en"
     assert next(next(document.all("body")).all("a"))["href"] == "#main"

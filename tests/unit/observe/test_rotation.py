@@ -160,7 +160,7 @@ def shown(own, *peers):
     return snapshot(info=PeerInfo("east", "east-net", "cluster.local", "e", trust=own), peers=peers)
 
 
-def test_the_page_names_who_is_in_the_way():
+def test_the_page_names_who_blocks_a_rotation():
     assert "Rotation of roots" not in page(shown(ONLY_OLD, says("west", ONLY_OLD)), NAMES, {}).decode()
     text = page(shown(BOTH, says("west", ONLY_OLD)), NAMES, {}).decode()
     assert "west: does not trust the root" in text

@@ -42,14 +42,14 @@ def test_the_callers_count_comes_first():
     assert read_answer(body, "east")[0] == (Pair("east", "west", "source", 5, 0),)
 
 
-def test_what_is_not_counted_is_not_zero():
+def test_a_missing_count_is_not_zero():
     (pair,), _ = read_answer(answer((labels("requested"), "7.6"), (labels("opened"), "NaN")), "east")
     assert pair == Pair("east", "west", "source", None, None, 8)
     (pair,), _ = read_answer(answer((labels("opened"), "9"), (labels("failed"), "NaN")), "east")
     assert pair == Pair("east", "west", "source", 9, None)
 
 
-def test_a_little_growth_is_a_connection():
+def test_a_fractional_increase_counts_as_one_connection():
     """Prometheus estimates growth: 0.2 is not zero."""
     assert read_answer(answer((labels("opened"), "0.2")), "east")[0][0].opened == 1
 
@@ -77,7 +77,7 @@ def test_the_name_of_the_cluster_cannot_change_the_query():
     assert '{source_cluster="a\\"b",' in query('a"b')
 
 
-def test_the_page_for_programs_has_null_for_what_is_unknown():
+def test_the_json_page_has_null_for_unknown_values():
     assert traffic_page(None)["pairs"] is None
     assert traffic_page(Traffic("p:9090", fault="refused"))["pairs"] is None
     known = traffic_page(Traffic("p:9090", pairs=(Pair("east", "west", "source", 1),), counted=True))

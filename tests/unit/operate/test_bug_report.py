@@ -55,14 +55,14 @@ def files(root):
     }
 
 
-async def test_nothing_secret_is_in_it(written):
+async def test_the_report_has_no_secrets(written):
     everything = "\n".join(files(written).values())
     assert not [word for word in ("hidden", "eyJ", "PRIVATE KEY", "MHcC") if word in everything]
     log = files(written)["1-_east/logs/peerd-0.txt"]
     assert log == "a line\nAuthorization: Bearer (removed)\n(removed)\nthe last line"
 
 
-async def test_what_helps_is_in_it(written):
+async def test_the_report_has_the_data_for_diagnosis(written):
     packed = files(written)
     assert {"README.md", "findings.json", "findings.txt", "1-_east/pages/peerd-0/peers.json"} <= packed.keys()
     assert msgspec.json.decode(packed["findings.json"])["clusters"] == ["../east", "west"]

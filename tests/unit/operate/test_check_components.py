@@ -97,7 +97,7 @@ def test_a_gateway_that_runs_elsewhere_has_no_pods():
     assert problems(lines(components.pods, here)) == []
 
 
-def test_a_pod_that_no_node_takes_says_why():
+def test_an_unschedulable_pod_is_reported_with_the_reason():
     unscheduled = condition("PodScheduled", "False", "0/3 nodes are available")
     tree = pod("peerd-0", ready=False, conditions=[unscheduled])
     _, problem = one(lines(components.pods, cluster("east", peerd_pods=(tree,))))

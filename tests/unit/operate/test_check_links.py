@@ -192,7 +192,7 @@ def test_a_connection_that_is_being_made_again_is_no_error(since, dialled, level
     assert one(lines(links.peers, cluster("east", "west", replicas=(lost,))))[1].level is level
 
 
-def test_clusters_that_were_not_asked_show_themselves():
+def test_clusters_that_were_not_asked_are_checked_by_their_shared_views():
     def row(name, *peers, heard=True, known_by="", shown=True):
         broken = [
             {"cluster": each, "state": state, "since": SECONDS_AGO, "reason": "no route"}

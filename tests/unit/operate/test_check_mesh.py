@@ -51,7 +51,7 @@ def test_equal_clusters_are_fine():
         ("2025-12-21", "2025-12-24", None),  # it is valid for three days, of which two remain
     ],
 )
-def test_a_ca_that_ends_is_named_in_time(begin, end, level):
+def test_an_expiring_ca_is_reported_in_time(begin, end, level):
     certs = overview("east")["certificates"]
     ca = {**certs["chain"][0], "notBefore": f"{begin}T00:00:00Z", "notAfter": f"{end}T00:00:00Z"}
     bad = problems(certificates.certs(mesh(telling("east", certificates={**certs, "chain": [ca]}))))

@@ -13,7 +13,7 @@ LOST = replica("east", peers=[peer_row("istio-system/west", "west", "stale", rea
 BROKEN = cluster("east", "west", replicas=(LOST,))
 
 
-def test_the_forms_that_scripts_look_for():
+def test_the_report_keeps_the_lines_that_scripts_match():
     lines = list(report.text(report.run(mesh(BROKEN), IDS), symbols=True))
     assert lines[0] == "=== Cluster: east ==="
     assert "❌ Peers Check: not connected to 1 of 1 peers" in lines
@@ -22,13 +22,13 @@ def test_the_forms_that_scripts_look_for():
     assert lines[-1].startswith("1 error, 0 warnings")
 
 
-def test_without_a_terminal_there_are_words():
+def test_without_a_terminal_words_replace_symbols():
     lines = list(report.text(report.run(mesh(BROKEN), IDS), symbols=False))
     assert all(line.isascii() for line in lines)
     assert "ERROR Peers Check: not connected to 1 of 1 peers" in lines
 
 
-def test_short_is_empty_but_for_the_total_if_all_is_fine():
+def test_the_short_report_has_only_the_total_if_all_is_fine():
     checked = report.run(mesh(cluster("east", "west"), cluster("west", "east")), IDS)
     assert list(report.text(checked, symbols=True, short=True)) == ["0 errors, 0 warnings in 2 clusters"]
 

@@ -86,7 +86,7 @@ async def test_nothing_is_left_of_the_last_machine(operator):
     assert not operator.labels()
 
 
-async def test_a_removed_machine_takes_nothing_from_another(operator):
+async def test_removing_a_machine_keeps_objects_that_others_need(operator):
     """The shared account stays. The Namespace still allows machines, also for hand-written entries."""
     await operator.add("one", account="vm")
     await operator.add("two", account="vm")
@@ -140,7 +140,7 @@ async def test_an_object_of_a_deployment_tool_is_deleted_there(operator):
     assert operator.names("WorkloadEntry")
 
 
-async def test_the_folder_of_a_machine_of_this_name_elsewhere_stays(operator):
+async def test_the_folder_of_a_machine_in_another_namespace_is_not_overwritten(operator):
     await operator.add("legacy")
     before = (operator.folder / "legacy" / "ztunnel.env").read_text()
     with pytest.raises(NotDoneError, match="is the folder of shop/legacy; name another one with --dir"):
@@ -158,7 +158,7 @@ async def test_the_folder_of_a_machine_of_this_name_elsewhere_stays(operator):
         ("address", "203.0.113.5\nPACKET_MARK=1"),
     ],
 )
-async def test_settings_take_only_values_of_their_form(operator, field, value):
+async def test_malformed_values_of_settings_are_refused(operator, field, value):
     """The right to write a WorkloadEntry must not give control over programs that run as root."""
     await operator.add("legacy")
     entry = operator.server.objects("WorkloadEntry")["shop", "legacy-machine"]

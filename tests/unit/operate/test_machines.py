@@ -49,7 +49,7 @@ def test_a_folder_can_be_written_again_from_the_workload_entry():
 
 
 @pytest.mark.parametrize("network", ["", "vm-net"])
-def test_ztunnel_finds_itself(network):
+def test_exactly_one_workload_matches_the_machines_ztunnel(network):
     """ztunnel matches namespace, name and account. With several matches it could pick the wrong network."""
     machine = Machine("shop", "legacy", "203.0.113.5", "legacy", network, PORTS)
     kinds = {"WorkloadEntry", "ServiceEntry"}

@@ -76,7 +76,7 @@ def test_one_client_shows_what_it_was_sent_and_what_it_accepted():
     assert details(FAILED)[1] == ["WDS", "ERROR (5s)", "b", "a", "no such field"]
 
 
-def test_the_whole_mesh_as_its_clusters_show_themselves():
+def test_the_mesh_table_shows_the_shared_view_of_each_cluster():
     """A cluster that only others know is shown as NOT LINKED."""
     assert mesh_rows(mesh_page(SHARED)) == [
         ["CLUSTER", "STATE", "PEERS", "GLOBAL NAMES", "PROBLEMS"],

@@ -60,7 +60,7 @@ def ask(monkeypatch):
     return asked
 
 
-async def test_a_root_that_all_sign_under_is_not_removed(ask):
+async def test_a_root_that_all_clusters_use_is_not_removed(ask):
     """The files of step 2 are there, but nobody has put them into the Secrets."""
     pages = {name: [row(name, new=YESTERDAY)] for name in ("east", "west")}
     obstacles = await ask(before_removal, pages)
@@ -84,7 +84,7 @@ async def test_a_root_matters_only_in_the_trust_domains_of_clusters_that_change(
 @pytest.mark.parametrize(
     "answer", [None, PageError("/debug/mesh: 404")], ids=["no peerd", "an older version"]
 )
-async def test_a_cluster_that_does_not_answer_is_in_the_way(ask, answer):
+async def test_a_cluster_that_does_not_answer_blocks_the_step(ask, answer):
     """It does not end the command, so that `--force` can take the step."""
     (obstacle,) = await ask(before_signing, {"east": [row("east", new=YESTERDAY)], "west": answer}, key=NEW)
     assert (obstacle.cluster, obstacle.urgency) == ("west", Urgency.UNKNOWN)
@@ -113,7 +113,7 @@ def test_the_check_says_nothing_of_a_rotation_while_there_is_one_root():
     ],
     ids=["lacks it", "new there", "not heard", "an older version", "ready"],
 )
-def test_the_check_names_who_is_in_the_way_of_the_next_issuers(west, level, text):
+def test_the_check_names_who_blocks_the_next_issuers(west, level, text):
     levels = findings(row("east", new=YESTERDAY), west)
     assert {each for message, each in levels.items() if message.startswith(text)} == {level}, levels
     assert max(levels.values()) == level

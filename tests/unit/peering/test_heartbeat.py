@@ -45,7 +45,7 @@ def test_an_answer_is_a_sign_of_life_and_measures_the_round_trip():
     assert client.silent(45.25)
 
 
-def test_an_answer_to_nothing_or_twice_breaks_the_protocol():
+def test_an_unrequested_or_repeated_answer_is_a_protocol_error():
     client = HeartbeatClient(0.0)
     message = client.due(0.0) or b""
     client.receive(message, 1.0)

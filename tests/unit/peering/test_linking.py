@@ -109,7 +109,7 @@ def test_an_existing_link_goes_when_the_allow_list_no_longer_admits_its_cluster(
     assert choose(link("east"), allowed=allow_list(["west"], "cluster.local")).links == {}
 
 
-def test_a_member_cannot_invent_clusters_that_it_answers_for_itself():
+def test_a_member_cannot_invent_clusters_under_its_own_ca():
     liar = link("liar")
     invented = member("bank", "198.51.100.1", issuer=member("liar").issuer)
     choice = choose(liar, introduced=[invented], reported=[invented] * 3)

@@ -119,7 +119,7 @@ def test_a_type_that_was_not_requested_ends_the_stream_with_a_short_error(type_u
     assert len(str(raised.value)) < 200
 
 
-def test_rubbish_ends_the_stream():
+def test_invalid_bytes_end_the_stream():
     with pytest.raises(PeerProtocolError, match="not a DeltaDiscoveryResponse"):
         run_to_end(PeerSession(HELLO, "istio-system", ResumeState()).receive(b"\xff\xff"))
 
@@ -132,14 +132,14 @@ def test_bytes_are_counted_both_ways():
     assert (session.sent_bytes, session.received_bytes) == (sent, len(message))
 
 
-def test_a_hello_survives_its_metadata():
+def test_a_hello_survives_encoding_as_metadata():
     assert parse_hello(HELLO.metadata()) == HELLO
     bare = Hello("east", "one")
     assert parse_hello(bare.metadata()) == bare
     assert "peering-segment" not in bare.metadata()
 
 
-def test_versions_with_one_in_common_fit():
+def test_one_common_version_is_enough():
     assert incompatible(Hello("east", "one", versions=("1", "2"))) == ""
     assert "upgrade the older one" in incompatible(Hello("east", "one", versions=("2",)))
 

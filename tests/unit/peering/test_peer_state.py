@@ -35,7 +35,7 @@ def test_an_edit_of_the_gateway_is_possible_in_every_state():
     assert all((state, PeerEvent.CHANGED) in TRANSITIONS for state in PeerState)
 
 
-def test_since_moves_only_when_the_state_does():
+def test_the_since_time_changes_only_with_the_state():
     status = PeerStatus(since=1.0)
     status = next_status(status, PeerEvent.LOST, 2.0, "no route")
     assert status == PeerStatus(PeerState.CONNECTING, 1.0, "no route")

@@ -266,7 +266,7 @@ def test_a_workload_of_another_network_is_refused():
     assert "on network west-net, not on ours" in workload_error(UID, WORKLOAD, INFO, other)
 
 
-def test_a_uid_longer_than_any_is_refused_and_counted():
+def test_a_uid_that_is_too_long_is_refused_and_counted():
     before = hits(PEER_UID_CHARACTERS)
     name = UID + "x" * PEER_UID_CHARACTERS.value
     assert "longer than 768" in workload_error(name, with_(WORKLOAD, uid=name), INFO, FLAT)

@@ -63,7 +63,7 @@ async def test_a_plain_array_is_read_like_a_list(endpoint):
     assert await anext(read_http(endpoint.url)) == [ONE]
 
 
-async def test_a_tag_counts_for_the_last_answer_only(endpoint):
+async def test_only_the_etag_of_the_last_answer_is_sent(endpoint):
     """Otherwise a 304 would refer to an older answer."""
     endpoint.answers = [{"text": "{}", "headers": {"ETag": '"1"'}}, {"text": "[1]"}, {"text": "[2]"}]
     feed = read_http(endpoint.url)

@@ -9,7 +9,7 @@ from peerd.state.directory import prepare
 from peerd.state.journal import StateError
 
 
-def test_it_is_made_with_its_parents_for_the_owner_only(tmp_path):
+def test_the_directory_is_private_and_created_with_its_parents(tmp_path):
     """It has mode 0700, and the check leaves nothing behind."""
     path = tmp_path / "a" / "b"
     prepare(path)
@@ -24,6 +24,6 @@ def test_a_file_in_its_place_is_refused(tmp_path):
         prepare(path)
 
 
-def test_one_that_cannot_be_made_is_refused():
+def test_a_directory_that_cannot_be_created_is_refused():
     with pytest.raises(StateError, match=r"/proc/peerd: cannot be used as state directory"):
         prepare(Path("/proc/peerd"))

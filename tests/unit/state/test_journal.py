@@ -53,7 +53,7 @@ def test_the_file_is_for_its_owner_only(tmp_path):
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
-def test_every_torn_tail_costs_only_the_last_record(tmp_path):
+def test_a_truncated_end_loses_only_the_last_record(tmp_path):
     path = tmp_path / "j"
     two = len(written(path, b"first", b"second"))
     whole = written(path, b"third")
@@ -73,7 +73,7 @@ def test_a_first_line_that_was_not_written_whole_is_a_new_journal(tmp_path, cut)
     assert records(path) == ([b"again"], 0)
 
 
-def test_zeros_from_any_byte_on_cost_what_was_not_written_whole(tmp_path):
+def test_a_zeroed_end_loses_only_incomplete_records(tmp_path):
     path = tmp_path / "j"
     ends = [len(written(path, name)) for name in (b"first", b"second", b"third")]
     whole = path.read_bytes()
@@ -111,7 +111,7 @@ def test_another_file_is_not_taken_for_a_journal(tmp_path):
     assert path.read_bytes() == b"#!/bin/sh\necho hello\n"
 
 
-def test_a_full_disk_costs_what_did_not_fit_and_nothing_else(tmp_path, monkeypatch):
+def test_a_full_disk_loses_only_records_that_did_not_fit(tmp_path, monkeypatch):
     path = tmp_path / "j"
     journal = Journal(path)
     journal.append([b"kept"])

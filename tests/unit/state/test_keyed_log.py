@@ -121,7 +121,7 @@ def test_a_compaction_that_fails_leaves_everything_and_is_not_tried_again_at_onc
     assert reopened(tmp_path / "l") == {"east": {"busy": b"49"}}
 
 
-def test_a_draft_that_a_crash_left_is_overwritten(tmp_path):
+def test_a_temporary_file_left_by_a_crash_is_overwritten(tmp_path):
     log = KeyedLog(tmp_path / "l")
     log.put("east", "a", b"1", replaces=False)
     log.flush()

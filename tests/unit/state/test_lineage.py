@@ -10,7 +10,7 @@ from peerd.state.directory import lineage, replica
 from peerd.state.journal import StateError
 
 
-def test_it_is_made_once(tmp_path):
+def test_the_lineage_is_created_once(tmp_path):
     first = lineage(tmp_path)
     assert lineage(tmp_path) == first == str(uuid.UUID(first))
     assert stat.S_IMODE((tmp_path / "lineage").stat().st_mode) == 0o600
@@ -31,7 +31,7 @@ def test_two_creators_agree(tmp_path, monkeypatch):
     assert [entry.name for entry in tmp_path.iterdir()] == ["lineage"]
 
 
-def test_a_damaged_one_stops_the_start(tmp_path):
+def test_a_damaged_lineage_stops_the_start(tmp_path):
     (tmp_path / "lineage").write_text("garbage\n")
     with pytest.raises(StateError, match=r"lineage: holds 'garbage', which is not a UUID; restore"):
         lineage(tmp_path)

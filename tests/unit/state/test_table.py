@@ -26,7 +26,7 @@ def full(*_arguments):
     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
 
-def test_it_reads_what_has_always_been_written(tmp_path):
+def test_the_file_format_is_unchanged(tmp_path):
     journal = Journal(tmp_path / "t")
     journal.append([b"\x92\xa1a\xc4\x011", b"\x92\xa1b\xc4\x012", b"\x92\xa1a\xc0"])
     journal.close()

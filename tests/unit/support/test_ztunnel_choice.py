@@ -191,7 +191,7 @@ def test_the_endpoints_own_mapping_of_a_port_wins():
     assert target.port == 9999
 
 
-def test_no_address_is_usable_through_another_networks_gateway_only():
+def test_an_endpoint_without_an_address_needs_a_network_gateway():
     assert refusal(service(), near(addresses=())) == "no healthy endpoint"
     assert refusal(service(), far(network_gateway=None)) == "no healthy endpoint"
 

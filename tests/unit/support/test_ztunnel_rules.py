@@ -240,7 +240,7 @@ BROKEN_WORLDS = [
 
 
 @pytest.mark.parametrize(("records", "reason"), BROKEN_WORLDS, ids=[reason for _, reason in BROKEN_WORLDS])
-def test_what_only_shows_in_the_whole_is_found(records, reason):
+def test_violations_across_resources_are_found(records, reason):
     problems = world_violations(records, (POLICY,), network="net1")
     assert any(reason in text for text in problems)
 

@@ -16,7 +16,7 @@ async def refused(admission):
     return caught.value
 
 
-async def test_streams_a_second_are_bounded_with_a_second_s_worth_at_once():
+async def test_new_streams_are_rate_limited_with_a_burst_of_one_second():
     clock = FakeClock()
     admission = Admission(AdmissionLimits(streams_per_second=1000, streams=10_000), clock)
     before = hits(NEW_STREAMS_PER_S)

@@ -207,7 +207,7 @@ async def test_the_first_request_must_name_the_node(node):
         assert (await ending(stream)).code is StatusCode.INVALID_ARGUMENT
 
 
-async def test_an_ip_among_the_instance_s_is_enough():
+async def test_one_valid_address_in_instance_ips_is_enough():
     node = Node("ztunnel~nowhere~a.b~b.svc", "", {"INSTANCE_IPS": "x,fd00::1"})
     async with running() as service:
         stream = await service.open(delta_request(AUTHORIZATION, node=node))
@@ -247,7 +247,7 @@ async def test_an_unknown_type_of_a_newer_ztunnel_gets_an_empty_answer():
         assert service.registry.pushes == {}  # clients could fill the memory with names of types
 
 
-async def test_a_stream_that_an_error_of_ours_ends_is_counted(monkeypatch):
+async def test_a_stream_ended_by_an_internal_error_is_counted(monkeypatch):
     def fail(*_arguments):
         raise RuntimeError
 

@@ -52,7 +52,7 @@ def test_a_plain_ack_has_the_bytes_of_a_request():
 
 
 @pytest.mark.parametrize("number", [float("inf"), float("-inf"), float("nan")])
-def test_metadata_with_a_number_that_json_does_not_have(number):
+def test_metadata_with_a_non_finite_number_is_refused(number):
     request = discovery.DeltaDiscoveryRequest(type_url="t")
     request.node.metadata["A"] = number
     with pytest.raises(ProtocolError):
@@ -60,7 +60,7 @@ def test_metadata_with_a_number_that_json_does_not_have(number):
 
 
 @pytest.mark.parametrize("parse", [parse_delta_request, parse_debug_request])
-def test_metadata_as_deep_as_it_may_be(parse):
+def test_deeply_nested_metadata_is_parsed_or_refused(parse):
     for depth in (1, 30, 50, 300, 3000):
         value = b""
         for _ in range(depth):  # a list in a list, in `google.protobuf.Value`

@@ -7,7 +7,7 @@ def test_the_resident_size_is_that_of_this_process():
     assert 8 * 1024 * 1024 < resident_bytes() < 64 * 1024**3
 
 
-def test_a_system_that_does_not_say_bounds_nothing(tmp_path):
+def test_unknown_memory_use_limits_nothing(tmp_path):
     (tmp_path / "empty").write_text("")
     (tmp_path / "max").write_text("max\n")
     assert resident_bytes(tmp_path / "absent") == resident_bytes(tmp_path / "empty") == 0

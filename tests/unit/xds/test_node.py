@@ -21,7 +21,7 @@ OTHER = "ztunnel~10.0.0.7~zt-1.shop~shop.svc.cluster.local"
         ("ztunnel~1.1.1.1~a.b~", "", ""),
     ],
 )
-def test_a_node_of_the_identity_passes(node, namespace, account):
+def test_a_node_that_matches_the_identity_is_accepted(node, namespace, account):
     """Metadata counts first, then the DNS part of the node id."""
     check_node_identity(ZTUNNEL, node, namespace, account)
 
@@ -34,7 +34,7 @@ def test_a_node_of_the_identity_passes(node, namespace, account):
         (OTHER, "", "", "matched shop/"),
     ],
 )
-def test_a_node_of_another_is_refused(node, namespace, account, matched):
+def test_a_node_of_another_identity_is_refused(node, namespace, account, matched):
     """The status is PERMISSION_DENIED with istiod's text."""
     with pytest.raises(StreamClosed) as caught:
         check_node_identity(ZTUNNEL, node, namespace, account)

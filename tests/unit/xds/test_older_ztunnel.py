@@ -23,7 +23,7 @@ from peerd.xds.core.address import decode_address, encode_address, rejects_passt
         ("demo", False),
     ],
 )
-def test_a_ztunnel_says_how_old_it_is(version, rejects):
+def test_an_older_ztunnel_is_recognised_by_its_version(version, rejects):
     assert rejects_passthrough(version) is rejects
 
 

@@ -8,7 +8,7 @@ from peerd.xds.core.protobuf import any_header, decode_frame, field, frame, read
 
 
 @pytest.mark.parametrize("size", [0, 1, 90, 127, 128, 300, 16_383, 16_384, 70_000])
-def test_a_frame_equals_protobufs_own_serialisation_at_every_length_of_length(size):
+def test_a_frame_equals_protobufs_serialisation_for_every_size_of_length_prefix(size):
     payload = bytes(size)
     response = discovery.DeltaDiscoveryResponse()
     resource = response.resources.add(name="n" * (size % 200 + 1), version="abc")
@@ -35,7 +35,7 @@ def test_versions_have_no_leading_zeros():
 
 
 @pytest.mark.parametrize("data", [b"\xff", b"", frame("a", "1", b"", b"x") * 2])
-def test_what_is_not_one_frame_is_refused(data):
+def test_bytes_that_are_not_exactly_one_frame_are_refused(data):
     with pytest.raises(DecodeError):
         decode_frame(data)
 
@@ -43,7 +43,7 @@ def test_what_is_not_one_frame_is_refused(data):
 @pytest.mark.parametrize(
     ("value", "data"), [(0, b"\x00"), (127, b"\x7f"), (128, b"\x80\x01"), (15008, b"\xa0\x75")]
 )
-def test_varints(value, data):
+def test_varints_are_written_and_read(value, data):
     assert varint(value) == data
     assert read_varint(data, 0) == (value, len(data))
 

@@ -224,7 +224,7 @@ def test_the_digest_depends_on_content_alone():
     assert one.collection(ADDRESS).digest() != other.collection(ADDRESS).digest()
 
 
-def test_forgotten_frames_are_made_again_equal():
+def test_forgotten_frames_are_rebuilt_with_the_same_bytes():
     store = ztunnel_store()
     publish(store, put("a"))
     before = store.snapshot(ADDRESS)[0]
