@@ -228,8 +228,9 @@ class Http2Connection(asyncio.Protocol):
             if len(data) < end:
                 break
             cost = 4 + size // 500 if kind == DATA else 10 + size // 3 + len(self.streams) // 10
-            if self._work and self._work + cost > _TURN_US and self._transport is not None:
-                if time.monotonic() > self._turn_began + 1:
+            is_call = kind == frames.HEADERS and not self.is_client  # all ztunnels may call at once
+            if self._work and (is_call or self._work + cost > _TURN_US) and self._transport is not None:
+                if not is_call and time.monotonic() > self._turn_began + 1:
                     self._work, self._turn_began = 1, time.monotonic()
                     continue
                 self._work = -1

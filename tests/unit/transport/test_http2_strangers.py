@@ -81,8 +81,9 @@ async def test_a_client_that_sends_after_its_end_gets_an_error_and_other_streams
     """It gets RST_STREAM with STREAM_CLOSED. The connection and its other streams continue."""
     raw = Raw(*await asyncio.open_connection(*server), client=True)
     raw.h2.send_headers(1, REQUEST, end_stream=True)
-    raw.h2.send_headers(3, REQUEST)
     raw.flush(LATE)
+    raw.h2.send_headers(3, REQUEST)
+    raw.flush()
     reset = await raw.until(StreamReset)
     assert isinstance(reset, StreamReset)
     assert (reset.stream_id, reset.error_code) == (1, ErrorCodes.STREAM_CLOSED)
@@ -263,6 +264,14 @@ async def test_a_connection_that_sends_little_each_second_never_waits():
         client.server._turn_began -= 0.1
         client.server.data_received(frame(PING, 0, 0, bytes(8)))
     assert not client.paused
+
+
+async def test_calls_of_many_connections_start_one_in_each_turn_of_the_loop():
+    turns = Turns()
+    clients = [Client(request(), turns) for _ in range(3)]
+    for started in (1, 2, 3):
+        await asyncio.sleep(0)
+        assert sum(len(client.server.streams) for client in clients) == started
 
 
 _PAYLOADS = st.sampled_from([0, 1, 4, 5, 6, 8, 12]).flatmap(
