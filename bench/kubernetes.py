@@ -123,6 +123,7 @@ async def measure(server: ApiServer, root: Path, figures: Figures, pods: int) ->
         print(f"made {pods} Pods in {time.perf_counter() - before:.0f} s", flush=True)
         kubeconfig = rbac.install(server)
         starts = []
+        figures.begin()
         for number in range(STARTS):
             mark = server.audit.mark()
             peerd = await asyncio.to_thread(run_peerd, root, kubeconfig, number)
