@@ -24,7 +24,7 @@ class CertificateError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """A leaf with its intermediates, its key, and the roots that came with it, as PEM; Unix seconds."""
+    """A certificate chain, its key and its roots, all as PEM. Times are Unix seconds."""
 
     chain: str
     key: str = field(repr=False)

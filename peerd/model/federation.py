@@ -113,7 +113,7 @@ class DataPlaneAddress(Record, frozen=True):
 
 
 class Root(Record, frozen=True):
-    """A root certificate that a cluster trusts, without its key. The texts are the cluster's own."""
+    """A root certificate that a cluster trusts, without its key. Its fields come from that cluster."""
 
     key_sha256: str  # of its public key, as `peerd certs show` prints it
     name: str = ""

@@ -21,7 +21,7 @@ PEERD = yaml.safe_load((CHARTS / "peerd" / "values.yaml").read_text())
 SYSTEM = "istio-system"
 SIZING = CHARTS.parents[1] / "docs" / "sizing.md"
 
-# For every value of the chart peerd, one that is not its default.
+# Sets every value of the chart peerd to something other than its default.
 OTHER: dict[str, Any] = {
     "clusterId": "east",
     "mode": "beside",

@@ -43,7 +43,7 @@ class Api(FakeObjects):
 
 
 class Running:
-    """A writer in virtual time. It may write for `held` seconds after each question."""
+    """A writer in virtual time. Its permit always lasts `held` more seconds."""
 
     def __init__(self, api):
         self.api, self.held, self.notices = api, 7.0, []
