@@ -1,4 +1,4 @@
-# Local hooks only: they run what `make install` put into .venv, and download nothing.
+# Local hooks only: they use the tools in .venv, and download nothing.
 default_install_hook_types: [pre-commit]
 repos:
   - repo: local
@@ -26,7 +26,7 @@ repos:
         files: ^(peerd/.*\.py|pyproject\.toml)$
         pass_filenames: false
       - id: generated-code
-        name: peerd/api is what api/*.proto gives
+        name: peerd/api matches api/*.proto
         language: system
         entry: .venv/bin/python api/generate.py --check peerd/api
         files: ^(api|peerd/api)/

@@ -1,6 +1,6 @@
 #!/bin/sh
-# What the image holds: SOURCE installed with its pinned dependencies and nothing else into the new virtual
-# environment PREFIX. The Dockerfile and the test of the image run this same file.
+# Installs SOURCE with its pinned dependencies into the new virtual environment PREFIX, as the content of the
+# image. Both the Dockerfile and the test of the image run this file.
 set -eu
 source=$1
 prefix=$2

@@ -1,11 +1,11 @@
-# What peerd may do in all namespaces. tests/integration/test_rbac.py runs it with exactly this and role.yaml, and
-# fails on a verb that is refused as on one that is not used.
+# peerd's rights in all namespaces. tests/integration/test_rbac.py runs peerd with only these and role.yaml. That test
+# fails if a verb is missing or unused.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: peerd
 rules:
-  # What derivation reads.
+  # The objects from which peerd derives workloads, services and policies.
   - apiGroups: [""]
     resources: [namespaces, nodes, pods, services]
     verbs: [list, watch]
@@ -27,43 +27,43 @@ rules:
   - apiGroups: [multicluster.x-k8s.io]
     resources: [serviceexports, serviceimports]
     verbs: [list, watch]
-  # Whether a kind that the server does not serve is not installed, or not up yet.
+  # To find out whether a missing kind is not installed, or only not served yet.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [get]
-  # Istio's validating webhook refuses all of Istio's objects once no istiod answers it: that is told.
+  # To warn if Istio's validating webhook is left without an istiod. It would refuse all Istio objects.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [istiod-default-validator]
     verbs: [get]
-  # The word on ztunnels' tokens.
+  # To verify the tokens of ztunnels.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
-  # The roots that every workload trusts, in every namespace. An apply that makes an object needs both verbs.
+  # The root certificates, in every namespace. Server-side apply needs both create and patch.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [istio-ca-root-cert, istio-ca-crl]
     verbs: [list, watch, create, patch]
-  # What is generated: the record of each global name's addresses.
+  # Generated ServiceEntries, which record the addresses of global names.
   - apiGroups: [networking.istio.io]
     resources: [serviceentries]
     verbs: [get, create, patch, delete]
   - apiGroups: [networking.istio.io]
     resources: [serviceentries/status]
     verbs: [patch]
-  # What was generated for an istiod, before peerd served alone.
+  # To delete entries that peerd generated for an istiod, after a change to standalone mode.
   - apiGroups: [networking.istio.io]
     resources: [workloadentries]
     verbs: [delete]
-  # Exported services, for those who read the Multi-Cluster Services API.
+  # ServiceImports of the Multi-Cluster Services API.
   - apiGroups: [multicluster.x-k8s.io]
     resources: [serviceimports]
     verbs: [get, create, patch, delete]
   - apiGroups: [multicluster.x-k8s.io]
     resources: [serviceimports/status, serviceexports/status]
     verbs: [patch]
-  # What people see: conditions, and Events on objects in all namespaces. An Event said again is read and counted.
+  # Conditions and Events in all namespaces. To count a repeated Event, peerd reads it first.
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways/status, gatewayclasses/status]
     verbs: [patch]

@@ -1,11 +1,11 @@
-# What peerd may do where it runs east-west gateways (--gateway-image): here, and in each of --gateway-namespaces.
+# Rights to run east-west gateways (--gateway-image), in peerd's namespace and in each of --gateway-namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: peerd-gateways
   namespace: istio-system
 rules:
-  # Their parameters, and what they are made of.
+  # The parameters of gateways, and the objects that peerd creates for them.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get]

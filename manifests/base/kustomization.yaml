@@ -1,5 +1,5 @@
-# peerd and what it may do in its cluster. The kind that it defines is in ../crds, so that deleting this keeps what
-# was written of that kind.
+# peerd and its rights. Its CustomResourceDefinition is in ../crds, so that deleting peerd keeps the users'
+# Segments.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: istio-system

@@ -1,4 +1,4 @@
-# What peerd may do in its own namespace only.
+# peerd's rights in its own namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -9,7 +9,7 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [list, watch]
-  # The CA: one that was given, or the one that is made where there is none.
+  # The CA's Secret: yours, or the one that peerd creates if there is none.
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [cacerts, istio-ca-secret]
@@ -17,11 +17,11 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create]
-  # Which replica writes.
+  # The Lease, which decides which replica writes.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, create, update]
-  # Remote secrets that were left over, by their label, which no rule can name. Without it they are not warned of.
+  # Optional: to warn of Istio's old remote secrets. They are found by label, which a rule cannot restrict.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [list]

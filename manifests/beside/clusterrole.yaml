@@ -1,10 +1,10 @@
-# What peerd may do beside istiod (--mode=beside): no CA, no roots, no addresses; those are istiod's (D33, D34).
+# peerd's rights in all namespaces with --mode=beside. istiod manages the CA, roots and addresses (D33, D34).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: peerd
 rules:
-  # What derivation reads.
+  # The objects from which peerd derives workloads, services and policies.
   - apiGroups: [""]
     resources: [namespaces, nodes, pods, services]
     verbs: [list, watch]
@@ -26,26 +26,26 @@ rules:
   - apiGroups: [multicluster.x-k8s.io]
     resources: [serviceexports, serviceimports]
     verbs: [list, watch]
-  # Whether a kind that the server does not serve is not installed, or not up yet.
+  # To find out whether a missing kind is not installed, or only not served yet.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [get]
-  # The word on ztunnels' tokens.
+  # To verify the tokens of ztunnels.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
-  # What is generated: all that istiod needs to serve global names. An apply that makes an object needs both verbs.
+  # Generated entries, from which istiod serves global names. Server-side apply needs both create and patch.
   - apiGroups: [networking.istio.io]
     resources: [serviceentries, workloadentries]
     verbs: [get, create, patch, delete]
-  # Exported services, for those who read the Multi-Cluster Services API.
+  # ServiceImports of the Multi-Cluster Services API.
   - apiGroups: [multicluster.x-k8s.io]
     resources: [serviceimports]
     verbs: [get, create, patch, delete]
   - apiGroups: [multicluster.x-k8s.io]
     resources: [serviceimports/status, serviceexports/status]
     verbs: [patch]
-  # What people see: conditions of our own, and Events on objects in all namespaces. An Event said again is read and counted.
+  # peerd's own conditions, and Events in all namespaces. To count a repeated Event, peerd reads it first.
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways/status, gatewayclasses/status]
     verbs: [patch]

@@ -1,4 +1,4 @@
-# What peerd may do in its own namespace beside istiod; istiod's Secrets are none of its business.
+# peerd's rights in its own namespace with --mode=beside. It does not use istiod's CA.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -9,15 +9,15 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [list, watch]
-  # With which flags istiod was started (D41).
+  # To read the flags of istiod (D41).
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [list, watch]
-  # Which replica writes.
+  # The Lease, which decides which replica writes.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, create, update]
-  # Remote secrets that were left over, by their label, which no rule can name. Without it they are not warned of.
+  # Optional: to warn of Istio's old remote secrets. They are found by label, which a rule cannot restrict.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [list]

@@ -55,7 +55,7 @@ spec:
                         minLength: 1
                         maxLength: 512
                       selector:
-                        description: Which services; all where it is left out.
+                        description: Selects the services. If it is missing, all are selected.
                         type: object
                         properties:
                           matchLabels:

@@ -1,4 +1,4 @@
-# What peerd may also do if it links clusters itself (--linking): here, and in each of --gateway-namespaces.
+# Rights for automatic links (--linking), in peerd's namespace and in each of --gateway-namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -22,7 +22,10 @@ class Setting(Record, frozen=True):
     default: str = ""
     """The default value, described in words. Empty if the field's own default is clear enough."""
     kind: Literal["text", "list", "switch", "seconds", "address", "target"] = "text"
-    """How the text is read. `address` is an address to listen on, `target` one to connect to."""
+    """How the text is read; the field's type does not decide this. `seconds` is a number from 1 to 300.
+
+    `address` is an address to listen on, `target` one to connect to.
+    """
     choices: tuple[str, ...] = ()
     form: forms.Form | None = None
     """The form of the text, or of each item of a list."""
@@ -51,7 +54,8 @@ class ServeConfig(Record, frozen=True):
             "kube[:PATH]|dir:PATH|URL|plugin:NAME[:TEXT]",
             "Where the objects of the cluster come from. kube: the API server of the cluster that peerd runs"
             " in. kube:PATH: the API server of a kubeconfig. dir:PATH: a directory of manifests. URL: an HTTP"
-            " endpoint. plugin:NAME: an installed plug-in. Several, but not kube, with commas between them.",
+            " endpoint. plugin:NAME: an installed plug-in. Separate several sources with commas;"
+            " kube cannot be combined with others.",
             "dir:./manifests",
         ),
     ]
@@ -243,7 +247,7 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "HOST:PORT",
-            "Serve the same for Kiali, which requests /ready on port 8080, as from an istiod.",
+            "Serve the pages of --http-addr here too. Kiali requests /ready on port 8080.",
             "127.0.0.1:8080",
             default="off",
             kind="address",

@@ -1,5 +1,5 @@
 # Each statement of SECURITY.md, and the tests that would fail if it were untrue (tests/unit/test_security_page.py).
-# `untested` says why a statement needs none. Whoever changes a statement looks at its tests again.
+# `untested` says why a statement needs none. If you change a statement, check its tests.
 - statement: >-
     Please report problems privately, through the repository's private vulnerability reporting. Please open no
     public issue. A fix is published together with an advisory, which names you if you like. The latest

@@ -1,19 +1,20 @@
-# How this cluster is known to its peers. It must differ from every other cluster's.
+# The name by which peers know this cluster. Each cluster needs a different one.
 clusterId: Kubernetes
 
-# standalone: peerd serves this cluster's ztunnels, its Service is named istiod.
-# split: so too, and an istiod configures waypoints, ingress and sidecars (docs/beside-istiod.md); the Service is peerd.
-# beside: an unmodified istiod serves them, and peerd writes what it imports as ServiceEntry and WorkloadEntry.
-# both: while ztunnels move from one to the other (docs/migration.md); the Service is named peerd.
+# standalone: peerd serves this cluster's ztunnels. Its Service is named istiod.
+# split: peerd serves ztunnels, and an istiod configures waypoints, ingress and sidecars (docs/beside-istiod.md).
+# beside: an unmodified istiod serves ztunnels. peerd writes its imports as ServiceEntries and WorkloadEntries.
+# both: peerd and istiod both serve ztunnels, during a migration (docs/migration.md).
+# In all modes but standalone, the Service is named peerd.
 mode: standalone
 
-# The network of this cluster, where its system namespace has no label topology.istio.io/network.
+# The network of this cluster, if its system namespace has no label topology.istio.io/network.
 network: ""
 
-# Empty: what the mesh configuration says, else cluster.local.
+# If empty, the trust domain of the mesh configuration is used, or else cluster.local.
 trustDomain: ""
 
-# The cluster's DNS domain, where it is not cluster.local. Give ztunnels the same, by their variable CLUSTER_DOMAIN.
+# The cluster's DNS domain, if it is not cluster.local. Set the same in the ztunnels' variable CLUSTER_DOMAIN.
 clusterDomain: ""
 
 # A revision reads ConfigMap istio-<revision> and is served as istiod-<revision>.
@@ -26,31 +27,31 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Any replica serves, one of them writes to the API server.
+# All replicas serve ztunnels. One of them writes to the API server.
 replicas: 2
 
 # small: 5,000 Pods and 20 peers; medium: 50,000 Pods and 200 peers; large: 2,000 peers.
 size: small
-# Given here, this counts instead of the size.
+# If set, this overrides the size.
 resources: {}
 
 # Standalone: MeshConfig fields (trustDomain, discoverySelectors, serviceScopeConfigs, caCertificates, ...),
-# written to ConfigMap istio (or istio-<revision>), key mesh. null: the ConfigMap is left to somebody else.
+# written to ConfigMap istio (or istio-<revision>), key mesh. With null, the chart creates no ConfigMap.
 meshConfig: {}
 
 # Any option of `peerd serve` that has no value of its own above, without its dashes: {log-level: debug}.
 settings: {}
 
-# Gateways of class istio-eastwest are run in this namespace and in those listed (which must exist), each an Envoy
-# that port 15016 configures; settings: {envoy-image: ...} says which Envoy.
+# peerd runs an Envoy for each Gateway of class istio-eastwest in its own namespace and in `namespaces`, which must
+# exist. It configures them on port 15016. To choose the Envoy, use settings: {envoy-image: ...}.
 gateways:
   create: true
   namespaces: []
-  # Where Gateways of the classes istio-remote and istio-eastwest count as well. Whoever may create Gateways there can
-  # link clusters to this one: list no tenant's namespace.
+  # More namespaces in which Gateways of the classes istio-remote and istio-eastwest have an effect. Anybody who can
+  # create a Gateway there can link clusters to this one, so do not list a tenant's namespace.
   trustedNamespaces: [istio-eastwest]
 
-# GatewayClasses to make. istiod makes istio-remote itself; beside it, only istio-eastwest is ours.
+# Create the GatewayClasses. Next to an istiod, the chart creates only istio-eastwest: istiod creates istio-remote.
 gatewayClasses:
   create: true
 
@@ -61,14 +62,14 @@ podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
-# Empty: spread over nodes as far as possible.
+# If empty, replicas prefer different nodes.
 affinity: {}
 topologySpreadConstraints: []
-# A class of Kubernetes' own (system-…) comes with a ResourceQuota that admits it.
+# For a built-in class (system-…), the chart also creates a ResourceQuota that allows it.
 priorityClassName: system-cluster-critical
 
 podDisruptionBudget:
-  # Made where there is more than one replica.
+  # Created only if there is more than one replica.
   create: true
   maxUnavailable: 1
 
@@ -85,20 +86,20 @@ podMonitor:
 prometheusRule:
   # Needs the CRD monitoring.coreos.com/v1 PrometheusRule.
   create: false
-  # Those by which your Prometheus chooses its rules, such as {release: prometheus}.
+  # Labels by which your Prometheus selects rules, such as {release: prometheus}.
   labels: {}
   # Where the project's files are published, such as https://git.example.com/peerd/blob/main/. Empty: alerts name the
   # page by its path in the project, such as docs/checks.md#peers.
   docsUrl: ""
 
-# A board for Grafana, in a ConfigMap with the label grafana_dashboard: "1", which Grafana's sidecar loads.
+# A Grafana dashboard, in a ConfigMap with the label grafana_dashboard: "1", which Grafana's sidecar loads.
 dashboard:
   create: false
   # For the sidecar, such as {grafana_folder: Mesh}.
   annotations: {}
 
-# What `helm uninstall` leaves behind: nothing that peerd generated, but CRDs, the CA's Secret and the
-# namespaces' root ConfigMaps, unless purge is on.
+# With the hook, `helm uninstall` removes all objects that peerd generated. CRDs stay. The CA's Secret and the root
+# ConfigMaps stay too, unless purge is on.
 uninstall:
   hook: true
   purge: false

@@ -2,22 +2,22 @@
 eastwest:
   create: false
   name: istio-eastwest
-  # This cluster's id and network, as its control plane has them.
+  # This cluster's id and network. They must equal those of its control plane.
   cluster: ""
   network: ""
   deployment: {}
-  # loadbalancer or nodeport; the first one is what peers are told.
+  # loadbalancer or nodeport. Peers receive the addresses of the first type in the list.
   dataplaneServiceTypes: [loadbalancer]
-  # Also take calls of sidecars to Pods with a sidecar, at port 15443 (docs/gateway.md).
+  # Also pass on calls between Pods with sidecars, on port 15443 (docs/gateway.md).
   sidecars: false
   # More annotations of the Gateway.
   annotations: {}
-  # Merged into what is made for the Gateway (Deployment, Service, HorizontalPodAutoscaler, PodDisruptionBudget).
+  # Merged into the objects that peerd creates for the Gateway (Deployment, Service, HorizontalPodAutoscaler, PodDisruptionBudget).
   service: {}
   horizontalPodAutoscaler: {}
   podDisruptionBudget: {}
 
-# The clusters that this one calls. The list is whole: a peer that is left out is unlinked.
+# The clusters that this one calls. List all of them: a peer that you remove from the list is unlinked.
 remote:
   create: false
   items: []

@@ -14,7 +14,7 @@ ask:
   # Its owner wants unready Pods to be found; those of its own network come first.
   east calls reviews.shop.mesh.internal: east
   east calls reviews.shop.svc.cluster.local: east
-  # Nobody else is sent to them.
+  # Other clusters send no calls to these Pods.
   west calls reviews.shop.mesh.internal: west
 then:
   - step: east's Pods are gone

@@ -10,7 +10,7 @@ clusters:
         labels: {app: reviews}
         serviceAccount: reviews-vm
         weight: 3
-    # Without a ztunnel nobody elsewhere can reach it, and the Service's owner is told.
+    # Other clusters cannot reach a Pod without a ztunnel. The Service's status says so.
     - WorkloadEntry shop/bare: {address: 192.0.2.8, labels: {app: reviews}}
   east:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,8 +1,8 @@
-# Rules for Prometheus, as a PrometheusRule where prometheusRule.create is on. `promtool check rules` reads this file.
+# Rules for Prometheus, as a PrometheusRule if prometheusRule.create is on. `promtool check rules` reads this file.
 #
 # Every replica dials every peer, so a peer is lost when no replica is connected. `by (cluster, ...)` keeps clusters
-# apart where one Prometheus has the metrics of several. The names that end in _total are peerd's alone: an istiod
-# in the same cluster has them without it.
+# apart where one Prometheus has the metrics of several. The rules use metric names that end in _total, because
+# an istiod in the same cluster has the same metrics without that suffix.
 groups:
   - name: peerd
     rules:

@@ -1,4 +1,4 @@
-# What `peerd uninstall` may do, beside what --purge adds.
+# The rights of `peerd uninstall`. --purge needs more.
 rules:
   - apiGroups: [networking.istio.io]
     resources: [serviceentries, workloadentries]

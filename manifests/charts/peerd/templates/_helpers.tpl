@@ -6,7 +6,7 @@ peerd{{ with .Values.revision }}-{{ . }}{{ end }}
 {{- if eq .Values.mode "standalone" }}true{{ end }}
 {{- end }}
 
-{{/* What selects our Pods. */}}
+{{/* The labels that select peerd's Pods. */}}
 {{- define "peerd.selector" -}}
 app.kubernetes.io/name: peerd
 app.kubernetes.io/instance: {{ include "peerd.name" . }}
@@ -57,7 +57,7 @@ limits:
 {{- end }}
 {{- end }}
 
-{{/* Of what exists only while the release is deleted. */}}
+{{/* Metadata of the objects that exist only during `helm uninstall`. */}}
 {{- define "peerd.hook" -}}
 helm.sh/hook: pre-delete
 helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded

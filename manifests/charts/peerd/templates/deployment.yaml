@@ -11,7 +11,7 @@ metadata:
     {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
-  # A replica is replaced only once its successor serves: ztunnels reconnect to one that is ready.
+  # An old replica stops only after a new one is ready, so that ztunnels can reconnect.
   strategy:
     rollingUpdate:
       maxSurge: 1
@@ -27,7 +27,7 @@ spec:
         app: istiod # real istioctl looks for it
         istio.io/rev: {{ .Values.revision | default "default" }}
         {{- end }}
-        # The control plane's own connections are no part of the mesh it controls.
+        # The control plane's own connections stay outside the mesh.
         istio.io/dataplane-mode: none
         sidecar.istio.io/inject: "false"
         {{- with .Values.podLabels }}
@@ -44,7 +44,7 @@ spec:
     spec:
       serviceAccountName: peerd
       priorityClassName: {{ .Values.priorityClassName | quote }}
-      # It drains for 8 s after SIGTERM.
+      # peerd drains for 8 s after SIGTERM.
       terminationGracePeriodSeconds: 30
       securityContext:
         {{- include "peerd.podSecurity" . | nindent 8 }}
@@ -90,7 +90,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            # Also where an overlay of kustomize moves it.
+            # This stays correct if a kustomize overlay changes the namespace.
             - name: PEERD_SYSTEM_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             {{- if include "peerd.standalone" . }}
@@ -107,7 +107,7 @@ spec:
             httpGet: {path: /ready, port: http-monitoring}
             periodSeconds: 3
           livenessProbe:
-            # It says that the process turns, not that it is ready: a restart cures no API server.
+            # Checks only that the process responds. A restart would not help if the API server is down.
             httpGet: {path: /version, port: http-monitoring}
             initialDelaySeconds: 10
             periodSeconds: 10
@@ -124,11 +124,11 @@ spec:
             - {name: istiod-root, mountPath: /var/run/secrets/istio, readOnly: true}
             {{- end }}
       volumes:
-        # It outlives restarts of the container. What must outlive the Pod is in generated objects.
+        # This volume survives restarts of the container. Data that must survive the Pod is in generated objects.
         - name: state
           emptyDir: {}
         {{- if not (include "peerd.standalone" .) }}
-        # istiod certifies us, as it does every workload.
+        # peerd gets its certificate from istiod, like any workload.
         - name: istiod-token
           projected:
             sources:

@@ -8,7 +8,7 @@ metadata:
 spec:
   controllerName: peerd.io/eastwest-controller
   description: An east-west gateway of upstream Envoy, run by peerd
-{{- /* An istiod that is or was here has made this one itself; what it made stays its own. */}}
+{{- /* Do not take over a GatewayClass that an istiod has created. */}}
 {{- $found := lookup "gateway.networking.k8s.io/v1" "GatewayClass" "" "istio-remote" }}
 {{- $owner := dig "metadata" "annotations" "meta.helm.sh/release-name" "" ($found | default dict) }}
 {{- if and (include "peerd.standalone" .) (or (not $found) (eq $owner .Release.Name)) }}
@@ -20,7 +20,7 @@ metadata:
   labels:
     {{- include "peerd.labels" . | nindent 4 }}
 spec:
-  # istiod's own name for it: the field can't be changed when modes are switched.
+  # The same name as istiod uses, because this field cannot be changed when the mode changes.
   controllerName: istio.io/unmanaged-gateway
   description: Another cluster, the peer behind its east-west gateway
 {{- end }}

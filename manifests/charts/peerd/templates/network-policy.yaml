@@ -12,13 +12,13 @@ spec:
       {{- include "peerd.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # Who asks proves who it is by token or certificate; ztunnels and Prometheus run in any namespace.
+    # Open to all namespaces, for ztunnels and Prometheus. Callers authenticate with a token or a certificate.
     - ports:
         {{- if ne .Values.mode "beside" }}
         - {port: xds, protocol: TCP}
         {{- end }}
         - {port: http-monitoring, protocol: TCP}
-    # Other clusters come through an east-west gateway, which is configured by us.
+    # For other clusters, which come through an east-west gateway, and for that gateway's configuration.
     - from:
         - namespaceSelector: {}
           podSelector:

@@ -1,8 +1,8 @@
-{{- /* The rules are those of manifests/base, beside istiod of manifests/beside: tests run peerd under them. */}}
+{{- /* The rules come from manifests/base, or from manifests/beside in mode beside. Tests run peerd with them. */}}
 {{- $labels := include "peerd.labels" . }}
 {{- $name := include "peerd.name" . }}
 {{- $namespace := .Release.Namespace }}
-{{- /* Whoever serves ztunnels and feeds an istiod may what both may. */}}
+{{- /* A peerd that serves ztunnels and also writes for an istiod needs both sets of rules. */}}
 {{- $sets := ternary (list "files/beside-") (list "files/") (eq .Values.mode "beside") }}
 {{- if has .Values.mode (list "split" "both") }}{{ $sets = list "files/" "files/beside-" }}{{ end }}
 apiVersion: rbac.authorization.k8s.io/v1

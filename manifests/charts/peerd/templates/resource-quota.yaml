@@ -1,5 +1,5 @@
 {{- if hasPrefix "system-" .Values.priorityClassName }}
-# Some platforms, GKE among them, admit Pods of a system priority only where a quota names it. It limits nothing.
+# Some platforms, GKE among them, admit Pods with a system priority only if a quota names it. This quota limits nothing.
 apiVersion: v1
 kind: ResourceQuota
 metadata:

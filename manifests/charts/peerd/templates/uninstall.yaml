@@ -1,6 +1,6 @@
 {{- if .Values.uninstall.hook }}
 {{- $name := printf "%s-uninstall" (include "peerd.name" .) }}
-{{- /* It may do what is needed once, and exists only then. */}}
+{{- /* The account of the uninstall Job exists only while that Job runs. */}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:

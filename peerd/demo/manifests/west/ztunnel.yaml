@@ -1,4 +1,4 @@
-# The node proxies. A real one proves itself with a token that is bound to this Pod.
+# The node proxies. A real one authenticates with a token that is bound to this Pod.
 apiVersion: v1
 kind: Pod
 metadata:

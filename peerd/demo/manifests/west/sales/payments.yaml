@@ -1,4 +1,4 @@
-# In both clusters and in neither global: the two never meet.
+# Both clusters have this Service, but it is not global, so calls stay in their own cluster.
 apiVersion: v1
 kind: Service
 metadata:
