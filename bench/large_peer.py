@@ -87,12 +87,12 @@ async def measure(figures: Figures, state: Path) -> None:
     gateway = peers.gateway(LARGE)
     drained = gateway.replace(b'"annotations":{', b'"annotations":{"solo.io/draining-weight":"50",')
     stale = msgspec.structs.replace(peers.view(LARGE), freshness=Freshness.STALE)
-    for name, change, share in (
-        ("stale", PeerChange(peers.key(LARGE), stale), 0.02),
-        ("drained", put(GATEWAY, drained), 0.02),
-        ("other-address", put(GATEWAY, drained.replace(b"198.18.", b"198.19.")), 0.5),  # one batch (D3)
+    for name, change in (
+        ("stale", PeerChange(peers.key(LARGE), stale)),
+        ("drained", put(GATEWAY, drained)),
+        ("other-address", put(GATEWAY, drained.replace(b"198.18.", b"198.19."))),
     ):
-        figures.figure(f"delay-{name}", await delay_by(pipeline, change), "s", at_most=share * base)
+        figures.figure(f"delay-{name}", await delay_by(pipeline, change), "s", at_most=0.02 * base)
     removals = [msgspec.structs.replace(each, service=None) for each in services]
     figures.figure("withdrawal-cpu", await cpu_of(pipeline, removals, WITHDRAWAL_BATCH), "s", at_most=base)
     running.cancel()

@@ -37,8 +37,8 @@ SLICE_MS = Limit("slice", 4, "ms",
     "Derivation and encoding pause, and go on after other work.",
     "Streams and heartbeats do not wait for a large batch (D3).")
 GRADUAL_READERS = Limit("reweighted_services", 128, "services",
-    "Further services get their new weight in the next batches.",
-    "A large peer that becomes stale or is drained must not delay other changes (D3).")
+    "Further services get their new weight or gateway in the next batches.",
+    "A large peer that becomes stale, is drained or moves must not delay other changes (D3).")
 POD_SHAPES = Limit("pod_shapes", 65_536, "shapes",
     "The table of shared labels and ports is emptied and filled again.",
     "Pods with the same labels and ports share one copy of them.")

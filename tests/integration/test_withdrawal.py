@@ -9,6 +9,7 @@ import pytest
 from peerd.app.parts import Parts, SystemClock
 from peerd.app.peerd import Peerd
 from peerd.limits import GRADUAL_READERS
+from peerd.model.address import Workload, ip_text
 from peerd.model.changes import ObjectChange
 from peerd.model.config import ServeConfig
 from peerd.model.federation import PeerInfo
@@ -18,6 +19,7 @@ from peerd.peering.core.importer import IMPORT_BATCH
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info
 from peerd.peering.core.subscription import Put
 from peerd.sources.base import Sink
+from peerd.xds.core.address import decode_address
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.clusters import remote_gateway
 from tests.support.peering import service
@@ -89,9 +91,9 @@ def _put(resource):
     return Put(resource.name, resource.version, decode_frame(resource.frame).payload)
 
 
-def gateway(key):
+def gateway(key, address="127.0.0.1"):
     """Return a link to an address where nobody listens."""
-    return remote_gateway(key.name, f"{key.name}-net", "127.0.0.1", control=1)
+    return remote_gateway(key.name, f"{key.name}-net", address, control=1)
 
 
 @pytest.fixture
@@ -192,3 +194,30 @@ async def test_a_large_peer_that_becomes_stale_loses_its_weight_in_several_batch
     await cluster.quiet()
     assert list(map(len, cluster.batches)) == [GRADUAL_READERS.value, MANY - GRADUAL_READERS.value]
     assert {workload.capacity for batch in cluster.batches for workload in batch.values()} == {1}
+
+
+@pytest.mark.parametrize("addresses", [["127.0.0.2"], ["127.0.0.2", "127.0.0.3"], ["127.0.0.2", "127.0.0.1"]])
+async def test_a_large_peer_moves_in_several_batches_and_endpoints_always_have_a_gateway(cluster, addresses):
+    """With two addresses, the gateway moves again before all endpoints have the first one."""
+    collection = cluster.peerd.store.collection(ADDRESS)
+    served = {
+        name: decode_address(decode_frame(collection.get(name).frame).payload) for name in collection.names()
+    }
+    for address in addresses:
+        cluster.source.sink.apply([gateway(LARGE, address)])
+        await cluster.peerd.pipeline.derived()
+    await cluster.quiet()
+    assert len(cluster.batches) > 1
+    for batch in cluster.batches:
+        assert sum(".large." in name for name in batch) <= 2 * GRADUAL_READERS.value  # old and new uid
+        served |= batch
+        workloads = [
+            each for each in served.values() if isinstance(each, Workload) and each.network == "large-net"
+        ]
+        gateways = {ip_text(address) for each in workloads for address in each.addresses}
+        named = [
+            ip_text(each.network_gateway.destination.address) for each in workloads if each.network_gateway
+        ]
+        assert len(named) == MANY
+        assert set(named) <= gateways
+    assert set(named) == gateways == {addresses[-1]}

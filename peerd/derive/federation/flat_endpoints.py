@@ -5,6 +5,7 @@ endpoint only serves names that we import from the same peer, and its address mu
 """
 
 import hashlib
+from itertools import chain
 
 import msgspec
 import xxhash
@@ -62,7 +63,11 @@ class FlatEndpoints:
             entries=entries,
             allocated=allocated,
         )
-        self.gateways = engine.derive_many("gateway workloads", gateways.table, self._gateway)
+        self.gateways = engine.union(
+            "gateway workloads",
+            engine.derive_many("present gateway workloads", gateways.table, self._gateway),
+            engine.derive_many("old gateway workloads", gateways.gradual.replaced, self._old_gateways),
+        )
         self.wire = engine.derive_many("flat workloads", candidates, self._workload)
         self.diagnostics = (
             engine.derive_many("address conflicts", candidates, self._check_addresses),
@@ -148,6 +153,21 @@ class FlatEndpoints:
         """Return the Workload of a gateway, unless a peer sent its address and does not own it."""
         workload = gateway_workload(gateway)
         return {workload.uid: workload} if self._owns_gateway(ctx, gateway, workload) else {}
+
+    def _old_gateways(
+        self, ctx: Context, _network: str, replaced: tuple[tuple[NetworkGateway, ...], ...]
+    ) -> dict[str, Workload]:
+        """Return the Workloads of old gateways that endpoints still name, unless their address is taken."""
+        workloads = {}
+        for gateway in chain.from_iterable(replaced):
+            address = gateway.address.destination
+            if not isinstance(address, NetworkAddress) or not (
+                self._owners.is_ours(ctx, address, claimant_of(gateway))
+                or self._owners.claimants(ctx, address)
+            ):
+                workload = gateway_workload(gateway)
+                workloads[workload.uid] = workload
+        return workloads
 
     def _owns_gateway(self, ctx: Context, gateway: NetworkGateway, workload: Workload) -> bool:
         return not gateway.address_from_peer or self._owns(ctx, claimant_of(gateway), workload)

@@ -173,6 +173,8 @@ class NetworkGateways:
         self.by_network = engine.index(
             "gateways by network", self.table, lambda _key, gateway: (gateway.network,)
         )
+        # For the endpoints of imports. A large peer's endpoints get a new address in several batches (D3).
+        self.gradual = engine.gradual("gateways as imports see them", self.by_network, _same_links)
         self._into = engine.memo("gateways of networks", self._find)
 
     def into(self, ctx: Context, network: str) -> GatewayAddress | None:
@@ -239,6 +241,10 @@ class NetworkGateways:
         if not gateways or network == self._mesh.of(ctx).network:
             return None
         return min(gateways, key=lambda gateway: gateway.created or "~").address
+
+
+def _same_links(old: tuple[NetworkGateway, ...], new: tuple[NetworkGateway, ...]) -> bool:
+    return {each.gateway for each in old} == {each.gateway for each in new}
 
 
 def address_text(gateway: NetworkGateway) -> str:

@@ -142,7 +142,7 @@ class Imports:
         self._own_templates = (TEMPLATE,) if settings.service_exports else ()
         self._links = Links(engine, gateways=gateways, views=views)
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=(views,))
-        self._sources = engine.gradual("sources as imports see them", sources, _same_but_for_weight)
+        self._sources = engine.gradual("sources as imports see them", sources, _same_permissions)
         self.table = engine.derive("imports", imports, self._import)
         self.diagnostics = self._links.diagnostics
 
@@ -236,8 +236,11 @@ def accept(source: Source, service: FederatedService, system_namespace: str) -> 
     return Import(source.origin, shared(f"{service.namespace}/{service.global_host}"), service)
 
 
-def _same_but_for_weight(old: Source, new: Source) -> bool:
-    origin = msgspec.structs.replace(old.origin, stale=new.origin.stale, share=new.origin.share)
+def _same_permissions(old: Source, new: Source) -> bool:
+    """Return whether only weight and locality differ. Such a change may take several batches."""
+    origin = msgspec.structs.replace(
+        old.origin, stale=new.origin.stale, share=new.origin.share, locality=new.origin.locality
+    )
     return new == msgspec.structs.replace(old, origin=origin)
 
 

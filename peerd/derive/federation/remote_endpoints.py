@@ -167,7 +167,7 @@ class RemoteEndpoints:
 
     def entrances(self, ctx: Context, peer: str, network: str) -> tuple[NetworkGateway, ...]:
         """Return the gateways into a peer's network: its own, else any (a network may span clusters)."""
-        gateways = ctx.find(self._gateways.by_network, network)
+        gateways = ctx.find(self._gateways.gradual, network)
         if self._beside_istiod:
             return gateways[:1]  # istiod uses one gateway for a network
         return tuple(gateway for gateway in gateways if str(gateway.gateway) == peer) or gateways
@@ -188,7 +188,7 @@ class RemoteEndpoints:
         # On our own network, only a service behind a waypoint is reached through the peer's gateway (D31).
         # Istiod cannot do that.
         if imported.origin.flat and imported.service.waypoint and not self._beside_istiod:
-            on_own = ctx.find(self._gateways.by_network, own)
+            on_own = ctx.find(self._gateways.gradual, own)
             gateways += [gateway for gateway in on_own if str(gateway.gateway) == imported.origin.peer]
         theirs = imported.service.ports
         entries = [ServicePorts(to.service, remote_ports(theirs, to.ports)) for to in services]

@@ -23,6 +23,7 @@ class Total(NamedTuple):
 
 
 _NOTHING = Total(0, 0)
+_REPLACED = 8  # old records of one key that `Gradual` keeps, if the key changes faster than its readers run
 
 
 class Input(Collection[K, V]):
@@ -247,7 +248,8 @@ class Gradual(View[K, V]):
     """The records of another collection, each of which may have thousands of readers.
 
     If `same_part(old, new)` is true, the change can wait: only a few readers run in each batch, so that other
-    changes are not delayed. Other changes run all readers at once.
+    changes are not delayed. Other changes run all readers at once. `replaced` has the old records of a key
+    while some readers still use them.
     """
 
     def __init__(
@@ -255,13 +257,22 @@ class Gradual(View[K, V]):
     ) -> None:
         super().__init__(engine, name, source, same_part)
         self._readers: dict[K, list[tuple[Collection[Any, Any], Any]] | None] = {}  # None: all must run
+        self._old: dict[K, tuple[V, ...]] = {}
+        self.replaced: Collection[K, tuple[V, ...]] = Collection(engine, f"replaced {name}")
 
     def _changed(self, key: K, old: V | None, new: V | None) -> None:
         if old is None or new is None or not self._same_part(old, new):
             self._announce(key, old, new)
+            self._done(key)
         else:
             self._readers[key] = None
+            self._old[key] = (*self._old.get(key, ()), old)[-_REPLACED:]
             self.dirty[None] = None
+
+    def _done(self, key: K) -> None:
+        self._readers.pop(key, None)
+        self._old.pop(key, None)
+        self.replaced.set(key, None)
 
     def run(self, _key: Any) -> None:
         """Mark some readers dirty, and stay dirty if more of them wait. Records take turns."""
@@ -277,6 +288,10 @@ class Gradual(View[K, V]):
                 room -= 1
             if readers:
                 self._readers[key] = readers
+            else:
+                self._done(key)
+        for key, old in self._old.items():
+            self.replaced.set(key, old)
         if self._readers:
             hit(GRADUAL_READERS)
             self.dirty[None] = None

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 if TYPE_CHECKING:
     from peerd.derive.incremental.engine import Engine
-    from peerd.derive.incremental.graph import Index, Memo
+    from peerd.derive.incremental.graph import Memo
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -163,7 +163,7 @@ class Context:
             self._lookups += (edge, key)
         return table.values.get(key)
 
-    def find(self, index: Index[K2, V2], key: K2) -> tuple[V2, ...]:
+    def find(self, index: Collection[K2, tuple[V2, ...]], key: K2) -> tuple[V2, ...]:
         """Return the records of an index's group, in the order of their keys; empty if there are none."""
         return self.get(index, key) or ()
 

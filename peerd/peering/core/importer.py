@@ -128,7 +128,7 @@ class Importer:
         changes: list[Change] = []
         for stored in self._restored.values():
             info, imports = restore_imports(stored, self._local)
-            age = freshness(stored.last_heartbeat, now, 0)
+            age = freshness(stored.last_heartbeat, now, 0, self._rules)
             changes.append(PeerChange(stored.peer, PeerView(stored.peer, info, age)))
             changes += added(stored.peer, stored.history)
             changes += imports.changes(stored.peer)

@@ -43,10 +43,15 @@ def test_a_change_that_can_wait_reaches_all_readers_in_later_batches(engine):
     assert run(engine, (weights, "large", 2), (weights, "small", 3)) == few
     run(engine, (weights, "large", 3))
     assert weighted.values[-1] == 3, "the small one does not wait for the end of the large one"
+    assert gradual.replaced.values == {"large": (1, 2)}
     while not engine.idle:
         assert run(engine) <= few
+    assert gradual.replaced.values == {}
     assert set(weighted.values.values()) == {3}
+    run(engine, (weights, "large", 4))
     assert run(engine, (weights, "large", 0)) == 3 * few, "this change cannot wait"
+    assert engine.idle
+    assert gradual.replaced.values == {}
 
 
 def test_an_equal_result_runs_nothing_else(engine):

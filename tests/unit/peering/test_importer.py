@@ -22,6 +22,7 @@ from peerd.model.federation import (
 )
 from peerd.model.identity import PeerRefusedError
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, PEER_INFO, SEGMENT
+from peerd.peering.core.heartbeat import heartbeat_rules
 from peerd.peering.core.importer import Importer
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info, encode_segment
 from peerd.peering.core.session import ResumeState
@@ -354,6 +355,12 @@ def test_saved_imports_are_the_first_derivations_input_and_stay_when_their_gatew
     held = world.importer.resume_state(KEY)
     assert held.lineage == "west-lineage"
     assert set(held.versions[FEDERATED_SERVICE]) == {"shop/a"}
+
+
+def test_saved_imports_are_stale_after_three_heartbeats_of_the_configured_interval():
+    importer = Importer(EAST, lambda _changes: None, rules=heartbeat_rules(1))
+    importer.restore([stored(NOW - 10, service("a"))])
+    assert importer.restored_changes(NOW)[0].view.freshness is Freshness.STALE
 
 
 def test_saved_imports_of_an_expired_peer_are_withdrawn_once_its_gateway_is_known():
