@@ -234,8 +234,8 @@ def rotate(
 ) -> None:
     """Do one step of a rotation in the folders of clusters. A running peerd reads them again by itself.
 
-    It refuses a step that would disconnect workloads: an issuer under a root that is not trusted yet, or
-    the removal of the root in use. With --contexts it looks at the whole mesh, not only at the folders.
+    The command refuses a step that would disconnect workloads: an issuer under a root that is not trusted
+    yet, or removing the root in use. With --contexts it checks the whole mesh, not only the folders.
     """
     if sum(step is not None for step in (add_root, issuer, remove_root)) != 1:
         raise click.UsageError("give exactly one of --add-root, --issuer and --remove-root")
@@ -316,7 +316,7 @@ def _ask_mesh(
 )
 @_short_errors
 def token_issuer(*, directory: Path) -> None:
-    """Create a key that signs tokens, for tests without Kubernetes. There the API server signs them."""
+    """Create a key that signs tokens, for tests without Kubernetes. In a cluster, the API server does it."""
     ca_create.write_new(directory, local_tokens.issuer_files(local_tokens.make_issuer()))
     say(
         f"{directory}: {' and '.join(local_tokens.ISSUER_FILES)}; give jwks.json to `peerd serve --jwks-file`"

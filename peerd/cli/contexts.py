@@ -60,7 +60,7 @@ context_option = click.option(
 def choose_pairs(
     contexts: tuple[str, ...], source: str | None, target: str | None, *, other: object, option: str
 ) -> tuple[tuple[str, ...], list[tuple[str, str]]]:
-    """Return the contexts to open, and the pairs of them that --from and --to or --contexts mean.
+    """Return the contexts to open and the (source, target) pairs, from --from and --to or from --contexts.
 
     *other* is the value of *option*, which names the other clusters in another way. Then there are no pairs.
     """
@@ -105,7 +105,7 @@ def run_all(
     contexts: tuple[str, ...],
     work: "Callable[[tuple[Cluster, ...], list[int]], Coroutine[Any, Any, None]]",
 ) -> None:
-    """Run *work* with all clusters, and exit with the worst of the exit codes that it puts into its list."""
+    """Call *work* with all clusters and a list for exit codes, then exit with the worst code in the list."""
     from peerd.operate.clusters import open_clusters  # imported late, as above
 
     async def command() -> int:

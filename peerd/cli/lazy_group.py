@@ -8,9 +8,9 @@ import click
 
 
 class LazyGroup(click.Group):
-    """A group with the short *helps* of its commands, by name.
+    """A group that imports its commands on demand. *helps* maps each command to its short help text.
 
-    The command `proxy-status` is `proxy_status` in `peerd.cli.proxy_status`. *modules* names other modules.
+    `proxy-status` runs `proxy_status` in `peerd.cli.proxy_status`, unless *modules* names another module.
     """
 
     def __init__(

@@ -147,7 +147,7 @@ def renew(
 ) -> None:
     """Write a machine's folder again, with a new token.
 
-    Machines renew their tokens themselves. This is for one that was off for more than a day.
+    Machines renew their tokens themselves. Use this for a machine that was off for more than a day.
     """
     from peerd.operate.machines import work  # imported late, as above
 

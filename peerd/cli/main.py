@@ -71,7 +71,7 @@ if __name__ == "__main__":
 def completion(shell: str) -> None:
     """Print the script that completes peerd's commands and options in SHELL."""
     kind = get_completion_class(shell)
-    assert kind is not None  # noqa: S101 (click has all three)
+    assert kind is not None  # noqa: S101 (click supports all three shells)
     script = kind(main, {}, "peerd", "_PEERD_COMPLETE").source()
     # With these options bash completes file names if click has no suggestion.
     click.echo(script.replace("complete -o nosort", "complete -o nosort -o bashdefault -o default"))

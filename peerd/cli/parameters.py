@@ -17,7 +17,7 @@ _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
 
 
 class Text(click.ParamType[str]):
-    """Text with a form of peerd/model/forms.py. With *optional*, an empty text is allowed."""
+    """Text that must match a format from peerd/model/forms.py. With *optional*, an empty text is allowed."""
 
     name = "text"
 

@@ -56,7 +56,7 @@ def proxy_status(
 ) -> None:
     """Show whether ztunnels, gateways and peers are up to date.
 
-    Those that are not come first.
+    The ones that are not up to date are listed first.
     """
     # Imported late: these libraries take half a second to import.
     from peerd.operate import proxy_status as read

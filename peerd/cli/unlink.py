@@ -46,7 +46,7 @@ def unlink(
     directory: Path | None,
     drain_seconds: float,
 ) -> None:
-    """Delete links, after showing which global names end.
+    """Delete links, after showing which global names will stop resolving.
 
     With --contexts the clusters are unlinked from each other in both directions.
     """

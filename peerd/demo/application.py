@@ -17,7 +17,7 @@ def write_manifests(
 ) -> None:
     """Write the manifests of *cluster* into *target*, with `${…}` replaced by *ports*.
 
-    *addresses* replaces the beginning of Pods' addresses, if something on this machine must answer there.
+    *addresses* maps prefixes of Pod addresses to new ones, so that the Pods can be served on this machine.
     """
     _copy(files(__package__) / "manifests" / cluster, target, ports, addresses or {})
 

@@ -238,7 +238,7 @@ def is_free(port: int) -> bool:
 def reserve_ports(count: int) -> tuple[socket.socket, list[int]]:
     """Return *count* ports on which nobody listens, and a socket that keeps other demos away from them.
 
-    They are below the ports that the OS chooses itself: others could get one of those before it is used.
+    They are below the ephemeral ports, which the OS could give to another program before the demo uses them.
     """
     end, chance = first_ephemeral(), SystemRandom()
     while True:

@@ -99,7 +99,7 @@ Application = Callable[[bytes], bytes]
 
 
 class Receiver:
-    """A Pod's end: its ztunnel on port 15008, and the application behind it.
+    """The receiving end of HBONE: a Pod's ztunnel on port 15008, and the application behind it.
 
     Args:
         material: the Pod's certificate.

@@ -33,13 +33,12 @@ _HBONE_PORT = 15008
 _GATEWAY = "istio-system/istio-eastwest"
 _STOP_SECONDS = 10.0
 
-# The service that answers in each cluster, the beginning of its Pods' addresses in the manifests, and their
-# number.
+# By cluster: the answering service, the prefix of its Pods' addresses in the manifests, the number of Pods.
 _SERVICES = {"west": ("books", "reviews", "10.244.5.1", 4), "east": ("sales", "orders", "10.244.3.1", 2)}
 
 
 class Traffic:
-    """The gateways and answering Pods of both clusters. `missing` says why they cannot run, if so."""
+    """The gateways and answering Pods of both clusters. If they cannot run, `missing` has the reason."""
 
     def __init__(self) -> None:
         self._envoy = find_envoy()

@@ -29,7 +29,7 @@ class Message(NamedTuple):
 
 
 class Ztunnel:
-    """A client like ztunnel, over TLS with a token; wildcard for both types (wire-contract §1.3).
+    """A client like ztunnel, with TLS, a token and wildcard subscriptions to both types (wire-contract §1.3).
 
     Args:
         cluster: the cluster id, which ztunnel sends, too.

@@ -1,8 +1,8 @@
 """Run a program that ends with the process that started it, even if that process is killed.
 
-Started as a script: `python child.py PARENT-PID PROGRAM [ARGUMENT...]`. On Linux, it first asks for a SIGTERM
-when the parent dies; this stays in force when it becomes the program. The parent cannot do this between fork
-and exec, because it has threads.
+Started as a script: `python child.py PARENT-PID PROGRAM [ARGUMENT...]`. On Linux, the script asks the kernel
+for a SIGTERM when the parent dies, and then calls exec, which keeps this request. The parent has threads, so
+it cannot make the request between fork and exec.
 """
 
 import ctypes

@@ -24,7 +24,7 @@ from peerd.state.journal import StateError
 log = structlog.get_logger("peerd.gateway")
 
 _FIRST_RETRY, _LAST_RETRY, _JITTER = 1.0, 150.0, 0.2  # as ztunnel's (wire-contract §5.4)
-_LEFTOVER_SECONDS = 10.0  # for the Envoy of an earlier run to end
+_LEFTOVER_SECONDS = 10.0  # how long to wait for the Envoy of an earlier run to exit
 _LOOK = 10.0  # seconds between two checks of the files of roots
 
 
@@ -187,7 +187,7 @@ class Companion:
                 wait = min(wait * 2, _LAST_RETRY)
 
     async def _wait(self, seconds: float, roots: bytes) -> bool:
-        """Wait before the next request. Return early, and True, once the mounted roots differ from *roots*.
+        """Wait before the next request. Return True as soon as the mounted roots differ from *roots*.
 
         After peerd was installed again with another CA, a gateway may start with the old roots.
         """

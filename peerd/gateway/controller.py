@@ -54,7 +54,7 @@ class GatewayController:
         self._writer = writer
         self._permit = permit
         self._installation = installation
-        # Each namespace once, because every check reads all of them.
+        # Remove duplicates, because every check reads each of these namespaces.
         self._namespaces = tuple(dict.fromkeys((installation.system_namespace, *installation.namespaces)))
         self._changed = changed
         self._other_roots = other_roots
@@ -144,7 +144,7 @@ class GatewayController:
                 self._writer.ensure(ref, None, order=RESOURCES.index(ref.resource))
 
     def _miss(self, namespace: str, objects: Mapping[Resource, Sequence[Mapping[str, Any]]]) -> None:
-        """Report to the writer which objects of a namespace are not in *objects*: a user deleted them."""
+        """Tell the writer which objects of a namespace are missing from *objects*: a user deleted them."""
         names = {
             (resource, tree["metadata"]["name"]) for resource, trees in objects.items() for tree in trees
         }

@@ -43,7 +43,7 @@ class GatewayPlaces:
                     self._nodes[change.key.name] = place
 
     def of(self, node: Node) -> GatewayLocation:
-        """Return where the replica runs that *node* describes."""
+        """Return the location of the gateway replica that *node* describes."""
         name = self._pods.get(ObjectKey(node.text("NAMESPACE"), node.text("NAME")), "")
         place = node.text(PLACE)
         if place:
@@ -85,7 +85,7 @@ class GatewayViews:
 
 
 class _View:
-    """The endpoints from one place. All replicas there share it."""
+    """The endpoints, ordered by their distance from one place. All replicas in that place share this view."""
 
     def __init__(self, here: GatewayLocation, endpoints: dict[str, GatewayEndpoints]) -> None:
         self._here = here
@@ -99,7 +99,7 @@ class _View:
             return resource
         cached = self._cache.get(resource.name)
         if cached is None or cached[0] is not endpoints:
-            from peerd.gateway.envoy_clusters import encode_endpoints  # only where there are gateways
+            from peerd.gateway.envoy_clusters import encode_endpoints  # imported late: for gateways only
 
             cached = self._cache[resource.name] = (endpoints, encode_endpoints(ranked(endpoints, self._here)))
         return cached[1]

@@ -28,7 +28,7 @@ STATS_PATH = "/stats/prometheus"
 _TYPES = "type.googleapis.com/envoy."
 _USELESS = [
     *({"contains": each} for each in (".circuit_breakers.", ".lb_", ".upstream_flow_")),
-    {"safe_regex": {"regex": r".*\.ejections_[^a].*"}},  # keep only the current number
+    {"safe_regex": {"regex": r".*\.ejections_[^a].*"}},  # of these, keep only `ejections_active`
 ]
 _HTTP_MANAGER = f"{_TYPES}extensions.filters.network.http_connection_manager.v3.HttpConnectionManager"
 _ADS = {"ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s"}
@@ -203,7 +203,7 @@ def _http_listener(
         "filter_chains": [
             {"filters": [{"name": "envoy.filters.network.http_connection_manager", "typed_config": manager}]}
         ],
-        # Operators must be able to read this even when the gateway is full.
+        # Operators must be able to reach this listener even when the gateway is at its connection limit.
         "ignore_global_conn_limit": True,
     }
 

@@ -37,8 +37,8 @@ _COMMON = pb.Cluster(
             )
         ]
     ),
-    # After three refused connections in a row, an endpoint is left out for 10 s, then longer; at most half of
-    # them.
+    # After three refused connections in a row, an endpoint is ejected for 10 s, and for longer each further
+    # time. At most half of the endpoints are ejected.
     outlier_detection=pb.OutlierDetection(
         consecutive_5xx=UInt32Value(value=3),
         interval=Duration(seconds=5),
@@ -75,7 +75,7 @@ def encode_cluster(cluster: GatewayCluster) -> Resource:
 
 
 def encode_endpoints(endpoints: GatewayEndpoints) -> Resource:
-    """Return the endpoints as a resource. Envoy waits for it, even if there are none."""
+    """Return the endpoints as a resource. Envoy waits for this resource, even if it has no endpoints."""
     merged: dict[tuple[int, Locality], list[GatewayEndpoint]] = {}
     for place in endpoints.places:
         merged.setdefault((place.priority, place.locality), []).extend(place.endpoints)

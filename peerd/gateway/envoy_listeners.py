@@ -76,7 +76,7 @@ _TLS_LOG: Mapping[str, str] = {
     "route": "tls",
     "reason": "%DOWNSTREAM_TRANSPORT_FAILURE_REASON%",
 }
-# Not for broken connections: if a caller hangs up, nothing was refused.
+# Matches refused TLS handshakes, but not broken connections: if a caller hangs up, nothing was refused.
 _REFUSED = (
     "connection.transport_failure_reason != ''"
     " && (!connection.transport_failure_reason.contains('system_library')"
@@ -104,7 +104,7 @@ _ISTIO_MTLS = ("istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1
 
 
 def encode_listener(listener: GatewayListener) -> Resource:
-    """Return the resource of one port of one gateway. Replicas with the same bind address are its group."""
+    """Return the listener for one port of one gateway. Replicas with the same bind address share it."""
     make_chain = _CHAINS[listener.kind]
     address = pb.SocketAddress(
         address=listener.bind, port_value=listener.port, ipv4_compat=listener.bind == ANY_IPV6
@@ -259,7 +259,7 @@ def _hbone_chain() -> pb.FilterChain:
 
 
 def _serials_header() -> pb.TypedExtensionConfig:
-    """Set the header for revoked certificates, replacing any value that the caller sent."""
+    """Put the serial numbers of the caller's certificates into a header, replacing any value that it sent."""
     value = pb.HeaderValue(key=_SERIALS, value=",%DOWNSTREAM_PEER_CHAIN_SERIALS%,")
     append = pb.HeaderValueOption(header=value, append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD)
     mutations = pb.HeaderMutations(mutations=[pb.HeaderMutations.HeaderMutation(append=append)])
@@ -282,7 +282,7 @@ def _peers_chain() -> pb.FilterChain:
 
 
 def _sidecar_chain() -> pb.FilterChain:
-    """Return the chain that passes Istio's mutual TLS on to the sidecar that its SNI means.
+    """Return the chain that passes Istio's mutual TLS on to the sidecar that the SNI names.
 
     Other TLS is refused: a sidecar might pass it on to its application.
     """

@@ -16,7 +16,7 @@ from peerd.xds.core.rules import TypeRules, View
 
 
 def gateway_of(node: Node) -> str:
-    """Return `<namespace>/<name>` of the Gateway that a node belongs to, as the node says."""
+    """Return `<namespace>/<name>` of the Gateway that a node claims to belong to."""
     return f"{node.text('NAMESPACE')}/{node.text(GATEWAY_NAME)}"
 
 
@@ -38,7 +38,7 @@ def gateway_rules(view: Callable[[Node], View | None] | None = None) -> dict[str
 
 
 def check_gateway(node: Node | None, caller: Caller, own: Mapping[str, OwnGateway]) -> None:
-    """Like `check_node`. The account of the named Gateway must also be the one that the caller proved.
+    """Run `check_node`, and check that the caller has the service account of the Gateway that *node* names.
 
     *own* holds our Gateways by `<namespace>/<name>`.
 
@@ -69,11 +69,11 @@ TYPES = (CLUSTER, ENDPOINT, LISTENER, ROUTE)
 
 
 class Gateways:
-    """Follows commits. Without a gateway port, nothing is encoded or served.
+    """Turns commits into resources for gateways. Without a gateway port, nothing is encoded or served.
 
     Args:
         active: whether there is a gateway port.
-        trust_domain: returns our own; gateways of other trust domains are not served.
+        trust_domain: returns our trust domain; gateways of other trust domains are not served.
         revocations: knows which certificates the gateways refuse.
     """
 

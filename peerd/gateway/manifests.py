@@ -62,7 +62,7 @@ class Installation(Record, frozen=True):
     """The common settings of all gateways of a cluster.
 
     `image` has `peerd gateway`, and `envoy_image` an unmodified Envoy. `host` is peerd's own Service.
-    `ca_host` is the CA's, which is istiod's if there is one (decision D34). Gateways run in
+    `ca_host` is the Service of the CA: istiod, if there is one (decision D34). Gateways run in
     `system_namespace` and `namespaces`. `any_parameter`: their parameters may set every field.
     """
 

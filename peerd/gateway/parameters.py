@@ -1,6 +1,6 @@
 """The parameters of a gateway: which fields of its objects a ConfigMap may change.
 
-A user who may write this ConfigMap may not be allowed to run Pods or to read Secrets, but peerd is. So it
+peerd may run Pods and read Secrets, but a user who writes this ConfigMap might lack these rights. So peerd
 accepts only fields that give the user no more rights. `--gateway-parameters=any` accepts all fields.
 """
 
@@ -17,7 +17,7 @@ from peerd.limits import GATEWAY_PARAMETER_BYTES, hit
 _DEPTH = 50  # levels of maps and lists; objects of an API server have about fifteen
 
 Allowed = bool | Mapping[str, Any] | Callable[[Any], bool]
-"""True: any value. A map: only these fields, of an object or of each object in a list. A function decides."""
+"""True allows any value. A map lists the allowed fields (also for list items). A function tests the value."""
 
 
 def _not_root(value: Any) -> bool:
@@ -93,8 +93,8 @@ ALLOWED: Mapping[str, Allowed] = {
         "spec": dict.fromkeys(("behavior", "maxReplicas", "metrics", "minReplicas"), True),
     },
 }
-"""By key of the ConfigMap. Not allowed is what affects more than the gateway: other images, commands, volumes
-and accounts, privileges, the node's network, and the addresses and Pods of others."""
+"""The allowed fields, by key of the ConfigMap. No field may affect more than the gateway: this excludes other
+images, commands, volumes and accounts, privileges, the node's network, and others' addresses and Pods."""
 
 
 def read(data: Mapping[str, str], *, any_field: bool = False) -> dict[str, Any]:
@@ -143,7 +143,7 @@ def _check_size(key: str, events: Iterable[yaml.Event]) -> None:
 
 
 def _refused(tree: Any, allowed: Allowed, path: str) -> Iterator[tuple[str, str]]:
-    """Yield the path of each field of *tree* that is not allowed, and what to do."""
+    """Yield the path of each field of *tree* that is not allowed, and a message with the fix."""
     if allowed is True or tree is None:
         return
     if callable(allowed):

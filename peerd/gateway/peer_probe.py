@@ -61,7 +61,7 @@ class _State:
     def __init__(self, gateway: NetworkGateway, due: float) -> None:
         self.gateway = gateway
         self.due = due
-        self.asked = False  # and the probe has ended, with or without success
+        self.asked = False  # whether any probe has ended, with or without success
         self.reached = False
         self.failures = 0
         self.successes = 0  # in a row
@@ -85,7 +85,7 @@ class _State:
         if not self.reached or self.failures >= _FAILURES:
             self.reached, self.failure = False, failure
         if self.failures > 1:
-            # If the whole gateway was away for a moment, no other address answered between two failures.
+            # Count only answers since the first failure: there are none if the whole gateway was down.
             self.replaced |= any(each.reached and each.answered_at > self.failing_since for each in others)
             return
         self.failing_since = now

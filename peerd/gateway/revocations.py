@@ -1,7 +1,7 @@
-"""Which revoked certificates gateways refuse: the lists in ConfigMap `istio-ca-crl`, as for ztunnels.
+"""Certificate revocation for gateways. Like ztunnels, they use the lists in ConfigMap `istio-ca-crl`.
 
-Envoy's own check refuses every caller whose chain has an issuer without a list, and Istio's lists have only
-the root's and the local CA's. So the gateways compare serial numbers instead.
+Envoy's own check refuses every caller whose chain has an issuer without a list, and Istio has lists only for
+the root and the local CA. So the gateways compare serial numbers instead.
 """
 
 import heapq
@@ -29,12 +29,12 @@ _DECODER = msgspec.msgpack.Decoder(tuple[str, ...])
 class Revocations:
     """Follows the ConfigMap in the system namespace.
 
-    If the text is damaged, its readable lists are used, and also all that the last good text named.
+    If the text is damaged, its readable lists are used, plus the serial numbers of the last good text.
 
     Args:
         system_namespace: has the ConfigMap.
-        table: keeps the numbers of the last good text over restarts; None: nothing does.
-        report: takes the present problem, or nothing.
+        table: keeps the serial numbers of the last good text across restarts; with None they are not kept.
+        report: called with the current problem, or with an empty tuple if there is none.
     """
 
     def __init__(

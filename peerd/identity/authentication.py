@@ -15,7 +15,7 @@ from peerd.transport.base import Call, StatusCode, StreamClosed
 log = structlog.get_logger(__name__)
 
 Authenticate = Callable[[Call], Awaitable[Caller]]
-"""Returns the caller, or raises StreamClosed(UNAUTHENTICATED) if it proves nothing."""
+"""Returns the caller, or raises StreamClosed(UNAUTHENTICATED) if the caller does not prove an identity."""
 
 Step = Callable[[Call], Awaitable[Caller | None]]
 """Returns None without a credential of this kind, and raises NotAuthenticatedError for a bad one."""
@@ -53,13 +53,13 @@ def chain(*steps: Step) -> Authenticate:
 
 
 class Refusals:
-    """Logs refused callers with the reason: a few for each host and second, and the number of the others."""
+    """Logs why callers are refused. Beyond a few lines per host and second, refusals are only counted."""
 
     def __init__(self) -> None:
         self._hosts: dict[str, tuple[float, int]] = {}  # start of the count, and refusals since then
 
     def log(self, call: Call, reason: str) -> None:
-        """Log that *stream* is refused for *reason*, unless its host has many refusals."""
+        """Log that *call* is refused for *reason*, unless its host has many refusals."""
         now, host = asyncio.get_running_loop().time(), host_of(call.remote)
         since, count = self._hosts.pop(host, (now, 0))
         unlogged = {}
@@ -119,7 +119,7 @@ def by_token(
             )
         SHOWN_BY.set(host_of(call.remote))
         try:
-            # ztunnel sends the content of the file with its line end.
+            # ztunnel sends the whole token file, including its final newline.
             token = await verifier.verify(credential[len(_BEARER) :].strip())
         except TokenRefusedError as error:
             raise NotAuthenticatedError(str(error)) from error

@@ -29,7 +29,7 @@ TABLE: dict[Role, frozenset[str]] = {
     Role.WORKLOAD: frozenset(),
     Role.GATEWAY: frozenset(
         {resource.LISTENER, resource.ROUTE, resource.CLUSTER, resource.ENDPOINT}
-    ),  # secrets only by file
+    ),  # no secrets: gateways read them from files
     Role.PEER: frozenset(
         {resource.FEDERATED_SERVICE, resource.SEGMENT, resource.PEER_INFO, resource.ADDRESS}
     ),
@@ -42,8 +42,8 @@ GOVERNED = frozenset[str]({resource.SECRET}).union(*TABLE.values())
 class Authorisation:
     """Decides by the table which types a caller may ask for.
 
-    *ztunnels* are accounts as `namespace/account` (setting `trusted_ztunnel_accounts`). They are ztunnels
-    also in *system_namespace*. *is_machine* says whether a caller is a machine outside Kubernetes.
+    *ztunnels* are accounts as `namespace/account` (setting `trusted_ztunnel_accounts`). They count as
+    ztunnels even in *system_namespace*. *is_machine* says whether a caller is a machine outside Kubernetes.
     """
 
     def __init__(

@@ -32,7 +32,7 @@ class CaBundle:
 
     `certificate` signs with `key`. `intermediates` are the CAs between `certificate` and its root; there are
     none if `certificate` is itself a root. `roots` are those of the root file, in its order (decision D42).
-    `crl` is the unchanged content of that file; empty if there is none. `changed` is the earliest possible
+    `crl` is the unchanged content of `ca-crl.pem`, or empty. `changed` is the earliest possible
     time of the last change of any file, in Unix seconds; 0 if that is unknown.
     """
 
@@ -43,7 +43,7 @@ class CaBundle:
     crl: bytes = b""
     source: str = ""
     changed: float = field(default=0.0, compare=False)
-    # The same as PEM. It is made once, because every signature needs it.
+    # `intermediates` and `roots` as PEM. They are encoded once, because every signature needs them.
     intermediates_text: tuple[str, ...] = field(init=False, repr=False, compare=False)
     roots_text: str = field(init=False, repr=False, compare=False)
 
@@ -67,12 +67,12 @@ class CaBundle:
 
     @property
     def top(self) -> x509.Certificate:
-        """Return the certificate that a root has issued, or the root that signs."""
+        """Return the highest CA below the root, or the root if it is itself the signing certificate."""
         return self.intermediates[-1] if self.intermediates else self.certificate
 
     @property
     def signing_roots(self) -> tuple[x509.Certificate, ...]:
-        """Return the roots that have issued the signing certificate, or are it."""
+        """Return the roots at the end of the signing certificate's chain. It may be such a root itself."""
         return tuple(root for root in self.roots if anchored(self.top, (root,)))
 
     @property
@@ -121,7 +121,7 @@ def one_layout(files: Mapping[str, bytes], where: str) -> dict[str, bytes]:
 def load_bundle(directory: Path, now: float, *, at_start: bool = False) -> CaBundle:
     """Read and check the CA in *directory*. *now* is in Unix seconds.
 
-    *at_start* leaves out a damaged revocation list: then there is no earlier CA that could continue to sign.
+    With *at_start*, a damaged revocation list is ignored, because there is no earlier CA to fall back on.
 
     Raises BundleError: the message has the file and the problem.
     """
@@ -129,7 +129,7 @@ def load_bundle(directory: Path, now: float, *, at_start: bool = False) -> CaBun
 
 
 def _changed(directory: Path) -> float:
-    """Return when a file last changed here. Its modification time may be that of a copied original."""
+    """Return the latest ctime of the CA's files. A copied file may keep the old mtime of its original."""
     try:
         return max(((directory / name).stat().st_ctime for name in present_files(directory)), default=0.0)
     except OSError:

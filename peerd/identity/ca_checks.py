@@ -123,7 +123,7 @@ DAY = 86_400.0
 
 
 def ends_soon(left: float, lifetime: float) -> bool:
-    """Whether to warn, *left* seconds before expiry: in the last 30 days, or in the last fifth of its life.
+    """Whether to warn of expiry: the seconds *left* are less than both 30 days and a fifth of *lifetime*.
 
     Some tools issue CAs for a few days only, and renew them in time.
     """
@@ -131,5 +131,5 @@ def ends_soon(left: float, lifetime: float) -> bool:
 
 
 def ends_very_soon(left: float, lifetime: float) -> bool:
-    """Whether a certificate's expiry is urgent: in the last 7 days, or in the last tenth of its life."""
+    """Whether expiry is urgent: the seconds *left* are less than both 7 days and a tenth of *lifetime*."""
     return left < min(7 * DAY, lifetime / 10)

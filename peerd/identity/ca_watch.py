@@ -34,7 +34,7 @@ class CaDirectory:
         self._taken = self._seen = _signature(directory)
         self.bundle = load_bundle(directory, clock.time(), at_start=True)
         if not self.bundle.crl and (directory / CRL).exists():
-            self._taken = ()  # it is damaged, which `look` reports
+            self._taken = ()  # the revocation list is damaged: let `look` report it
         self.problem = ""
 
     def look(self) -> bool:

@@ -74,7 +74,7 @@ class CertificateService:
     async def handle(self, stream: Stream) -> None:
         """Handle CREATE_CERTIFICATE_METHOD. Raises StreamClosed with istiod's codes and texts."""
         self.counts["requests"] += 1
-        # Authenticate and read the request first, so that other callers get no place in the queue.
+        # Authenticate and read the request first, so that unknown or silent callers do not fill the queue.
         caller = await self._caller(stream)
         try:
             async with asyncio.timeout(_TIME_TO_ASK):

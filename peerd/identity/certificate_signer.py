@@ -15,11 +15,11 @@ from peerd.limits import CSR_RSA_BITS, hit
 DEFAULT_TTL = 24 * 3600
 MAX_TTL = 90 * 24 * 3600
 MAX_TTL_FOR_OTHERS = 24 * 3600
-"""Longest lifetime for a workload's certificate that a ztunnel asks for: not much longer than its token's."""
+"""The longest lifetime that a ztunnel gets for a workload's certificate: not much more than a token's."""
 
 
 class SigningFault(Enum):
-    """What prevented a signature. identity/certificate_service.py maps each to a gRPC status."""
+    """The reason why signing failed. identity/certificate_service.py maps each to a gRPC status."""
 
     REQUEST = "csr"
     TTL = "ttl"

@@ -1,4 +1,4 @@
-"""Who may see `/` and `/debug` of `--http-addr` (decision D42): operators by token, and this machine or Pod.
+"""Access to `/` and `/debug` of `--http-addr` (decision D42): for operators with a token, and over loopback.
 
 A browser has no token, so requests over loopback need none. That is how port-forwards work. But a browser
 also runs untrusted pages: their requests come from loopback, too, and are refused based on the browser's
@@ -20,7 +20,7 @@ from peerd.transport.base import PeerCertificate, StreamClosed
 _HOST = re.compile(r"(\[[0-9a-f:.]+\]|[^\[\]:]+)(:\d+)?")
 _FORWARDED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip", "via")
 _OWN_PAGES = ("", "same-origin", "none")
-# A sidecar sends the requests of others to its Pod from this address.
+# A sidecar uses this source address when it forwards requests from outside to its Pod.
 _SIDECAR = IPv4Address("127.0.0.6")
 _HINT = "show a token of an account in the system namespace, or run `peerd dashboard`"
 
@@ -43,7 +43,7 @@ class _Request:
 
 
 class DebugAccess:
-    """`peerd.observe.http.Authorise`. *loopback*: requests from loopback need no token."""
+    """Implements `peerd.observe.http.Authorise`. With *loopback*, requests from loopback need no token."""
 
     def __init__(
         self, authenticate: Authenticate, authorisation: Authorisation, *, loopback: bool = False

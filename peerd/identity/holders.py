@@ -61,7 +61,7 @@ class Holders:
         name = caller.pod_name or ("" if own is None else own.service_account)
         holder = f"{'' if own is None else own.namespace}/{name}", bool(caller.pod_name)
         held = self._ends.setdefault(holder, {})
-        key = hash(identity)  # texts would take several times the memory
+        key = hash(identity)  # the strings would need several times as much memory
         self._count += key not in held
         held[key] = now, now + seconds
 
@@ -79,7 +79,7 @@ class Holders:
         return float(self.longest.seconds if self.longest.until > now else MAX_TTL_FOR_OTHERS)
 
     def older(self, than: float, now: float) -> tuple[Outdated, ...]:
-        """Return the holders of valid certificates older *than* a time, sorted by count, highest first."""
+        """Return the holders of valid certificates issued before *than*. Those with the most come first."""
         outdated = []
         for (holder, is_pod), held in self._ends.items():
             ends = [end for issued, end in held.values() if issued < than and end > now]

@@ -36,7 +36,7 @@ _EXPLICIT = {
 
 
 def explicit_flags(config: ServeConfig) -> IstiodFlags | None:
-    """Return istiod's flags as the setting has them; None if they are to be read from its Deployment."""
+    """Return istiod's flags from our settings, or None if they must be read from istiod's Deployment."""
     return _EXPLICIT.get(config.istiod_flags)
 
 
@@ -84,7 +84,7 @@ class IstiodIdentity:
 
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
-        """Return the problem that istiod issues no new certificate, if there is one."""
+        """Return a diagnostic if istiod does not issue a new certificate for peerd."""
         if not self.problem:
             return ()
         text = f"peerd is not certified by istiod: {self.problem}"

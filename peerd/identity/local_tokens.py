@@ -11,7 +11,7 @@ from peerd.identity.jwt import sign, write_jwks
 
 ISSUER = "https://tokens.peerd.local"
 ISSUER_FILES = ("token-key.pem", "jwks.json")
-TTL = 43_200  # as the ztunnel chart asks for
+TTL = 43_200  # seconds; the token lifetime that the ztunnel chart requests
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
-"""Remembers across restarts when certificates that last over a day expire (decision D52).
+"""Store the expiry time of long-lived certificates (over a day), so that it survives restarts (decision D52).
 
-A program may ask for up to 90 days. Whoever replaces a root must wait for these certificates, too.
+A program may ask for up to 90 days. A root rotation must wait for these certificates, too.
 """
 
 import datetime as dt
@@ -50,7 +50,7 @@ class OnDisk:
 class InCluster:
     """Stores `Holders.longest` in a Lease, which outlives the Pods and which all replicas read.
 
-    Until the Lease has been read, a program may have a certificate of the longest possible lifetime.
+    Until it has read the Lease, peerd assumes that a certificate with the longest possible lifetime exists.
     """
 
     def __init__(self, holders: Holders, client: KubeClient, namespace: str) -> None:
@@ -71,7 +71,7 @@ class InCluster:
         return _LOOK
 
     async def _update(self) -> str:
-        """Compare with the Lease once. Return why that is impossible."""
+        """Merge our record with the Lease once. Return the error message, or an empty string."""
         try:
             lease = await self._client.get(LEASE, self._namespace, _LEASE)
             recorded = Longest() if lease is None else _read(lease)

@@ -28,14 +28,14 @@ _AT_ONCE = 8
 class Machines:
     """The accounts of machines: `apply` takes the same changes as derivation.
 
-    A WorkloadEntry names them. This has an effect only if the Namespace has the label
+    A WorkloadEntry names a machine's account. The entry counts only if its Namespace has the label
     `peerd.io/machines=true`: the right to write into a namespace must not include reading the addresses of
     the whole mesh.
     """
 
     def __init__(self) -> None:
         self._namespaces: set[str] = set()
-        self._entries: dict[ObjectKey, str] = {}  # to the account
+        self._entries: dict[ObjectKey, str] = {}  # the account of each WorkloadEntry
         self._accounts: Counter[tuple[str, str]] = Counter()
 
     def apply(self, changes: Iterable[Change]) -> None:
@@ -76,7 +76,7 @@ class Machines:
 class MachineTokens:
     """Gives a machine a new token for its own account, if its present token is still valid.
 
-    The API server makes it. peerd needs the right for each such account, which `peerd machine add` grants.
+    The API server issues the token. `peerd machine add` gives peerd the right to request it for the account.
 
     Args:
         transport: the API server; None if the objects do not come from one.

@@ -93,7 +93,7 @@ class OwnTls:
     """A TlsSource whose certificate comes from peerd's CA.
 
     Args:
-        issue: makes a certificate with it, such as `identity_certificate`.
+        issue: issues a certificate from that CA, for example `identity_certificate`.
         trust_domain: returns our trust domain. A new one leads to a new certificate. Without this argument
             the listener asks clients for no certificate.
         other_roots: returns the roots of other trust domains (MeshConfig `caCertificates`), which are then
@@ -127,7 +127,7 @@ class OwnTls:
         """
         own, bundle = self._certificate()
         roots: dict[str, bytes] = {}
-        if self._own_domain is not None:  # our own trust domain has the roots of our own file only
+        if self._own_domain is not None:  # for our trust domain, use only the roots of our own CA
             roots = {**self._other_roots(), self._own_domain: bundle.roots_pem}
         material = TlsMaterial(own.certificate_chain, own.private_key, bundle.roots_pem, roots)
         if self._material is None or material != self._material:
@@ -161,7 +161,7 @@ class CaIdentity:
         self._ca_problems: tuple[Diagnostic, ...] = ()
 
     def ca_problems(self, own: SpiffeId) -> tuple[Diagnostic, ...]:
-        """Return the names of *own*'s mesh that the CA may not certify: verifiers refuse them."""
+        """Return a diagnostic for each name in *own*'s mesh that the CA's name constraints exclude."""
         bundle = self._ca.bundle
         if self._checked is None or self._checked[0] is not bundle or self._checked[1] != own:
             self._checked = bundle, own

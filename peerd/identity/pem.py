@@ -36,7 +36,7 @@ def read_certificates(text: bytes) -> tuple[x509.Certificate, ...]:
 
 
 def readable_revocation_lists(text: bytes) -> tuple[tuple[x509.CertificateRevocationList, ...], str]:
-    """Return the lists that can be read, and what is wrong with the others; empty if nothing is."""
+    """Return the readable revocation lists, and an error message about the others (empty if all are good)."""
     text = _plain(text)
     try:
         lists = _read_all(text, b"X509 CRL", "revocation list", x509.load_der_x509_crl)

@@ -21,9 +21,9 @@ from peerd.model.clock import Clock
 from peerd.model.record import Record
 
 GOOD_SECONDS = 60.0
-"""How long an accepted token is not reviewed again."""
+"""How long the result for an accepted token is cached."""
 BAD_SECONDS = 10.0
-"""How long a refused token is not reviewed again, so that clients that retry in a loop cost little."""
+"""How long the result for a refused token is cached, so that clients that retry in a loop cost little."""
 
 _PATH = "/apis/authentication.k8s.io/v1/tokenreviews"
 _SECONDS = 10.0
@@ -62,7 +62,7 @@ class _Kept(Record, frozen=True):
 class TokenReviewVerifier:
     """A `peerd.identity.tokens.TokenVerifier` that asks the API server for one of *audiences*.
 
-    If the API server does not answer, the token is refused. This is not kept, so the caller can try again.
+    If the API server does not answer, the token is refused. This result is not cached, to allow a retry.
     """
 
     def __init__(self, transport: ApiTransport, audiences: Sequence[str], clock: Clock) -> None:

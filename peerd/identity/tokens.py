@@ -1,4 +1,4 @@
-"""Service account tokens: the claims of a verified one, and who can verify them (wire-contract §5.3)."""
+"""Service account tokens: their claims, and the classes that verify them (wire-contract §5.3)."""
 
 from collections import OrderedDict
 from collections.abc import Mapping

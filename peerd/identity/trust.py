@@ -53,7 +53,7 @@ class TrustHistory:
             chain: the CAs of this cluster, the issuing one first.
             roots: those that it trusts, each with its trust domain; our own domain comes first.
             changed: when the files of the CA last changed; 0: unknown.
-            now: the present, like all times in Unix seconds.
+            now: the current time. All times are in Unix seconds.
             lifetime: the longest time that workloads use a certificate, in seconds.
             behind: whether ConfigMaps in the cluster still have other roots.
         """
