@@ -62,8 +62,8 @@ class CertificateView(Record, frozen=True):
 class CertificatesView(Record, frozen=True):
     """The CAs that certify this cluster, the issuing one first, and all roots that it trusts.
 
-    `root` is the `key_sha256` of the root above the chain. `outdated` are programs with certificates from
-    before the last change of roots or issuer, as far as this replica issued them.
+    `root` is the `key_sha256` of the root above the chain. `outdated` are programs with certificates that
+    this replica issued before the last change of roots or issuer.
     """
 
     chain: tuple[CertificateView, ...] = ()
@@ -90,7 +90,7 @@ class WorkView(Record, frozen=True):
 class PublishingView(Record, frozen=True):
     """The state of this replica's writes into its own cluster.
 
-    `writes` is true if it holds the Lease; `holder` is the replica that does. `pending` counts objects that
+    `writes` is true if this replica holds the Lease; `holder` names the holder. `pending` counts objects that
     wait for a write, `requests` and `events` count by outcome, `leftovers` names old remote Secrets.
     """
 
@@ -146,7 +146,7 @@ class Snapshot(Record, frozen=True):
     """This cluster's description for peers; None before the objects have been read."""
     gateway_namespaces: GatewayNamespaces = GatewayNamespaces()
     view: SharedView | None = None
-    """This cluster as people of other clusters may see it."""
+    """The part of this cluster's state that operators of other clusters may see."""
 
 
 _ENVOY_TYPES = {CLUSTER: "cluster", LISTENER: "listener", ROUTE: "route", ENDPOINT: "endpoint"}
@@ -156,7 +156,7 @@ _DATA_PLANE = {
     Path.UNREACHABLE: "unreachable",
     Path.SAME_NETWORK: "not needed",
 }
-"""Whether a peer's gateway answers; in all other cases that is unknown."""
+"""The text that says whether a peer's gateway answers. For any other Path, the answer is unknown."""
 
 
 def peers(snapshot: Snapshot) -> list[dict[str, Any]]:

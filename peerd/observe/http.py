@@ -38,7 +38,7 @@ Ready = Callable[[], str]
 Authorise = Callable[[Mapping[str, str], str], Awaitable[tuple[HTTPStatus, str] | None]]
 """Receives headers (names in lower case) and the caller's address; returns the refusal, or None."""
 Query = Mapping[str, str]
-"""The parameters after the question mark; of a repeated one, the last."""
+"""The parameters of the query string. If a parameter is repeated, the last value wins."""
 Page = Callable[[Query], Awaitable[Answer]]
 """Returns the page at `/`."""
 Views = Mapping[str, Callable[[Query], object]]

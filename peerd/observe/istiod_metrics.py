@@ -47,7 +47,7 @@ def istiod_metrics(snapshot: Snapshot) -> Iterator[Metric]:
 
 
 def short(type_url: str) -> str:
-    """Return the name of a type of resource in labels."""
+    """Return the short name of a resource type, for use in metric labels."""
     return SHORT_NAMES.get(type_url, type_url).lower()
 
 

@@ -47,9 +47,9 @@ class MeshCluster(Member, frozen=True):
 
 
 def linked_clusters(snapshot: Snapshot, *, views: bool = False) -> tuple[MeshCluster, ...]:
-    """Return our cluster and those that we have links to. Only these say which roots they have.
+    """Return our cluster and those that we have links to. Only these announce their roots to us.
 
-    To read the *views* of 2,000 clusters takes a fraction of a second.
+    With *views*, their shared views are read too. For 2,000 clusters this takes a fraction of a second.
     """
     own = MeshCluster(
         snapshot.cluster,

@@ -1,4 +1,4 @@
-"""`/debug/names`: who serves each global name, in pages."""
+"""`/debug/names`: the clusters that serve each global name, page by page."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -11,12 +11,12 @@ from peerd.model.federation import ServedName
 def names_page(names: ServedNames, query: Mapping[str, str]) -> dict[str, Any]:
     """Return the names after `after` whose `<namespace>/<host>` contains `search`. Call it in a thread.
 
-    With `gateway`, one or more `<namespace>/<name>` with commas, only names that come through these links.
+    `gateway` lists links as `<namespace>/<name>` with commas; then only names from these links are returned.
     `next` is the `after` of the next page; empty on the last one. `total` counts all matches of `search`.
     """
     gateways = frozenset(filter(None, query.get("gateway", "").split(",")))
     search, after = query.get("search", "").lower(), query.get("after", "")
-    keys = [key for key in names.keys() if search in key.lower()]  # noqa: SIM118 (it is no mapping)
+    keys = [key for key in names.keys() if search in key.lower()]  # noqa: SIM118 (`names` is not a mapping)
     shown: list[ServedName] = []
     room, looks = limits.NAMES_PAGE.value, limits.PAGE_NAMES.value
     last = ""

@@ -20,7 +20,7 @@ _FRESH = 10.0  # seconds for which an answer is cached
 
 
 class Prometheus:
-    """The traffic of *cluster*, as the server at *url* knows it. The files are read for each request."""
+    """Asks the server at *url* for the traffic of *cluster*. Each request reads the token and CA files."""
 
     def __init__(self, url: str, cluster: str, *, token_file: str = "", ca_file: str = "") -> None:
         self._url = f"{url.rstrip('/')}/api/v1/query"
@@ -32,7 +32,7 @@ class Prometheus:
         self._request: asyncio.Task[None] | None = None
 
     async def traffic(self) -> Traffic:
-        """Return the newest answer that is there within a second."""
+        """Return the latest answer. Wait at most a second for a new one."""
         now = asyncio.get_running_loop().time()
         if self._request is None and now - self._asked_at >= _FRESH:
             self._asked_at = now
@@ -60,7 +60,7 @@ class Prometheus:
         finally:
             self._request = None
         if fault:
-            # Old numbers would look like new ones.
+            # Drop the old numbers, because readers would take them for current ones.
             self._last = Traffic(self._last.server, fault=printable(fault[:1000]))
 
     async def _ask(self) -> bytes:

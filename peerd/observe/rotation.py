@@ -70,7 +70,7 @@ def _before_signing(
             # ztunnels of different trust domains do not call each other; other programs reload the files.
             if member.trust_domain == domain and until > now:
                 text = f"its workloads may not have the root {root.name!r} until {moment(until)}"
-                # A root added later is surely missing somewhere. Roots of equal age mean a new cluster.
+                # Some workload surely lacks a root that was added later. In a new cluster, no root is newer.
                 late = in_use and held.since > min(each.since for each in trust.roots)
                 yield Obstacle(
                     member.cluster, text, "wait until then", Urgency.UNKNOWN if late else Urgency.WAITS
@@ -105,7 +105,7 @@ def _before_removal(members: Iterable[Member], root: Root, now: float) -> Iterat
 
 
 def _worst(obstacles: Iterable[Obstacle]) -> tuple[Obstacle, ...]:
-    """Return one obstacle for each cluster: its replicas may say different things."""
+    """Return the worst obstacle of each cluster, because its replicas may report different ones."""
     worst: dict[str, Obstacle] = {}
     for each in obstacles:
         before = worst.get(each.cluster)
@@ -192,7 +192,7 @@ def _stage(
 
 
 def _is_new(members: Iterable[Member], root: Root, in_use: Iterable[Root]) -> bool:
-    """Whether an unused root is new, for the next CAs of clusters. Otherwise it is the old one."""
+    """Return whether an unused root is the new root of a rotation, and not the old one."""
     for member in members:
         held, trust = member.root(root.key_sha256, root.trust_domain), member.trust
         if held and trust and member.trust_domain == root.trust_domain and held.since != trust.issuer_since:
@@ -208,7 +208,7 @@ def some(names: Sequence[str]) -> str:
 
 
 def moment(seconds: float) -> str:
-    """Return a time for people."""
+    """Format Unix seconds as a readable UTC time."""
     try:
         return f"{dt.datetime.fromtimestamp(seconds, dt.UTC):%Y-%m-%d %H:%M:%S} UTC"
     except (OverflowError, ValueError, OSError):  # another cluster sent an invalid time

@@ -18,7 +18,7 @@ UNKNOWN = "unknown"
 _BY = "reporter,source_cluster,destination_cluster,response_flags"
 _COUNTS = {
     "opened": ("istio_tcp_connections_opened_total", ""),
-    # ztunnels without the newer metric istio_tcp_connections_failed_total have these, too.
+    # Older ztunnels lack istio_tcp_connections_failed_total, so count closed connections with an error flag.
     "failed": ("istio_tcp_connections_closed_total", 'response_flags!="-"'),
     "requested": ("istio_tcp_received_bytes_total", ""),  # the ztunnel receives them from the caller
     "answered": ("istio_tcp_sent_bytes_total", ""),
@@ -28,8 +28,8 @@ _COUNTS = {
 class Pair(Record, frozen=True):
     """The traffic from one cluster to another in the last minutes: connections and bytes.
 
-    None: there is no metric of it. `counted_by` is the counting side, "source" or "destination". `reasons`
-    has the failed connections by ztunnel's `response_flags`.
+    A count is None if its metric is missing. `counted_by` is the counting side, "source" or "destination".
+    `reasons` has the failed connections by ztunnel's `response_flags`.
     """
 
     source: str
@@ -43,7 +43,7 @@ class Pair(Record, frozen=True):
 
 
 class Traffic(Record, frozen=True):
-    """The last answer of Prometheus. `fault` says why there is no newer one.
+    """The result of the last request to Prometheus. If it failed, `fault` has the reason.
 
     `counted` is false if Prometheus has no metrics of this cluster's ztunnels.
     """
@@ -77,7 +77,7 @@ def query(cluster: str) -> str:
     """Return the PromQL expression for all connections from and to *cluster*.
 
     If a gateway of an unknown cluster does not answer, the caller's metrics have a service without a
-    workload. Such a connection goes to the cluster "unknown". One without a service leaves the mesh.
+    workload. Such connections are counted for the cluster "unknown". Those without a service leave the mesh.
     """
     own = msgspec.json.encode(cluster).decode()
     parts = []
@@ -99,7 +99,7 @@ def query(cluster: str) -> str:
 
 
 def read_answer(body: bytes, cluster: str) -> tuple[tuple[Pair, ...], bool]:
-    """Return the pairs in Prometheus' answer to `query`, and whether there are any metrics of *cluster*.
+    """Parse the answer to `query`. Return the traffic by pair of clusters, and whether any metric exists.
 
     Raises AnswerError: the answer has no numbers.
     """
@@ -131,7 +131,7 @@ def _pair(pair: tuple[str, str], by_reporter: Mapping[str, Mapping[str, Mapping[
     counts = by_reporter[reporter]
     sums = {count: _sum(by_reason.values()) for count, by_reason in counts.items()}
     if sums.get("opened") is not None:
-        sums.setdefault("failed", 0)  # ztunnel makes the metric with the first failure
+        sums.setdefault("failed", 0)  # ztunnel creates this metric only at the first failure
     return Pair(
         *pair,
         reporter,

@@ -32,7 +32,7 @@ _OWNERS = (
     ("Flux", "kustomize-controller", ("kustomize.toolkit.fluxcd.io/name",)),
     ("Helm", "helm", ("meta.helm.sh/release-name",)),
 )
-"""Tool, the beginning of its field manager, and the labels or annotations that name the deployment."""
+"""Each row has a tool, its field manager's prefix, and the labels or annotations that name the deployment."""
 
 
 def owner_of(tree: Tree) -> Owner | None:
@@ -101,7 +101,7 @@ async def apply_gateway(
 
 
 def _needed_changes(before: Tree, manifest: Tree) -> tuple[str, ...]:
-    """Return the changes with which an owned object would work like *manifest*.
+    """Return the changes that an object of a deployment tool needs in order to work like *manifest*.
 
     Region and zone are optional. The chart `peering` gives a link one address, and no data port for a
     NodePort.

@@ -38,7 +38,7 @@ Port = Annotated[int, msgspec.Meta(ge=1, le=65_535)]
 
 
 class GatewayCard(_Part, frozen=True):
-    """The cluster's east-west gateway. `data_port` takes HBONE, `control_port` control planes.
+    """The cluster's east-west gateway. `data_port` is for HBONE, and `control_port` for control planes.
 
     `service_type` is `loadbalancer`, `nodeport` or `clusterip`.
     """

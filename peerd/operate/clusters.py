@@ -29,7 +29,7 @@ class Cluster:
 
 @asynccontextmanager
 async def open_clusters(kubeconfig: str, contexts: Sequence[str]) -> AsyncIterator[tuple[Cluster, ...]]:
-    """Yield a cluster for each context; without *contexts* that of the current one.
+    """Yield a cluster for each context. If *contexts* is empty, use the current context.
 
     An empty *kubeconfig* means the files of the variable KUBECONFIG, or else `~/.kube/config`, as in kubectl.
     Raises CredentialsError, which names the contexts that exist if one is unknown.

@@ -92,7 +92,7 @@ async def read_names(
 ) -> list[dict[str, Any]]:
     """Return all global names, from all pages of `/debug/names`; raises PageError.
 
-    With *gateways*, a current peerd leaves out names that do not come through one of these links.
+    With *gateways*, only names from these links are returned. An older peerd ignores this filter.
     """
     names: list[dict[str, Any]] = []
     after = ""

@@ -11,7 +11,7 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview
 
 _MOST_ADDRESSES = 8
-"""Enough for the first contact if there are many nodes. Then the peer announces more."""
+"""A cluster may have many nodes. This many addresses are enough to connect; then the peer announces more."""
 
 
 async def describe(cluster: Cluster, overview: Overview) -> Card:

@@ -7,7 +7,7 @@ from peerd.kube.base import ApiError
 from peerd.kube.rights import refused_right
 
 Attempt = Callable[[], AbstractContextManager[None]]
-"""Reports an error of its block, and lets the command go on with other clusters."""
+"""Returns a context manager that reports an error in its block. The command goes on with other clusters."""
 
 
 class NotDoneError(Exception):

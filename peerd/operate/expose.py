@@ -22,7 +22,7 @@ _LOOK_SECONDS = 1.0
 
 
 async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Overview, list[Tree]]:
-    """Return the Gateway, after its Namespace if that does not exist yet. Empty arguments get defaults.
+    """Return the overview and the manifests: Namespace (if new) and Gateway. Empty arguments get defaults.
 
     Raises:
         NotDoneError: something is missing in the cluster.

@@ -17,7 +17,7 @@ _DEFAULT_ACCOUNT = "istio-eastwest"
 
 
 class File(Record, frozen=True):
-    """The file for one cluster. `command` plus the file's name applies it."""
+    """The file for one cluster. To apply it, run `command` with the file's name appended."""
 
     cluster: str
     command: str
@@ -50,7 +50,7 @@ def deletions(side: Side, links: Iterable[Link]) -> File:
 
 
 def _values(side: Side, links: Sequence[PlannedLink]) -> File:
-    """`remote.items` replaces the whole list, so it includes the links that the cluster already has."""
+    """Return the Helm values. They include the existing links, because Helm replaces `remote.items` whole."""
     trees = {str(link): link.tree for link in side.links} | {str(link): link.gateway for link in links}
     namespace = links[0].gateway["metadata"]["namespace"]
     owners = [owner_of(link.tree) for link in side.links]
@@ -68,7 +68,7 @@ def _values(side: Side, links: Sequence[PlannedLink]) -> File:
 
 
 def item(tree: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the entry of `remote.items` that gives the Gateway *tree*."""
+    """Return the entry of `remote.items` from which the chart renders the Gateway *tree*."""
     metadata, spec = tree["metadata"], tree["spec"]
     marks = metadata.get("labels") or {}
     notes = {

@@ -36,7 +36,7 @@ class Wanted(Record, frozen=True):
 class PlannedLink(Record, frozen=True):
     """A link to write: from cluster `side` to the cluster of `card`.
 
-    `manifests` is the Gateway, after its Namespace if that does not exist yet.
+    `manifests` has the Namespace, if it does not exist yet, and then the Gateway.
     """
 
     side: Side
@@ -107,7 +107,7 @@ def check(side: Side, card: Card) -> None:
 
 
 def choose_namespace(side: Side, card: Card, wanted: str) -> str:
-    """Return the namespace of a new link, if possible that of the peer's gateway, as in its identity."""
+    """Return the namespace for a new link. Prefer the namespace in the identity of the peer's gateway."""
     trusted = side.overview.gateway_namespaces.remote
     preferred = (card.gateway.namespace, DEFAULT_NAMESPACE, side.overview.system_namespace)
     namespace = wanted or next(name for name in preferred if name in trusted)

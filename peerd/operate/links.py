@@ -62,9 +62,9 @@ class Link(Record, frozen=True):
 
 
 def find_links(gateways: Iterable[Tree], rows: Mapping[str, dict[str, Tree]]) -> tuple[Link, ...]:
-    """Return the links among *gateways*. *rows* are those of `Link`, by `<namespace>/<name>`.
+    """Return the links among *gateways*. *rows* has the `Link.rows` of each, by `<namespace>/<name>`.
 
-    A link without the label of a cluster leads to the one that peerd has found there.
+    If a link has no cluster label, its cluster is the one that peerd found at the link's address.
     """
     links = []
     for tree in gateways:

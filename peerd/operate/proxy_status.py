@@ -18,7 +18,7 @@ _CORE = ("CDS", "LDS", "EDS", "RDS")
 """These come first, in istioctl's order."""
 
 _LATE_SECONDS = 10.0
-"""A client that has not answered for less time is only busy."""
+"""A client counts as late after this many seconds without an answer. Before that, it is only busy."""
 
 _SERVES_ZTUNNELS = {"standalone", "split"}
 """Modes of peerd in which every ztunnel should be connected."""
@@ -56,7 +56,7 @@ class TypeState(Record, frozen=True):
 
 
 class Client(Record, frozen=True):
-    """One client: `<pod>.<namespace>`. Without a `replica` it should be connected and is not."""
+    """One client: `<pod>.<namespace>`. An empty `replica` means that an expected client is not connected."""
 
     name: str
     cluster: str
@@ -114,7 +114,7 @@ async def _read_syncz(cluster: Cluster, replica: Replica) -> list[Tree]:
 
 
 def client(row: Tree, replica: str, now: float) -> Client:
-    """Return a row of `/debug/syncz`."""
+    """Convert a row of `/debug/syncz` to a Client."""
     types = [_type_state(url, state, now) for url, state in row["resources"].items()]
     return Client(
         row["proxy"], row["cluster_id"], replica, row["istio_version"], tuple(sorted(types, key=_order))
@@ -231,7 +231,7 @@ def details(client: Client) -> list[list[str]]:
 
 
 def documents(clients: Iterable[Client]) -> list[dict[str, Any]]:
-    """Return istioctl's JSON: one xDS answer for each replica. `notConnected` is ours."""
+    """Return istioctl's JSON: one xDS answer for each replica. peerd adds the field `notConnected`."""
     by_replica: dict[str, list[Client]] = {}
     for each in clients:
         by_replica.setdefault(each.replica, []).append(each)

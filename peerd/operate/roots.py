@@ -20,7 +20,7 @@ Step = Callable[[Iterable[Member], Root, float], tuple[Obstacle, ...]]
 async def obstacles(
     clusters: Iterable[Cluster], root: x509.Certificate, step: Step, now: float, changed: Collection[str] = ()
 ) -> tuple[Obstacle, ...]:
-    """Return the clusters for which a step with *root* is not safe, as every peerd of *clusters* shows them.
+    """Ask every peerd of *clusters*, and return the clusters for which a step with *root* is not safe.
 
     *changed* are the ids of the clusters that take the step. If all are known, only their trust domains are
     looked at.
@@ -58,8 +58,8 @@ def _not_asked(cluster: Cluster, text: str) -> Obstacle:
 def members(pages: Iterable[Sequence[Tree]]) -> tuple[Member, ...]:
     """Combine several pages `/debug/mesh`: the members of the mesh, with their roots.
 
-    Each page begins with the cluster that shows it. A cluster's own page is preferred, then what connected
-    peers show of it, then what they showed last. Replicas may differ; then the result has all their answers.
+    Each page begins with the cluster that shows it. The best source for a cluster is its own page, then a
+    connected peer, then a peer's last data. If replicas differ, the result has all their answers.
     """
     ranked: dict[str, tuple[int, list[Member]]] = {}
     for page in pages:

@@ -52,9 +52,9 @@ def effect(names: Iterable[Mapping[str, Any]], gateways: Collection[str], local:
 def links_between(
     sides: Sequence[Side], pairs: Iterable[tuple[str, str]], attempt: Attempt
 ) -> list[tuple[Side, list[Link]]]:
-    """Return the links to delete in each cluster, for *pairs* of a context and a cluster's context or id.
+    """Return the links to delete in each cluster. Each pair is a source context and a target context or id.
 
-    Reports those that a deployment tool owns.
+    Links that a deployment tool owns are reported and left out.
     """
     by_context = {side.cluster.context: side for side in sides}
     links_by_context: dict[str, list[Link]] = {}

@@ -42,7 +42,7 @@ class CaSecret:
 
     Args:
         name: `cacerts` or `istio-ca-secret`.
-        cluster_uid: of this cluster; its namespace contains the Secret.
+        cluster_uid: reads the uid of the system Namespace, which contains the Secret.
     """
 
     def __init__(
@@ -97,7 +97,7 @@ class CaSecret:
         self._report(f"{self._label}: is gone; peerd signs with its last content until it restarts")
 
     def listed(self) -> None:
-        """`Handler.listed`."""
+        """Do nothing; `Handler` requires this method."""
 
     def trouble(self, problem: str) -> None:
         if problem:

@@ -1,9 +1,9 @@
 """Addresses of host names, recorded in the status of ServiceEntries (decision D28).
 
-In Kubernetes `status.addresses` is the record: in generated ServiceEntries for global names, and in those of
-users for theirs, as istiod writes it. Every replica reads it, so all serve the same address. One replica
-chooses and writes new ones. A recorded address always wins, whoever wrote it. Derivation receives an address
-when it is read back.
+As with istiod, addresses are stored in `status.addresses`: in generated ServiceEntries for global names, and
+in users' ServiceEntries for their hosts. Every replica reads this field, so all serve the same address. One
+replica chooses and writes new ones. A recorded address always wins, whoever wrote it. Derivation receives an
+address when it is read back.
 
 A released address is not used again for an hour. Each process remembers that for itself. If all replicas
 restart within that hour, only a name with the same hash could receive the address.
@@ -66,7 +66,7 @@ class ClusterAllocations:
         self._served: dict[str, Allocation] = {}  # read back from generated entries
         self._chosen: dict[str, Allocation] = {}  # not read back yet
         self._wanted: dict[str, str] = {}  # hosts and their pools
-        self._resting: dict[str, tuple[Allocation, float]] = {}  # released, and when
+        self._resting: dict[str, tuple[Allocation, float]] = {}  # released addresses, with the release time
         self._exhausted: dict[str, str] = {}  # wanted hosts whose pool has no free address
         self._pending = False  # a host may lack an address
 
@@ -112,7 +112,7 @@ class ClusterAllocations:
         return set() if entry is None else set(entry.recorded)
 
     def _serve(self, hosts: Set[str]) -> None:
-        """Serve the recorded addresses of *hosts*. If two have the same one, the first by name gets it."""
+        """Serve the recorded addresses of *hosts*. If two share an address, the first by name gets it."""
         changes: list[AllocationChange] = []
         owners = {address: host for host, each in self._served.items() for address in addresses_of(each)}
         for host in sorted(hosts):
@@ -140,7 +140,7 @@ class ClusterAllocations:
     # -- wanted addresses --------------------------------------------------------------------------------
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note hosts that need an address from a pool, or with None no longer need one."""
+        """Note the pool from which each host needs an address. None means that it no longer needs one."""
         changes: list[AllocationChange] = []
         for host, pool in hosts:
             if pool is not None:

@@ -15,7 +15,7 @@ SUCCEEDED = "gloo.solo.io/PeeringSucceeded"
 DATA_PLANE = "gloo.solo.io/PeerDataPlaneProgrammed"
 
 PROBLEM = "peering.peerd.io/Problem"
-"""True while peerd does not serve something in the object, or not as its owner meant; absent otherwise."""
+"""This condition is True while peerd does not serve part of the object as intended, and absent otherwise."""
 
 
 class Condition(Record, frozen=True):

@@ -73,7 +73,7 @@ class DiskAllocations:
             raise StateError(table.path, f"holds no allocations ({error})", "move it away") from error
         mark = self._entries.pop(_UNFINISHED, None)
         self.unfinished = not self._entries if mark is None else not mark.freed
-        """Whether names that other clusters know may lack an address: the table was lost. Until `retain`."""
+        """True until `retain` if the table was lost: names that other clusters know may lack an address."""
         if self.unfinished and mark is None:
             table.put(_UNFINISHED, msgspec.msgpack.encode(_Entry("", b"", b"")), replaces=False)
         resting = sorted((entry.freed, host) for host, entry in self._entries.items() if entry.freed)
@@ -95,7 +95,7 @@ class DiskAllocations:
         return exhausted(self._waiting)
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note hosts that need an address from a pool, or with None no longer need one."""
+        """Note the pool from which each host needs an address. None means that it no longer needs one."""
         for host, pool in hosts:
             if pool is None:
                 self._waiting.pop(host, None)

@@ -34,7 +34,7 @@ class DiskTakeovers:
         return [TakeoverChange(service, takeover) for service, takeover in sorted(self._takeovers.items())]
 
     def want(self, changes: Iterable[tuple[str, Takeover | None]]) -> None:
-        """Note takeovers to record, or with None to forget (`Commit.takeovers`)."""
+        """Note the takeover of each service (`Commit.takeovers`). None deletes the service's takeover."""
         for service, takeover in changes:
             if self._takeovers.get(service) == takeover:
                 continue

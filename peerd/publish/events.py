@@ -32,7 +32,7 @@ log = structlog.get_logger("peerd.events")
 
 NORMAL, WARNING = "Normal", "Warning"
 _OBJECT_SECONDS = 60.0  # between two Events of one object, after its first EVENTS_PER_OBJECT
-_REPEAT_SECONDS = 600.0  # for which the same Event is not sent again
+_REPEAT_SECONDS = 600.0  # the same Event is not sent again within this time
 _ATTEMPTS = 5
 _ATTEMPT_SECONDS = 10.0  # time limit of one attempt, because Events are sent one after another
 _REMEMBERED = 10_000  # how many sent Events are remembered
@@ -67,14 +67,14 @@ class Event(Record, frozen=True):
 
     @property
     def name(self) -> str:
-        """The same name for the same content."""
+        """The Event's name. It has a hash of the content, so equal Events get the same name."""
         involved = self.involved
         content = "\0".join((involved.resource.kind, involved.uid, self.type, self.reason, self.message))
         return f"{involved.name[:200]}.{sha256(content.encode()).hexdigest()[:16]}"
 
 
 class Events:
-    """Call `run` in a task, and `record` at any time from the same loop.
+    """Queues and sends Events. Call `run` in a task, and `record` at any time from the same loop.
 
     Args:
         permit: without it nothing is recorded, because another replica does that.
@@ -90,7 +90,7 @@ class Events:
         self._object_limits: ObjectLimits[tuple[str, str, str]] = ObjectLimits(
             1 / _OBJECT_SECONDS, EVENTS_PER_OBJECT.value
         )
-        self._recorded: dict[tuple[InvolvedObject, str, str, str], float] = {}  # and when, monotonic
+        self._recorded: dict[tuple[InvolvedObject, str, str, str], float] = {}  # with the monotonic time
         self._paused_until = 0.0
         self._wake = asyncio.Event()
         self.counts: Counter[str] = Counter()
@@ -127,7 +127,7 @@ class Events:
         await keep_working(self.work, self._wake)
 
     async def work(self) -> float | None:
-        """Send what may be sent now; return the seconds until more may be, None for never."""
+        """Send queued Events up to the rate limit. Return the seconds to wait, or None if none are left."""
         while self._queue:
             if self._permit.remaining() <= 0:
                 self._queue.clear()  # the replica that holds the Lease sends its own
@@ -190,7 +190,7 @@ class Events:
             await self._raise_count(event)
 
     async def _raise_count(self, event: Event) -> None:
-        """Count an Event that exists: API servers keep them for an hour."""
+        """Increase the count of an existing Event. API servers keep Events for an hour."""
         namespace = event.involved.event_namespace
         tree = await self._client.get(EVENT, namespace, event.name)
         count = 1 if tree is None else int(tree.get("count") or 1)
@@ -226,7 +226,7 @@ def _timestamp(time: float) -> str:
 
 
 class EventReason(NamedTuple):
-    """`type` and `reason` of the Event. With `previous`, only if the condition had that status before."""
+    """`type` and `reason` of the Event. If `previous` is set, the condition must have had that status."""
 
     type: str
     reason: str
@@ -266,7 +266,7 @@ NOTICE_REASONS = {
     NoticeKind.TAKEN: "GeneratedNameTaken",
     NoticeKind.REFUSED: "WriteRefused",
 }
-"""By what the writer reports (peerd/kube/notices.py)."""
+"""The Event's reason for each kind of notice from the writer (peerd/kube/notices.py)."""
 
 
 def reason_of(transition: Transition) -> EventReason | None:

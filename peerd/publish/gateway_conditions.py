@@ -55,10 +55,10 @@ class PathFacts(Record, frozen=True):
 
 
 class PeerFacts(Record, frozen=True):
-    """The connection to a peer: `synced` with a complete import; `cluster` is empty until it is known.
+    """The connection to a peer. `synced` is true if the import is complete. `cluster` is empty until known.
 
-    `record` says where its gateway is while its Gateway has an outdated address. `draining` is how many per
-    cent of its traffic go elsewhere.
+    `record` has the addresses of the peer's gateway while the link's address is outdated. `draining` is the
+    percentage of the peer's traffic that goes elsewhere.
     """
 
     state: PeerState
@@ -195,7 +195,7 @@ def _succeeded(peer: PeerFacts) -> Condition:
 def untrusted_status(gateway: Gateway, problem: Diagnostic, *, beside: bool) -> dict[str, Any]:
     """Return the status of a Gateway that peerd ignores because of its namespace.
 
-    Beside istiod peerd does not write `Accepted`, so the connection to the peer shows the reason (D33).
+    Beside istiod, peerd does not write a link's `Accepted`, so `PeerConnected` shows the reason (D33).
     """
     text = f"{problem.message}; {problem.fix}"
     if beside and gateway.spec.gateway_class_name == REMOTE_CLASS:
@@ -209,7 +209,7 @@ def untrusted_status(gateway: Gateway, problem: Diagnostic, *, beside: bool) -> 
 
 
 def class_conditions(gateway_class: GatewayClass, controllers: frozenset[str]) -> tuple[Condition, ...]:
-    """Return the conditions of a class, if one of *controllers* serves it; others accept their own."""
+    """Return the conditions of a class that one of *controllers* serves. Other classes get none here."""
     if gateway_class.spec.controller_name not in controllers:
         return ()
     return (true(ACCEPTED, "Accepted", "peerd serves Gateways of this class"),)
@@ -220,7 +220,7 @@ Address = tuple[str, str]
 
 
 class GatewayFacts(Record, frozen=True):
-    """A gateway that peerd runs: the addresses of its Service, or why it does not run as its spec says."""
+    """The state of a gateway that peerd runs: its Service's addresses, and any problem with its spec."""
 
     addresses: tuple[Address, ...] = ()
     problem: str = ""

@@ -85,9 +85,9 @@ def recorded_takeover(tree: Mapping[str, Any]) -> tuple[str, Takeover | None]:
 
 
 def is_trusted(change: GeneratedChange, system_namespace: str) -> bool:
-    """Return whether to trust the records in a generated ServiceEntry: only for its own namespace.
+    """Return whether to trust a generated ServiceEntry. It may describe only services of its own namespace.
 
-    In the system namespace, where tenants cannot write, all are trusted.
+    All entries in the system namespace are trusted, because tenants cannot write there.
     """
     tree, namespace = change.object, change.key.namespace
     if tree is None or change.kind != "ServiceEntry" or namespace == system_namespace:

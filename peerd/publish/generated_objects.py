@@ -1,7 +1,7 @@
 """Keep the generated objects in the cluster as derivation wants them.
 
 Peerd deletes nothing without proof (decision D13), and writes nothing before `start`. The objects themselves
-are the memory of what peers exported, so a restart with an empty state directory takes nothing from ztunnels:
+record the exports of peers, so ztunnels lose nothing after a restart with an empty state directory:
 
 - While a peer is *silent* (not connected since the start, and without stored imports), everything that may
   come from it stays: its WorkloadEntries, and hosts, ports and identities of ServiceEntries, which it may
@@ -41,7 +41,7 @@ from peerd.publish.service_conditions import serving_clusters
 class _LiveEntry(Record, frozen=True):
     """The data that peerd needs about an object in the cluster before it changes or deletes it."""
 
-    gateway: str  # of the peer that it comes from; empty if it comes from several
+    gateway: str  # the link to the peer that the object comes from; empty if there are several peers
     hosts: tuple[str, ...]
     ports: tuple[dict[str, Any], ...]
     identities: tuple[str, ...]
@@ -54,7 +54,7 @@ class GeneratedObjects:
     def __init__(self, writer: Writer) -> None:
         self._writer = writer
         self._wanted: dict[str, Generated] = {}
-        self._ever_wanted: set[str] = set()  # this process knows why these are wanted no longer
+        self._ever_wanted: set[str] = set()  # keys once wanted; this process knows why they were dropped
         self._live: dict[str, _LiveEntry] = {}
         self._started = False
         self._silent: frozenset[str] = frozenset()  # Gateways of peers
@@ -167,8 +167,8 @@ class GeneratedObjects:
     def start(self, silent: frozenset[str], unsynced: frozenset[str] = frozenset()) -> None:
         """Allow writes: derivation has seen all sources and all known peers.
 
-        *silent* and *unsynced* are the Gateways (`<namespace>/<name>`) of such peers. Call this again as they
-        become fewer. Peers that are linked later own no existing object.
+        *silent* and *unsynced* are the Gateways (`<namespace>/<name>`) of peers in these states. Call this
+        again when the sets shrink. Peers that are linked later own no existing object.
         """
         if self._started:
             silent, unsynced = silent & self._silent, unsynced & self._unsynced

@@ -54,7 +54,7 @@ def link(
 ) -> dict[str, Any]:
     """Return the Gateway in namespace *where* that leads to *peer*. *own* is the identity of this peerd.
 
-    *marks* and *notes* are more labels and annotations. Impossible labels and empty annotations are left out.
+    *marks* and *notes* are extra labels and annotations. Invalid labels and empty annotations are left out.
     """
     first = peer.addresses[0]
     annotations = {

@@ -69,7 +69,7 @@ class RootConfigMaps:
         self._namespaces: set[str] = set()
         self._wanted: dict[str, _Data] = {}  # by name of the ConfigMap
         self._live: dict[ObjectKey, _Data] = {}
-        self._listed: set[str] = set()  # names of which all ConfigMaps are known
+        self._listed: set[str] = set()  # ConfigMap names whose initial list is complete
         self._due: dict[ObjectKey, None] = {}
         self._busy: set[ObjectKey] = set()  # being written, or waiting for a retry
         self._failures: dict[ObjectKey, int] = {}  # failed writes in a row

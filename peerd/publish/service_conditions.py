@@ -90,7 +90,7 @@ def export_conditions(
 
 
 def serving_clusters(name: FederatedName, stale: Collection[str] = ()) -> list[str]:
-    """Return the other clusters that serve *name*: mark stale clusters, only count any above a limit."""
+    """Return the other clusters that serve *name*, with stale ones marked. A long list ends with "N more"."""
     others = [f"{cluster} (stale)" if cluster in stale else cluster for cluster in name.clusters]
     if name.others > len(others):
         hit(STATUS_NAMES)

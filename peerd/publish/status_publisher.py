@@ -40,7 +40,7 @@ PEERD_CONDITIONS = frozenset(
 """Condition types that only peerd writes. After a restart, peerd recognises its statuses by them."""
 
 _MESSAGE_SECONDS = 60.0  # between two writes of a condition if only its message changes, as with failed dials
-_START_SECONDS = 15.0  # after `start`, for which a peer without a first result keeps its old conditions
+_START_SECONDS = 15.0  # for this long after `start`, a peer with no result yet keeps its old conditions
 
 
 class StatusPublisher:
@@ -93,7 +93,7 @@ class StatusPublisher:
         self._published: set[Ref] = set()
         self._conditions: dict[
             tuple[ObjectKey, str], tuple[Condition, float]
-        ] = {}  # of peers, and since when
+        ] = {}  # the conditions of links, each with the time when it was set
         self._recheck: dict[ObjectKey, float] = {}  # Gateways that need a new status at that time
 
     # -- what is known -----------------------------------------------------------------------------------
@@ -210,7 +210,7 @@ class StatusPublisher:
         return {"conditions": conditions_tree(shown, value.metadata.generation)} if shown else None
 
     def _service(self, value: KubeObject) -> tuple[Condition, ...]:
-        """Return the conditions of a Service, or of the ServiceExport of its name."""
+        """Return the conditions of a Service, or of a ServiceExport."""
         name = str(value.key)
         names = tuple(self._service_names.get(name, {}).values())
         if isinstance(value, ServiceExport):
@@ -246,8 +246,8 @@ class StatusPublisher:
         """
         key = gateway.key
         live = next((each for each in gateway.status.conditions if each.type == condition.type), None)
-        # After a restart, Stale only means that peerd has not dialled yet. It must not be the first condition
-        # either.
+        # After a restart, Stale only means that peerd has not dialled yet. So do not publish it then, even if
+        # the Gateway has no such condition yet.
         if (live is not None or condition.reason == "Stale") and self._is_premature(key, condition, now):
             self._recheck_at(key, now + 1.0)
             return None if live is None else Condition(live.type, live.status, live.reason, live.message)

@@ -1,7 +1,7 @@
 """The state directory. It has mode 0700, and one process uses it at a time.
 
-Files: `lock` (the process that uses it), `lineage` (whose state it is), `replica`, and one journal for each
-kind of state.
+Its files are `lock` (the id of the process that uses it), `lineage` (the permanent identity of the cluster's
+exports), `replica`, and one journal for each kind of state.
 """
 
 import contextlib
@@ -109,7 +109,7 @@ class StateLock:
             raise StateError(
                 self._path, f"cannot be locked: {error.strerror}", "use a file system with locks"
             ) from error
-        with contextlib.suppress(OSError):  # only the message above needs it, so continue on a full disk
+        with contextlib.suppress(OSError):  # the pid is only for the message above: ignore a full disk
             os.ftruncate(self._descriptor, 0)
             os.write(self._descriptor, f"{os.getpid()}\n".encode())
 

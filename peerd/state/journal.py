@@ -293,7 +293,7 @@ def _frame(record: bytes) -> bytes:
 
 
 def _record(data: bytes, position: int) -> bytes | str | None:
-    """Return the record at *position*, None for a torn tail, or as text why it is corrupt."""
+    """Return the record at *position*. Return None for a torn tail, and an error string if it is corrupt."""
     if len(data) - position < _HEADER.size:
         return None
     length, check, digest = _HEADER.unpack_from(data, position)

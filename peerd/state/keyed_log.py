@@ -19,9 +19,9 @@ _COMPACT_AT = 256 * 1024
 """A journal smaller than this is never compacted: rewriting it would cost more than reading it."""
 _RETRY_SECONDS = 5.0
 _SLICE = 200
-"""Compaction lets other tasks run after so many records: about a millisecond."""
+"""Compaction lets other tasks run after this many records, which take about a millisecond."""
 
-# Group, name, value. Without a value it deletes the name; without a name it deletes the whole group.
+# A record is (group, name, value). A value of None deletes the name; a name of None deletes the whole group.
 _Record = tuple[str, str | None, bytes | None]
 _DECODER = msgspec.msgpack.Decoder(_Record)
 _UNGROUPED = msgspec.msgpack.Decoder(tuple[str, bytes | None])
@@ -79,7 +79,7 @@ class KeyedLog:
         self._superseded += 2  # the value and this record
 
     def forget(self, group: str, held: int) -> None:
-        """Delete a group, which had *held* names."""
+        """Delete a group. *held* is the number of names that it had."""
         for key in [key for key in self._pending if key[0] == group]:
             del self._pending[key]
         self._pending[group, None] = None

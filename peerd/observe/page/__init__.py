@@ -1,5 +1,5 @@
-"""The page at `/` of `--http-addr`: HTML made here, without scripts and without anything from elsewhere.
+"""The page at `/` of `--http-addr`: HTML rendered by peerd, without scripts or external resources.
 
-findings.py judges what peerd knows, worst first. The other modules show it: tables.py, mesh_picture.py,
-style.py, and page.py all together. markup.py escapes every text.
+findings.py turns peerd's state into findings, worst first. tables.py, mesh_picture.py and style.py render the
+parts of the page, and page.py puts them together. markup.py escapes every text.
 """

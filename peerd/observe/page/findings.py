@@ -27,7 +27,7 @@ from peerd.peering.peers import PeerSnapshot
 from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import TypeView
 
-_CONFIRM_SECONDS = 5.0  # a client needs milliseconds
+_CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds
 _MANY, _MOST = 0.05, 0.5  # shares of failed connections; a few fail always, such as those that callers reset
 _SOME = 10  # failed connections: with fewer, it is only a warning
 
@@ -44,7 +44,7 @@ class Level(IntEnum):
 
 
 class Finding(Record, frozen=True):
-    """The state of one thing: in a word, with the reason, and the topic of `peerd.observe.advice`."""
+    """The state of one item on the page. `word` names the state; `advice` is a topic in observe/advice.py."""
 
     level: Level
     word: str
@@ -61,14 +61,14 @@ def worst_first(*findings: Finding) -> tuple[Finding, ...]:
 
 
 def readiness(snapshot: Snapshot) -> Finding:
-    """Whether peerd serves."""
+    """Return a finding that says whether peerd is ready."""
     if snapshot.not_ready:
         return Finding(Level.ERROR, "not ready", snapshot.not_ready, "ready")
     return Finding(Level.GOOD, "ready")
 
 
 def writer(view: PublishingView | None) -> Finding:
-    """Which replica writes into the cluster."""
+    """Return a finding that says which replica writes into the cluster."""
     if view is None:
         return Finding(Level.NONE, "not needed", "the objects come from a directory")
     if view.writes:
@@ -79,7 +79,7 @@ def writer(view: PublishingView | None) -> Finding:
 
 
 def withheld(snapshot: Snapshot) -> Finding | None:
-    """Names that clients do not get yet, if there are any."""
+    """Return a warning if names are still withheld from clients, else None."""
     if not snapshot.withheld:
         return None
     peers = ", ".join(snapshot.withheld_for)
@@ -87,7 +87,7 @@ def withheld(snapshot: Snapshot) -> Finding | None:
 
 
 def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> Finding:
-    """When the first of *certificates* expires."""
+    """Return a finding about the earliest expiry among *certificates*."""
     if not certificates:
         return Finding(Level.UNKNOWN, "unknown", "there is no certificate yet")
     first = min(certificates, key=lambda each: each.not_after)
@@ -105,7 +105,7 @@ def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> 
 
 
 def root_expiry(certificates: CertificatesView, now: float) -> Finding:
-    """When the first root expires: a warning at most if another root has issued this cluster's CA."""
+    """Return a finding about the root that expires first. An unused root gives at most a warning."""
     worst = expiry(certificates.roots, now, "roots")
     used = tuple(each for each in certificates.roots if each.key_sha256 == certificates.root)
     if worst.level is not Level.ERROR or not used or expiry(used, now, "roots").level is Level.ERROR:
@@ -148,7 +148,7 @@ _STATES = {
 
 
 def peer(snapshot: PeerSnapshot, path: Path) -> tuple[Finding, ...]:
-    """The connection to a peer, and the *path* to its endpoints."""
+    """Return findings about the connection to a peer, and about the *path* to its endpoints."""
     findings = [_connection(snapshot)]
     if snapshot.remote.draining:
         findings.append(_draining(snapshot.remote.draining))
@@ -202,7 +202,7 @@ def member(cluster: MeshCluster) -> Finding:
 
 
 def pair(counts: Pair) -> Finding:
-    """How many of the connections between two clusters fail."""
+    """Return a finding about the share of failed connections between two clusters."""
     if counts.opened is None or counts.failed is None:
         return Finding(Level.UNKNOWN, "unknown", "not all of its numbers are known")
     if not counts.opened and not counts.failed:
@@ -222,7 +222,7 @@ def pair(counts: Pair) -> Finding:
 
 
 def traffic(answer: Traffic) -> Finding | None:
-    """Why nothing is known about traffic, if that is so."""
+    """Return a finding with the reason if there is no traffic data, else None."""
     if answer.fault:
         return Finding(Level.UNKNOWN, "unknown", f"Prometheus {answer.server}: {answer.fault}", "prometheus")
     if not answer.counted:
@@ -261,7 +261,7 @@ def _service(clusters: Sequence[ServingCluster]) -> Finding:
 
 
 def client_kind(stream: StreamView) -> str:
-    """What a client is, in a word."""
+    """Return the kind of a client: peer, gateway, ztunnel or tool."""
     if stream.kind == CallerKind.PEER:
         return "peer"
     if stream.kind == CallerKind.GATEWAY:

@@ -1,4 +1,4 @@
-"""HTML elements. Every text is escaped, and shows the characters that control the writing direction."""
+"""HTML elements. All text is escaped, and characters that control the writing direction are made visible."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ _WIDTH, _HEIGHT = 440, 344
 _MIDDLE = (_WIDTH / 2, _HEIGHT / 2)
 _RADIUS = (162, 145)
 _BOX = (112, 50)
-_LETTERS = (11, 15)  # that fit into the two lines of a box
+_LETTERS = (11, 15)  # how many letters fit into each of the two lines of a box
 _AROUND = 8
 """How many boxes fit around the one in the middle."""
 
@@ -29,7 +29,7 @@ class Site(NamedTuple):
 
 
 class Link(NamedTuple):
-    """A link between two sites. Other clusters show their links, too.
+    """A link between two sites. The picture also has the links that other clusters report.
 
     `connections` is the number of new connections between the two, and `traffic` their state. None: unknown.
     """

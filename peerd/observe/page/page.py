@@ -203,7 +203,7 @@ def _connections(own: str, traffic: Traffic | None) -> dict[str, tuple[int, Leve
 
 
 def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> Iterator[Link]:
-    """Yield the links between *sites*, as the clusters themselves show them, each with its worse state."""
+    """Yield the links that the clusters of *sites* report. If the two ends disagree, use the worse state."""
     ids = {site.label: site.id for site in sites}
     levels: dict[tuple[str, str], Level] = {}
     for cluster in clusters:

@@ -81,7 +81,7 @@ class Choice:
 
 
 def badges(*findings: Finding) -> Markup:
-    """Return states: for each its word with a sign, in its colour."""
+    """Return a badge for each finding: a symbol and a word, in the colour of the finding's level."""
     return join(
         element(
             "span",

@@ -152,7 +152,7 @@ def _container(container: Tree) -> Tree:
 
 
 async def _ask(cluster: Cluster, here: ClusterFacts) -> AsyncIterator[tuple[str, bytes | str]]:
-    """Yield further files by name, or why there is none."""
+    """Yield more files for the report: the name, and the content or the reason why it is missing."""
     transport = HttpTransport(cluster.credentials)
     server = (await transport.request("GET", "/version")).body.decode(errors="replace")
     pages = {each.name: each.pages.get("overview") or {} for each in here.replicas}

@@ -20,7 +20,7 @@ class Check(Record, frozen=True):
     linked: bool = False
 
     def run(self, *facts: ClusterFacts | Mesh) -> tuple[Line, ...]:
-        """Return the lines, also if something could not be read."""
+        """Run the check and return its report lines. Unreadable facts give a line of level UNKNOWN."""
         lines = []
         try:
             for line in self.look(*facts):

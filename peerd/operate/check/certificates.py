@@ -53,7 +53,7 @@ def _expiry(here: ClusterFacts) -> Iterator[Finding]:
 
 
 def _pairs(mesh: Mesh) -> Iterator[tuple[ClusterFacts, ClusterFacts]]:
-    """Yield clusters that must trust each other: linked ones, or with --pre all."""
+    """Yield the pairs of clusters that must trust each other: linked pairs, or all pairs with --pre."""
     for here, other in permutations(mesh.clusters, 2):
         if mesh.precheck or _linked(here, other) or _linked(other, here):
             yield here, other

@@ -23,12 +23,12 @@ _PROGRAMS = {
 
 
 def licence(_here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Scripts of other tools look for this line."""
+    """Report that peerd needs no licence. Scripts written for other tools look for this line."""
     yield only(Level.INFO, "peerd needs none")
 
 
 def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Without DNS capture, global names do not resolve."""
+    """Check that DNS capture is on. Without it, global names do not resolve."""
     maps = here.items("istio-cni configuration")
     if not maps:
         raise UnknownError("there is no ConfigMap istio-cni-config")
@@ -60,7 +60,7 @@ def pods(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
             for tree in here.items("gateway pods")
             if tree["metadata"]["namespace"] == namespace and label(tree, labels.GATEWAY_NAME) == name
         ]
-        # With addresses, it may run outside of the cluster.
+        # A Gateway with `spec.addresses` may run outside of the cluster, and then has no Pods.
         if gateway_pods or not gateway["spec"].get("addresses"):
             part = f"eastwest gateway {namespace}/{name}"
             yield _pods(here, part, gateway_pods, needed=here.describe(gateway))
@@ -175,7 +175,7 @@ def _is_ready(tree: Tree) -> bool:
 
 
 def _table(trees: Iterable[Tree], now: float) -> tuple[str, ...]:
-    """Return the columns that kubectl has."""
+    """Return a table of Pods, with the columns of `kubectl get pods`."""
     rows = [("NAME", "READY", "STATUS", "RESTARTS", "AGE")]
     for tree in trees:
         statuses = tree["status"].get("containerStatuses") or ()

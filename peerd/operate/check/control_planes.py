@@ -14,7 +14,7 @@ from peerd.publish.generated_manifests import GATEWAY
 from peerd.sources.validation import without_nulls
 
 _LEASE_SECONDS = 60.0
-"""A Lease without a renewal for this time has no holder, whatever the clocks say."""
+"""A Lease that was not renewed for this long has no holder, even if the clocks differ a little."""
 
 
 def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -90,7 +90,7 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def rights(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """The API server refuses nothing to peerd."""
+    """Check that the API server has not refused peerd any permission."""
     here.page("diagnostics")
     findings = [
         Finding(

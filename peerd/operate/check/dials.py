@@ -15,7 +15,7 @@ _NAMES = {"controlPlane": "control plane", "dataPlane": "gateway"}
 
 
 def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
-    """Yield the line of one plane: `controlPlane` or `dataPlane`."""
+    """Yield the report line about the dials of one *plane*: `controlPlane` or `dataPlane`."""
     findings = [_finding(here, mesh, link, plane) for link in here.links if not _leads_home(here, link)]
     if not findings:
         yield only(Level.INFO, "no other cluster is linked")

@@ -18,7 +18,7 @@ class UnknownError(Exception):
 
 
 class ReplicaFacts(Record, frozen=True):
-    """One peerd, and its debug pages by name. `problems` says why others could not be read.
+    """One peerd, and its debug pages by name. `problems` has the error of each unreadable page.
 
     `probes` are the answers of `/debug/probe`, by Gateway.
     """
@@ -34,7 +34,7 @@ class ReplicaFacts(Record, frozen=True):
 class ClusterFacts(Record, frozen=True):
     """One cluster at the moment `now` (Unix seconds).
 
-    `objects` are lists by the names in `gather.QUERIES`, `unknown` says why others could not be read.
+    `objects` has the result of each query in `gather.QUERIES`, and `unknown` the error of each failed query.
     `problem` says why the cluster could not be reached; then nothing else is known.
     """
 
@@ -46,7 +46,7 @@ class ClusterFacts(Record, frozen=True):
     problem: str = ""
 
     def items(self, name: str) -> tuple[Tree, ...]:
-        """Return objects; raises UnknownError."""
+        """Return the objects of the query *name*; raises UnknownError if they were not read."""
         if name in self.objects:
             return self.objects[name]
         raise UnknownError(self.unknown.get(name, f"{name} were not read"))
@@ -92,7 +92,7 @@ class ClusterFacts(Record, frozen=True):
 
     @property
     def system_namespaces(self) -> tuple[str, ...]:
-        """Where control planes run: usually one."""
+        """The namespaces in which control planes run. Usually there is only one."""
         names = [replica.namespace for replica in self.replicas]
         for name in ("peerd pods", "peerd deployments"):
             names += [tree["metadata"]["namespace"] for tree in self.objects.get(name, ())]

@@ -65,7 +65,7 @@ def only(level: Level, text: str, *about: Any, part: str = "", **more: Any) -> L
 
 
 def summary(findings: Sequence[Finding], fine: str) -> str:
-    """Return the text of a line: *fine*, the only problem, or their number."""
+    """Return *fine* if there is no problem, the text of a single problem, or else the number of problems."""
     bad = [finding for finding in findings if finding.level > Level.INFO]
     if not bad:
         return fine

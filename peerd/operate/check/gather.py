@@ -71,7 +71,7 @@ async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
     try:
         await _list(
             cluster, QUERIES["namespaces"]
-        )  # first: if the server does not answer, there are no other requests
+        )  # Send one request first: if the server does not answer, the others are not sent.
         (replicas, problem), lists = await asyncio.gather(
             _replicas(cluster, probes=probes),
             asyncio.gather(*(_list(cluster, query) for query in QUERIES.values())),
@@ -106,7 +106,7 @@ def _reason(error: Exception) -> str:
 
 
 async def _replicas(cluster: Cluster, *, probes: bool) -> tuple[tuple[ReplicaFacts, ...], str]:
-    """Return the facts of each peerd, and why there are none."""
+    """Return the facts of each peerd replica, and the reason if no replica was found."""
     try:
         replicas = await find_replicas(cluster)
     except (ApiError, ApiUnreachableError) as error:

@@ -182,7 +182,7 @@ def _disconnected(
 
 
 def _kept(here: ClusterFacts, link: Link, row: Tree) -> str:
-    """Return what happens to the services that were imported before."""
+    """Return a text that says how long the services imported from this peer are kept."""
     if not row["services"]:
         return ""
     text = f"the {row['services']} services of {link.peer} are kept"

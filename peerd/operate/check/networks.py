@@ -103,10 +103,10 @@ def _namespace_labels(here: ClusterFacts) -> dict[str, str]:
 
 
 def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
-    """Yield where a cluster contradicts itself."""
+    """Yield a finding for each place in a cluster where the network's name is missing or differs."""
     for namespace, written in _namespace_labels(here).items():
         differs = bool(name) and written not in {"", name}
-        # A cluster without others needs no name.
+        # A cluster without links and gateways needs no network name.
         lacks_name = not name and (mesh.precheck or here.links or here.gateways)
         if differs or lacks_name:
             wanted = name or _guess(here, mesh)

@@ -34,9 +34,9 @@ class Result(Record, frozen=True):
 
 
 class Section(Record, frozen=True):
-    """One cluster, or all.
+    """The part of the report about one cluster, or about all clusters together.
 
-    `problem` says why the cluster could not be reached, `unread` why pages of peerd could not be read.
+    `problem` is the error if the cluster was unreachable. `unread` has the errors from reading debug pages.
     """
 
     name: str

@@ -32,7 +32,7 @@ class Description(Record, frozen=True):
     namespace: str = "istio-system"
     revision: str = ""
     platform: str = ""
-    """Its name in Istio's charts, such as gke."""
+    """The platform's name in Istio's charts, such as gke."""
     scaling: str = "Default"
     hub: str = ""
     """Where Istio's images are; empty for upstream's registry."""
@@ -59,7 +59,7 @@ def _choice(what: str, *words: str) -> Form:
 _CHARTS = Form(
     forms.WORD.pattern, "is not a place of charts", "name a URL, oci://REGISTRY/PATH or a directory"
 )
-_TEXTS = {  # field: attribute of the record, empty if none, and form
+_TEXTS = {  # by field: its attribute in Description (empty if it has none), and its format
     "cluster": (
         "cluster",
         Form(
@@ -198,7 +198,7 @@ class _Reader:
         return wanted
 
     def _fields(self, tree: dict[Any, Any], group: str = "") -> Iterator[tuple[str, Any]]:
-        """Yield the name and value of each known field that has one."""
+        """Yield the name and value of each known field that is set."""
         for key, value in tree.items():
             if isinstance(key, DuplicateField):
                 self.problems.append(f"{group}{key.name}: is written twice; remove one of the two")

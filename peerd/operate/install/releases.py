@@ -79,7 +79,7 @@ class _Plan:
     # -- of upstream ---------------------------------------------------------------------------------------
 
     def istio_base(self) -> Release:
-        """Without an istiod the webhook does not answer, and the API server refuses Istio's objects."""
+        """Without an istiod, turn its webhook off. Otherwise the API server refuses Istio's objects."""
         is_validated = self._wanted.mode != "standalone"
         values = {"defaultRevision": (self._wanted.revision or "default") if is_validated else ""}
         return self._upstream("istio-base", "base", "Istio's CustomResourceDefinitions", values)
@@ -163,14 +163,14 @@ class _Plan:
             "clusterId": wanted.cluster,
             "mode": wanted.mode,
             "network": wanted.network,
-            "trustDomain": "",  # as the mesh configuration says, which istiod's chart or this one writes
+            "trustDomain": "",  # use the mesh configuration, written by this chart or by istiod's
             "revision": wanted.revision,
         }
         if wanted.mode == "standalone":
             values["meshConfig"] = {"trustDomain": wanted.trust_domain}
         if wanted.image:
             name, _, tag = wanted.image.rpartition(":")
-            has_tag = bool(name) and "/" not in tag  # else it is the port of the registry
+            has_tag = bool(name) and "/" not in tag  # otherwise the colon starts the registry's port
             values["image"] = (
                 {"repository": name, "tag": tag} if has_tag else {"repository": wanted.image, "tag": ""}
             )
@@ -182,7 +182,7 @@ class _Plan:
         return self._ours("peerd", "The control plane", values, scale)
 
     def peering(self) -> Release:
-        """The release's existing links are in its values, and are kept."""
+        """Return the release of the gateway. Links that are already in its values are kept."""
         values = {"cluster": self._wanted.cluster, "network": self._wanted.network}
         scale = {"create": True, "deployment": {"replicas": self._scale.gateways}}
         return self._ours(

@@ -124,5 +124,5 @@ def _chart(release: Release) -> str:
 
 
 def _inline(tree: Mapping[str, Any]) -> str:
-    """Return a tree as a here-document. Lines of a text in it are indented, so none ends the document."""
+    """Return *tree* as a YAML here-document. Multi-line strings are indented, so they cannot end it early."""
     return f"<<'END'\n{write_yaml([tree], marked=False)}END\n"

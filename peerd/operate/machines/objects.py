@@ -40,7 +40,7 @@ class Machine(Record, frozen=True):
     def entry(self) -> str:
         """The name of its WorkloadEntry.
 
-        ztunnel looks for its own workload by name, and an endpoint of the ServiceEntry has that entry's name.
+        The name must differ from the ServiceEntry's, which its endpoints share: ztunnel finds itself by name.
         """
         return f"{self.name}-machine"
 

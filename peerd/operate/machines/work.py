@@ -32,7 +32,7 @@ _ALL = (
     resources.ROLE,
     resources.SERVICE_ACCOUNT,
 )
-"""The resources that `remove` deletes, first those by which others call the machine."""
+"""The resources that `remove` deletes. Those through which callers reach the machine come first."""
 
 
 async def plan(cluster: Cluster, machine: Machine) -> tuple[Overview, list[tuple[Resource, Tree]]]:
@@ -191,7 +191,7 @@ async def _delete(cluster: Cluster, resource: Resource, tree: Tree, say: Callabl
 
 
 async def _write(cluster: Cluster, resource: Resource, tree: Tree) -> str:
-    """Write one object, and return the result for people; raises NotDoneError."""
+    """Write one object, and return the outcome as a message; raises NotDoneError."""
     metadata = tree["metadata"]
     if resource is resources.SERVICE_ACCOUNT:
         present = await cluster.client.get(resource, metadata["namespace"], metadata["name"])
@@ -233,12 +233,12 @@ async def _write_folder(
 async def check_names(cluster: Cluster, machine: Machine, objects: Iterable[tuple[Resource, Tree]]) -> None:
     """Raise NotDoneError if somebody else's object has the name of one of *objects*.
 
-    A Service of the machine's name would get the calls to it.
+    A Service with the machine's name is refused too, because it would get the machine's calls.
     """
     names = [
         (resource, tree["metadata"]["name"])
         for resource, tree in objects
-        if resource not in {NAMESPACE, SERVICE_ACCOUNT}  # which machines share with others
+        if resource not in {NAMESPACE, SERVICE_ACCOUNT}  # a machine may share these with other workloads
     ]
     if machine.ports:
         names.append((SERVICE, machine.name))
