@@ -79,7 +79,7 @@ class DiskAllocator(Allocator):
         self._free_unused = False
         self._failing = False
         self._empty = not self.restore()
-        """Whether the disk had no records at the start. Only until `free_unused`."""
+        """Whether the disk had no records at the start. `free_unused` resets it."""
         self._recovered = asyncio.Event()
         """Set after each successful write."""
         self._writing: asyncio.Task[None] | None = None
@@ -117,10 +117,10 @@ class DiskAllocator(Allocator):
         return self._take_written(task)
 
     async def recorded(self, *, of_peers: bool = False) -> bool:
-        """`Allocator.recorded`, which may also wait until failing writes succeed.
+        """Like `Allocator.recorded`, but in two cases also wait until a failing write succeeds.
 
-        It does so if the disk began empty, because clients would lose names that have no address yet. With
-        *of_peers* it does so until `free_unused`, even after a restart.
+        The first case is a disk that was empty at the start: clients would lose names without an address. The
+        second is a call with *of_peers* before `free_unused`, even after a restart.
         """
         waited = await self._wait_for_write()
         while self._failing and (self._empty or (of_peers and self._allocations.unfinished)):

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 class AutomaticLinks:
     """Links this cluster to others. With manual linking, it only removes leftover automatic links.
 
-    `publishing` writes into the API server. Without one, links are recorded in `table`, and `apply` gives
-    them to all parts of peerd.
+    `publishing` writes links into the API server. If it is None, links are recorded in `table`, and `apply`
+    gives them to all parts of peerd.
     """
 
     def __init__(

@@ -97,7 +97,7 @@ class Federation:
         self._unsynced: frozenset[ObjectKey] = frozenset()
         self._sources_synced = False
         self._exported: set[str] = set()
-        # All exports until `begin`.
+        # Collects all exports until `begin` is called.
         self._exports: dict[str, FederatedService | None] = {}
         self._flat_exports: dict[str, Workload | None] = {}
         self._segment_flat_exports: dict[str, Workload | None] = {}
@@ -105,7 +105,7 @@ class Federation:
         self._automatic = config.links_itself
         self._introduction: Member | None = None
         self.members_changed: Callable[[], None] = lambda: None
-        """Called when another cluster says that it, or a third one, links automatically."""
+        """Called when the list of clusters that link automatically may have changed."""
         self._importer.members_changed = self._members_changed
         self._writing: asyncio.Task[None] | None = None
 
@@ -163,7 +163,7 @@ class Federation:
             derived=self._derived,
             automatic=self._automatic,
         )
-        # An entry without a trust domain means ours. The authorizer accepts ours even after it changes.
+        # An entry without a trust domain means ours. The authorizer always accepts our current one.
         allowed = allow_list(config.linking_allow, "") if self._automatic else ()
         trust_domains = {*config.peer_trust_domains, *(each.trust_domain for each in allowed)} - {"", "*"}
         authorizer = PeerAuthorizer(
@@ -346,13 +346,13 @@ class Federation:
         self.members_changed()
 
     def _accepted(self, cluster: str) -> None:
-        """React to a peer that has connected to us."""
+        """A peer has connected to us: dial it at once, and update the automatic links."""
         if self._connections is not None:
             self._connections.dialer.retry_now(cluster)
         self.members_changed()
 
     def owner_of_announced(self, address: bytes) -> str:
-        """Return the local object that has an address announced by a peer; empty if the peer may use it.
+        """Return the local object that owns a peer's announced *address*; empty if the peer may use it.
 
         Peers on the same machine may have loopback addresses, if we announce one ourselves.
         """
@@ -377,7 +377,7 @@ class Federation:
         self._unsynced = (self._unsynced - removed) | (frozenset(self._importer.unsynced()) & keys.keys())
 
     async def update_unsynced(self, served: Callable[[], Awaitable[None]]) -> None:
-        """Remove peers from `unsynced` that have synced or expired, after *served* has waited.
+        """Await *served*, then remove the peers that have synced or expired from `unsynced`.
 
         *served* waits until clients can get all imports. Without it, the new imports would seem to be gone
         between the sync and the next revision (decision D13).

@@ -48,7 +48,7 @@ class GeneratedEntries(Allocator):
         self._writer = writer
         self._emit = emit
         self._objects = GeneratedObjects(writer)
-        self._logged_no_imports = False  # the log says why there are no ServiceImports
+        self._logged_no_imports = False  # whether we logged why no ServiceImports are written
         # A service can have several entries, also briefly while an entry moves. Each records the takeover.
         self._takeovers: dict[str, dict[str, Takeover]] = {}
         """The recorded takeovers by service and entry."""
@@ -87,7 +87,7 @@ class GeneratedEntries(Allocator):
     def apply_generated(self, changes: Sequence[GeneratedChange]) -> None:
         """Receive generated objects as they are in the cluster, and pass their records to derivation (D5)."""
         self._objects.observe(changes)
-        # Every user can copy our labels. Such an object records nothing about services of other namespaces.
+        # Any user can copy our labels, so ignore records about services of other namespaces.
         trusted = [
             change
             if is_trusted(change, self._system_namespace)
@@ -122,7 +122,7 @@ class GeneratedEntries(Allocator):
                 yield TakeoverChange(changed, current)
 
     def delete_unused(self, unknown: frozenset[str], unsynced: frozenset[str] = frozenset()) -> None:
-        """Delete objects that derivation does not need. Call it again and again after the first derivation.
+        """Delete objects that derivation does not need. Call it periodically after the first derivation.
 
         *unsynced* are the Gateways of peers that have not synced since the start. *unknown* are those of them
         without stored imports. Objects that may belong to these peers stay (decision D13).
@@ -130,8 +130,8 @@ class GeneratedEntries(Allocator):
         self._objects.start(unknown, unsynced)
         self._allocations.allocate()  # this replica may have got the Lease
 
-    def allow_imports(self, allowed: bool) -> None:  # noqa: FBT001 (it has one meaning)
-        """Note whether the API server has the kind ServiceImport. Call it again and again."""
+    def allow_imports(self, allowed: bool) -> None:  # noqa: FBT001 (the only argument)
+        """Note whether the API server has the kind ServiceImport. Call it periodically."""
         self._objects.allow_imports(allowed)
         if not self._logged_no_imports and self._objects.lacks_imports:
             self._logged_no_imports = True

@@ -49,7 +49,7 @@ class LineageCheck:
     """A follower that reports a problem when the system Namespace was created again.
 
     Peers know this cluster by the uid of its old Namespace (decision D18). A running process keeps that
-    lineage: with another one, its exports would look like those of another cluster.
+    lineage: with a new lineage, peers would take its exports for those of another cluster.
     """
 
     def __init__(self, problems: Problems, namespace: str, lineage: str) -> None:

@@ -29,7 +29,7 @@ log = structlog.get_logger("peerd.kube")
 
 @dataclass(frozen=True, slots=True)
 class Kube:
-    """An API server that has responded."""
+    """The connection to the API server. It is created once the server has responded."""
 
     transport: ApiTransport
     cluster_uid: ClusterUid

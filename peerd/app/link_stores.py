@@ -61,7 +61,7 @@ class DirectoryLinks:
                 self._files.discard(change.key)
                 self._forget(change.key)
 
-    def put(self, tree: dict[str, Any], *, proven: bool) -> None:  # noqa: ARG002 (each replica has its own)
+    def put(self, tree: dict[str, Any], *, proven: bool) -> None:  # noqa: ARG002 (replicas share no links)
         metadata = tree["metadata"]
         key = ObjectKey(metadata["namespace"], metadata["name"])
         if key in self._files:
@@ -105,7 +105,7 @@ class DirectoryLinks:
 
 
 def _change(tree: dict[str, Any]) -> ObjectChange:
-    # A gateway controller would copy the addresses.
+    # Copy the addresses to the status, as a gateway controller would.
     gateway = decode_tree(kinds.GATEWAY, {**tree, "status": {"addresses": tree["spec"]["addresses"]}})
     return ObjectChange(GATEWAY.kind, gateway.key, gateway)
 
@@ -171,7 +171,7 @@ class ClusterLinks:
 
 
 def _same(before: Gateway, now: object) -> bool:
-    """Return whether at most the status of a Gateway has changed."""
+    """Return whether a Gateway is unchanged, ignoring its status."""
     return (
         isinstance(now, Gateway)
         and before.spec == now.spec

@@ -93,7 +93,7 @@ class Linking:
         self._linked: dict[str, Member] = {}  # the links that were written last
         self._refused: dict[str, str] = {}
         self._left: set[str] = set()  # clusters that now link by hand, until no peer names them
-        self._ended: set[str] = set()  # revisions whose links are ours now
+        self._ended: set[str] = set()  # stopped revisions of peerd; we took over their links
         self._looked = float("-inf")  # when `_ended` was last updated
         self._wake = asyncio.Event()
 
@@ -214,7 +214,7 @@ class Linking:
     ) -> Iterator[Link]:
         now = self._clock.time()
         self._since = {row.key: self._since.get(row.key, now) for row in rows}
-        # A cluster id may be invalid as a label value. The link's name is derived from the id.
+        # A cluster id that is invalid as a label value is missing in its link. Find it by the link's name.
         nameless = any(not row.remote.cluster and not row.cluster for row in rows)
         known = (*announced.introduced, *announced.reported) if nameless else ()
         names = {link_name(each.cluster): each.cluster for each in known}
@@ -226,7 +226,7 @@ class Linking:
                 remote=row.remote,
                 member=proven[row.key],
                 takes_part=row.status.state is not PeerState.LIVE or _takes_part(row),
-                # Before a link is made, another replica or an earlier process was connected to its cluster.
+                # If another replica or an earlier process made the link, assume that the peer answered then.
                 answered=last > 0 or cluster not in self._linked,
                 silent=now - max(last, since),
             )
@@ -264,7 +264,7 @@ class Linking:
                 continue
             # If the peer's gateway moved to another namespace, it has two links. Prefer the working link.
             double = written.setdefault(link.cluster, key) != key
-            # Another revision may allow a cluster that we refuse. A removed cluster is gone for all.
+            # Keep another revision's link to a cluster that we refuse, but not to a removed cluster.
             allowed_there = link.cluster in refused and not self._is_own(link.remote)
             if double or (link.cluster not in choice.links and not allowed_there):
                 log.info("cluster_unlinked", cluster=link.cluster, gateway=str(key))
@@ -302,7 +302,7 @@ def _takes_part(row: PeerSnapshot) -> bool:
 
 
 def _steady(member: Member, before: Member | None, info: PeerInfo | None) -> Member:
-    """Keep the previous addresses while the peer still announces one of them: a new node changes nothing."""
+    """Keep the old addresses while the peer still announces one, so that a new node causes no update."""
     if before is None or info is None or not set(before.addresses) & set(info.addresses):
         return member
     return msgspec.structs.replace(member, addresses=before.addresses)

@@ -49,7 +49,7 @@ def check_addresses(config: ServeConfig) -> None:
 
 
 def check_clash(config: ServeConfig, name: str) -> None:
-    """Raise ConfigError if --*name* has the port of a needed setting that is listed before it."""
+    """Raise ConfigError if the flag --*name* uses the same port as an earlier flag in `_needed`."""
     host, port = split_address(_address(config, name))
     for other in takewhile(name.__ne__, _needed(config)):
         other_host, other_port = split_address(_address(config, other))
@@ -89,7 +89,7 @@ def address_error(flag: str, address: str, error: Exception) -> ConfigError:
 
 
 def _bind(address: str) -> None:
-    """Bind *address* and close it again. Of IPv4 and IPv6, this machine needs only one."""
+    """Bind *address* and close it again. It is enough if either IPv4 or IPv6 is available."""
     host, port = split_address(address)
     missing: OSError | None = None
     bound = False

@@ -121,7 +121,7 @@ class PeerDials:
         return dials
 
     async def _data(self, row: PeerSnapshot, tls: TlsSource) -> list[dict[str, str]] | None:
-        """Return None if endpoints of the peer are reached without a gateway."""
+        """Dial the peer's gateways. Return None if its endpoints are reached without a gateway."""
         info = row.counts.info
         if info is not None and self._network and info.network == self._network:
             return None

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class PeerPaths:
-    """Follows commits from the first one on, and probes from `run` on.
+    """Tracks the gateways of peers in every commit. Probing starts when `run` is called.
 
     Args:
         parts: the outside world.
@@ -41,7 +41,7 @@ class PeerPaths:
         self._learned = learned
         self._changed = changed
         self._network = ""
-        self._ways: dict[tuple[str, str, str], NetworkGateway] = {}  # until `run`
+        self._ways: dict[tuple[str, str, str], NetworkGateway] = {}  # collected until `run` starts
         self._probes: GatewayProbes | None = None
 
     def committed(self, commit: Commit) -> None:

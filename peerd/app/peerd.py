@@ -381,7 +381,7 @@ class Peerd:
         self.problems.complete()
         self.identity.pods.synced = True
         self.federation.sources_synced()
-        await self._served()  # without restored imports of peers that are not linked any more
+        await self._served()  # until the restored imports of unlinked peers are withdrawn
         self._not_ready = ""
         self._ready.set()
         log.info("ready", addresses=len(self.store.collection(ADDRESS)))
@@ -397,7 +397,7 @@ class Peerd:
         if not self._config.gateway_addr:
             return
         await asyncio.to_thread(self._parts.network.prepare_peers)
-        # Without the roots of other trust domains: their gateways belong to other clusters (decision D37).
+        # Do not accept roots of other trust domains: their gateways belong to other clusters (D37).
         tls = await self.identity.proof.tls(self.identity.own)
         handlers = self.ads.handlers_for(self.gateways.authenticate)
         bound = await self._listeners.gateways({DELTA_METHOD: handlers[DELTA_METHOD]}, tls)

@@ -45,7 +45,7 @@ from peerd.publish.status_publisher import PEERD_CONDITIONS, STATUS_KINDS, Statu
 log = structlog.get_logger("peerd.publishing")
 
 _FLUSH_SECONDS = 0.1  # how long changes are collected before they are written
-_CHECK_SECONDS = 1.0  # between two checks for changes that only time causes
+_CHECK_SECONDS = 1.0  # between two checks for state that changes as time passes
 _WEBHOOK_SECONDS = 60.0  # between two checks of istiod's webhook
 _SILENCE_SECONDS = 5.0  # until a silent peer is stale; after a restart most peers answer sooner
 _SILENT = frozenset({PeerState.STALE, PeerState.REFUSED})
@@ -324,7 +324,7 @@ class Publishing:
         return self._path(key)
 
     def _stale(self) -> frozenset[str]:
-        """Return the clusters that are stale behind all of their Gateways."""
+        """Return the clusters that are silent and not connected through any of their Gateways."""
         before = self._clock.monotonic() - _SILENCE_SECONDS
         silent = {cluster for cluster, since in self._silent.values() if cluster and since <= before}
         if silent and self._table is not None:

@@ -10,7 +10,7 @@ from peerd.model.federation import Neighbour, SharedView
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 
-_PAUSE = 5.0  # seconds; people need it no sooner, and each change goes to every peer
+_PAUSE = 5.0  # seconds between updates: fast enough for people, and each update goes to every peer
 
 
 async def share(federation: Federation, look: Callable[[], SharedView]) -> None:

@@ -1,9 +1,9 @@
 """Remove everything that peerd wrote into its cluster (decision D36).
 
 First the Deployment of the control plane is scaled to 0, or it would write everything again. Then generated
-objects are deleted by their label. In objects of others only peerd's part of the status is removed, by
-applying nothing under its field manager. With `purge` the Secret of the CA and the ConfigMaps with the roots
-are deleted too.
+objects are deleted by their label. In objects of others only peerd's part of the status is removed, by an
+empty apply under its field manager. With `purge` the Secret of the CA and the ConfigMaps with the roots are
+deleted too.
 """
 
 import asyncio
@@ -136,9 +136,9 @@ class Uninstall:
             self._report(f"deleted {resource.kind}/{namespace}/{name}")
 
     async def _clear_status(self, resource: Resource, tree: Mapping[str, Any]) -> None:
-        """Apply nothing under peerd's name. This removes the fields that only peerd owns."""
+        """Apply an empty manifest as peerd's field manager, which removes the fields that only peerd owns."""
         meta = tree["metadata"]
-        # With its uid, an object that was deleted meanwhile is not created again.
+        # Send the uid, so that an object that was deleted meanwhile is not created again.
         manifest = {"metadata": {key: meta[key] for key in ("name", "namespace", "uid") if key in meta}}
         try:
             await self._client.apply(resource, manifest, manager=FIELD_MANAGER, subresource="status")

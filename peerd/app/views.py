@@ -61,11 +61,11 @@ _VIEWS: Mapping[str, Callable[[Snapshot], object]] = {
 
 
 class Views:
-    """Serves views of a new *snapshot* for each request, of the *store* and of global *names*.
+    """Serves metrics and debug pages from a new *snapshot* per request, the *store* and global *names*.
 
     *registry* has the streams, which *snapshot* takes as an argument. *probe* answers `/debug/probe`.
-    *not_ready* returns why peerd does not serve yet, or an empty text. *prometheus* connects to the one of
-    the settings; None: they name none.
+    *not_ready* returns why peerd does not serve yet, or an empty text. *prometheus* connects to the
+    configured Prometheus; it is None if none is configured.
     """
 
     def __init__(
@@ -198,7 +198,7 @@ def ca_view(counts: Counter[str], bundle: CaBundle) -> CaView:
 
 
 def certificates_view(identity: Identity, trust_domain: str) -> CertificatesView:
-    """Return the CAs of this cluster and the roots that it trusts, by *trust_domain* and by others."""
+    """Return this cluster's CAs and trusted roots, for its own *trust_domain* and for other domains."""
     chain, own_roots = identity.proof.chain(), identity.proof.roots()
     above = next((root for root in own_roots if chain and issued(root, chain[-1])), None)
     roots = trusted_roots(trust_domain, own_roots, identity.other_roots.current())

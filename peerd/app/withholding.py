@@ -20,11 +20,11 @@ class Withholding:
     fewer endpoints or identities, until its definition in this cluster changes.
 
     Args:
-        cluster: the id of this cluster. Peers own no workload under it.
+        cluster: the id of this cluster. No workload of a peer has this cluster id.
         domain: the domain of this cluster. Peers own a service below `svc.<domain>` only by takeover.
         global_domains: returns the domains of global services, of this cluster and its peers.
-        unsynced: returns the Gateways of such peers.
-        unknown: returns those of them without stored imports.
+        unsynced: returns the Gateways of peers that have neither synced nor expired.
+        unknown: returns the unsynced Gateways without stored imports.
         present: says whether the store has a name.
         world: derivation, with the objects of this cluster.
     """

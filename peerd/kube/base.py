@@ -53,7 +53,7 @@ class ApiTransport(Protocol):
         """Send one request; raises ApiUnreachableError."""
 
     def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
-        """GET *path*: yield the lines that arrived together. Raises ApiError and ApiUnreachableError."""
+        """GET *path* and yield the response as batches of lines. Raises ApiError and ApiUnreachableError."""
         ...
 
     async def close(self) -> None: ...

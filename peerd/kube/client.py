@@ -10,7 +10,7 @@ from peerd.kube.resources import SERVICE_ACCOUNT, Resource
 from peerd.model.record import Record
 
 _WRITE_SECONDS = 60.0
-"""An API server allows each webhook 30 s, and itself a minute. Callers set shorter limits of their own."""
+"""An API server times out a webhook after 30 s, and a request after 60 s. Callers set shorter limits."""
 
 
 class KubeClient:
@@ -74,7 +74,7 @@ class KubeClient:
         manager: str,
         subresource: str = "",
     ) -> dict[str, Any]:
-        """Send a JSON merge patch. It deletes members that are None, whoever owns them."""
+        """Send a JSON merge patch. A field set to None is deleted, even if another manager owns it."""
         return await self._write(
             f"patch {resource.kind} {namespace}/{name}",
             "PATCH",

@@ -7,7 +7,7 @@ from peerd.kube.messages import read_page
 
 
 class ClusterUid:
-    """Reads the uid of the system Namespace. Callers at the same time share one request."""
+    """Reads the uid of the system Namespace. Concurrent callers share one request."""
 
     def __init__(self, transport: ApiTransport, namespace: str) -> None:
         self._transport = transport
@@ -18,7 +18,7 @@ class ClusterUid:
         """Return the uid, or an empty string if the Namespace does not exist.
 
         Raises:
-            ApiError, ApiUnreachableError, MalformedResponseError: it is not known.
+            ApiError, ApiUnreachableError, MalformedResponseError: the uid could not be read.
         """
         if self._reading is None:
             self._reading = asyncio.ensure_future(self._read())

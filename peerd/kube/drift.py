@@ -67,7 +67,7 @@ def _annotations(tree: Tree) -> Mapping[str, Any]:
 
 
 def with_transition_times(desired: Tree, live: Tree | None, now: str) -> dict[str, Any]:
-    """Return *desired* with the time when each condition got its status: that of *live*, or *now*."""
+    """Return *desired* with a `lastTransitionTime` in each condition: from *live* if unchanged, or *now*."""
     status = desired.get("status")
     if not isinstance(status, Mapping) or not isinstance(status.get("conditions"), list):
         return dict(desired)

@@ -35,7 +35,7 @@ def explain(refusal: str) -> str:
 
 
 async def find_problem(client: KubeClient, system_namespace: str) -> Diagnostic | None:
-    """Return a problem if the webhook refuses everything; None if it is absent, harmless or answered.
+    """Return a problem if the webhook refuses everything; None if it is absent, harmless or working.
 
     Raises:
         ApiError, ApiUnreachableError: the webhook could not be read.

@@ -8,7 +8,7 @@ from peerd.model.kube.meta import ObjectKey
 
 
 class News(Enum):
-    """The meaning of an event or of a list item."""
+    """Whether a watch event or a list item brings new information."""
 
     CHANGED = auto()  # the object is new, changed or deleted
     KNOWN = auto()  # this version, or a later one, is known
@@ -22,8 +22,8 @@ class KnownObjects:
     broken proxy sends events out of order, the versions of single objects decide. If even these cannot
     decide, the result is `OUT_OF_ORDER`, and only a new list helps.
 
-    A list is right whatever its versions say: a cluster restored from a backup has lower ones. During a list,
-    `add_listed` records its objects; `missing` is the rest.
+    A list is always trusted, even with lower versions: the cluster may have been restored from a backup.
+    During a list, `add_listed` records its objects, and `missing` returns the other known objects.
 
     *events* counts objects that were added (`add`), changed (`update`) and deleted (`delete`).
     """

@@ -35,11 +35,11 @@ class Permit(Protocol):
     """The right to write."""
 
     def remaining(self) -> float:
-        """Return for how many seconds this replica may surely write; 0 if it may not."""
+        """Return for how many more seconds this replica can safely write; 0 if it must not write."""
 
 
 class AlwaysAllowed:
-    """The permit of a writer without other replicas."""
+    """Always allows writing. For a peerd that runs without other replicas."""
 
     def remaining(self) -> float:
         return float("inf")
@@ -49,7 +49,7 @@ class AlwaysAllowed:
 async def while_held(permit: Permit, seconds: float) -> AsyncIterator[None]:
     """Run the body for *seconds* at most, and only while *permit* is held.
 
-    The permit may be renewed meanwhile, so a request may take longer than the permit is certain now.
+    Each renewal of the permit extends the deadline, so the body may run longer than `remaining` says now.
 
     Raises:
         TimeoutError: the time is over, or the permit is lost. The body was cancelled.
@@ -74,7 +74,7 @@ async def while_held(permit: Permit, seconds: float) -> AsyncIterator[None]:
 
 
 class Lease:
-    """The permit of one of several replicas, while `run` is active.
+    """Allows writing while this replica holds the Lease. `run` takes and renews the Lease.
 
     Args:
         client: the API server.
@@ -206,7 +206,7 @@ class Lease:
         return spec | ({"acquireTime": now} if acquired else {})
 
     async def _replace(self, lease: dict[str, Any], spec: dict[str, Any]) -> None:
-        """Replace the version that was read: of two replicas that try, one succeeds."""
+        """Update the Lease if it is unchanged since it was read. If two replicas try, only one succeeds."""
         metadata = {
             "namespace": self._namespace,
             "name": self._name,

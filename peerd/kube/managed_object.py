@@ -43,16 +43,16 @@ class Step(Enum):
 
 
 class _LastWrite(Record, frozen=True):
-    """Peerd's last write, until a watch reports it. `late_event` is what a watch reported instead."""
+    """Peerd's last write, until a watch reports it. `late_event` is a different state reported meanwhile."""
 
     version: str
     expires: float  # monotonic
     late_event: tuple[LiveObject | None, float] | None = None
-    """An older state, and the time from which it is taken as the present one."""
+    """A state that may be older than the write, and the time after which it counts as current."""
 
 
 class _ServerForm(Record, frozen=True):
-    """A manifest as stored, if different: the server may normalise values and add fields."""
+    """How the API server changed a manifest when storing it: it may normalise values and add fields."""
 
     manifest: bytes = b""
     fields: bytes = b""  # the fields of the manifest, as the server has them
@@ -193,7 +193,7 @@ class ManagedObject:
         return fields if self.exact and not self.is_server_form(removal_patch(live, desired)) else ()
 
     def is_server_form(self, removal: Mapping[str, Any]) -> bool:
-        """Return whether *removal* is a patch against fields that the server itself added."""
+        """Return whether the patch *removal* removes exactly the fields that the server itself added."""
         return encode(removal) == self._server_form.added
 
     # -- comparing ---------------------------------------------------------------------------------------
@@ -204,7 +204,7 @@ class ManagedObject:
         return not self.drift(live.tree, self.manifest)
 
     def _take(self, live: LiveObject | None) -> Step:
-        """Receive a state that was not read for a write."""
+        """Process a state that a watch reported, and return the next step."""
         if not self.requested:
             self.live, self.is_read = live, True
             return Step.FORGET if live is None else Step.NOTHING
@@ -237,7 +237,7 @@ class ManagedObject:
         """Record that the live object matches *manifest*."""
         self._synced = manifest
         if self.live is not None and self.exact and not self.ref.subresource:
-            # Peerd owns all of it, so its tree can be made again from the manifest: save the memory.
+            # Drop the tree to save memory. peerd owns the whole object, so the manifest has the same data.
             labels = {GENERATED_LABEL: GENERATED_VALUE} if self.live.generated else {}
             tree = {"metadata": {"labels": labels}}
             self.live = LiveObject(self.live.uid, self.live.resource_version, tree)
@@ -248,7 +248,7 @@ class ManagedObject:
 
 
 def _late_until(last: _LastWrite, version: str) -> float:
-    """Return until when an event may be older than the last write; 0 if its version is newer."""
+    """Return the time until which an event may predate the last write; 0 if its version is newer."""
     if version.isdigit() and last.version.isdigit() and int(version) >= int(last.version):
         return 0.0
     return last.expires if version else last.expires - _ECHO_SECONDS + _BLIND_ECHO_SECONDS

@@ -16,7 +16,7 @@ from peerd.model.record import Record
 log = structlog.get_logger("peerd.writer")
 
 _MAY_PASS = frozenset({408, CONFLICT, TOO_MANY_REQUESTS})
-"""Statuses under 500 with which a later attempt may succeed."""
+"""HTTP statuses below 500 after which a retry may succeed."""
 _REPORTED_AFTER = 4  # failures in a row, about five seconds, before a temporary failure is reported
 
 
@@ -45,7 +45,7 @@ class Transition(Record, frozen=True):
 
 
 class Notices:
-    """Passes notices to *notify*, each failure of an object once until its reason changes."""
+    """Passes notices to *notify*. An object's failure is reported again only if its reason changes."""
 
     def __init__(self, notify: Callable[[Notice], None]) -> None:
         self._notify = notify

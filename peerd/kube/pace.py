@@ -12,7 +12,7 @@ from peerd.model.retry import TokenBucket, retry_wait
 
 _Key = TypeVar("_Key", bound=Hashable)
 
-_LONGEST_PAUSE = 60.0  # however long the server asks to wait
+_LONGEST_PAUSE = 60.0  # seconds, even if the server asks for a longer wait
 
 
 class ObjectLimits(Generic[_Key]):
@@ -44,8 +44,8 @@ class ObjectLimits(Generic[_Key]):
 class Overload:
     """Pauses all writes while the API server rejects everything.
 
-    A request is rejected if it gets no connection or the status 429. One rejected object says nothing about
-    the server, because a webhook may answer 429 too. Several objects in a row do.
+    A request is rejected if it gets no connection or the status 429. Writes pause only if several objects in
+    a row are rejected, because a 429 for one object may come from a webhook.
     """
 
     def __init__(self, clock: Clock, source: random.Random) -> None:

@@ -1,8 +1,8 @@
 """Which rights peerd lacks, by verb and resource, so that an administrator can grant them.
 
-All requests go through `RightsTransport`, so no part needs to report a refusal itself. A right is missing
-from the refusal that names it until a request with the same verb on the same resource succeeds. A 403 that
-names no right (a quota, a webhook, a terminating namespace) concerns only the object.
+All requests go through `RightsTransport`, so no part needs to report a refusal itself. When a refusal names a
+right, the right counts as missing until the same verb on the same resource succeeds. A 403 that names no
+right (a quota, a webhook, a terminating namespace) concerns only the object.
 """
 
 import re
@@ -15,7 +15,7 @@ from peerd.model.record import Record
 
 _CREATED = 201
 _UNPROCESSABLE = 422
-# Refusals that come after the check of rights.
+# The API server returns these errors only after the request has passed authorization.
 _ALLOWED = frozenset({NOT_FOUND, CONFLICT, EXPIRED, _UNPROCESSABLE})
 _FORGET_SECONDS = 900.0  # after this time without a refusal, assume that the request is no longer made
 _REFUSAL = re.compile(
@@ -55,7 +55,7 @@ class Rights:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        # When each was last refused, by namespace, because each namespace may have a Role of its own.
+        # When each right was last refused, by namespace, because each namespace may have a Role of its own.
         self._refused: dict[Right, dict[str, float]] = {}
 
     def missing(self) -> tuple[MissingRight, ...]:
@@ -100,7 +100,7 @@ class RightsTransport:
         query: Mapping[str, str] | None = None,
         body: bytes = b"",
         content_type: str = "application/json",
-        timeout: float = 30.0,  # noqa: ASYNC109 (that of ApiTransport)
+        timeout: float = 30.0,  # noqa: ASYNC109 (as in ApiTransport)
     ) -> Response:
         response = await self._transport.request(
             method, path, query=query, body=body, content_type=content_type, timeout=timeout

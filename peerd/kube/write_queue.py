@@ -12,7 +12,7 @@ Lane = tuple[str, bool]
 """A resource (its plural), and whether the write is a retry."""
 
 _LANE_WRITES = {False: 32, True: 8}
-"""How many writes a lane allows at once, by whether they are retries."""
+"""How many concurrent writes a lane allows: for first attempts (False), and for retries (True)."""
 
 
 class WriteQueue:
@@ -31,7 +31,7 @@ class WriteQueue:
         self._waiting: list[tuple[float, SortKey, int, ManagedObject]] = []
         self._ready: dict[Lane, list[tuple[bool, bool, int, SortKey, int, ManagedObject]]] = {}
         self._writing: dict[Ref, Lane] = {}
-        self._in_lane: Counter[Lane] = Counter()  # how many of `_writing`
+        self._in_lane: Counter[Lane] = Counter()  # the number of running writes in each lane
         self._deferred: dict[Ref, tuple[int, ManagedObject]] = {}  # due again while still being written
         self.wake = asyncio.Event()
         self.idle = asyncio.Event()

@@ -151,7 +151,7 @@ class Writer:
     # -- running -----------------------------------------------------------------------------------------
 
     def wake(self) -> None:
-        """Continue, because the permit was given."""
+        """Resume writing. Call it when this replica gets the permit."""
         self._queue.wake.set()
 
     async def idle(self) -> None:
@@ -252,7 +252,7 @@ class Writer:
             self._follow(item, item.sync(manifest))
             return True
         desired = item.decode(manifest, tree)
-        edits = item.edits  # now, because a watch may report the write before its answer arrives
+        edits = item.edits  # copy now: a watch may report the write before its answer arrives
         self._object_limits.take(ref, self._clock.monotonic())
         if item.exact and tree is not None and (removal := removal_patch(tree, desired)):
             await self._requests.merge(ref, removal)
@@ -278,7 +278,7 @@ class Writer:
     async def _delete(self, item: ManagedObject) -> bool:
         ref, live = item.ref, item.live
         if live is not None and ref.subresource:
-            # Applying nothing removes the fields that peerd applied before. Those of others stay.
+            # An empty apply removes the fields that peerd applied before. Fields of other managers stay.
             self._object_limits.take(ref, self._clock.monotonic())
             await self._requests.apply(ref, {"metadata": {"namespace": ref.namespace, "name": ref.name}})
         elif live is not None and live.generated and not live.terminating:
@@ -291,8 +291,7 @@ class Writer:
         ref = item.ref
         status = error.status if isinstance(error, ApiError) else 0
         if ref.subresource and status == NOT_FOUND:
-            # The object is gone. Usually a watch reports that; after a short loss of data in the API server
-            # none does.
+            # The object is gone. Usually a watch reports that, but not if the API server briefly lost data.
             if item.manifest is None:
                 self._forget(item)
             else:
