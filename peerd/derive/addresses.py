@@ -49,12 +49,12 @@ def parse_block(text: str, network: str) -> NetworkAddress | None:
 
 # Pool of global names. It does not overlap istiod's pools, so both can allocate in one cluster.
 GLOBAL_POOL = "global"
-# Pool of users' ServiceEntries: istiod's own pool, so that addresses look as they always did.
+# Pool of users' ServiceEntries: the same as istiod's, so that addresses stay in the familiar range.
 SERVICE_ENTRY_POOL = "service-entry"
 
 
 class Pool(Record, frozen=True):
-    """A block of each family; the first and last address of a block are never used."""
+    """One IPv4 block and one IPv6 block; the first and last address of a block are never used."""
 
     ipv4: IPv4Network
     ipv6: IPv6Network

@@ -46,7 +46,7 @@ class Commit(Record, frozen=True):
     peers: tuple[tuple[str, RemotePeer | None], ...] = ()
     # Host names that need an address: the value is the pool to choose from.
     wanted_hosts: tuple[tuple[str, str | None], ...] = ()
-    # Takeovers to record, by `<namespace>/<name>` of the Service. They return as `TakeoverChange` (D23).
+    # Takeovers to record, by the Service's `<namespace>/<name>`. They come back as `TakeoverChange` (D23).
     takeovers: tuple[tuple[str, Takeover | None], ...] = ()
     # Gateways of peers, used or spare, by namespace and name of their Gateway and the address with its port.
     ways: tuple[tuple[tuple[str, str, str], NetworkGateway | None], ...] = ()

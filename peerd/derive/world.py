@@ -339,7 +339,7 @@ class World:
             "federation": self._status_of(names, exports.without_ztunnel, info.sidecar_port),
             "ways": [gateways.probed],
         }
-        # Under the fields of Commit.
+        # Each output with the name of its field in `Commit`.
         self._outputs = [
             (field, engine.output(table)) for field, sources in tables.items() for table in sources
         ]

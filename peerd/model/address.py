@@ -18,7 +18,7 @@ def parse_ip(text: str) -> bytes | None:
 
 
 def is_loopback(address: bytes | None) -> bool:
-    """Return whether packed *address* is this machine's own; None is not."""
+    """Return whether the packed *address* is a loopback address; False for None."""
     return address is not None and ipaddress.ip_address(address).is_loopback
 
 

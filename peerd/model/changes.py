@@ -21,7 +21,7 @@ class ObjectChange(Record, frozen=True):
 
 
 class GeneratedChange(Record, frozen=True):
-    """A change of a generated object in the local cluster. No input of derivation (decision D5)."""
+    """A change of a generated object in the local cluster. Derivation does not read it (decision D5)."""
 
     kind: str
     key: ObjectKey

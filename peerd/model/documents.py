@@ -1,6 +1,6 @@
 """Read YAML and JSON files: any Unicode encoding, several documents, and fields that are written twice.
 
-Write YAML that kubectl and helm read as it was meant.
+Write YAML in a form that kubectl and helm cannot misread.
 """
 
 import codecs
@@ -22,7 +22,7 @@ class UnreadableFileError(Exception):
 
 
 class DuplicateField(Record, frozen=True):
-    """A key of a parsed mapping that holds the earlier value of a field that is written twice."""
+    """If a field is written twice, the parsed mapping keeps the earlier value under this key."""
 
     name: str
     line: int = 0  # where the field is written again; 0 if unknown
@@ -100,7 +100,7 @@ def write_yaml(documents: Iterable[Any], *, marked: bool = True) -> str:
 
 
 class _Dumper(yaml.SafeDumper):
-    """Quotes also the texts that only Go's parsers take for something else, such as 12e5, 0o7 and y."""
+    """Also quotes strings that Go's parsers would read as numbers or booleans, such as 12e5, 0o7 and y."""
 
     def represent_text(self, text: str) -> yaml.Node:
         return self.represent_scalar(_STRING, text, style="'" if _LOOKS_OTHER.fullmatch(text) else None)

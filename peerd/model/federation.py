@@ -81,7 +81,7 @@ class FederatedName(Record, frozen=True):
     # Our Deployments (and the like) whose Pods other clusters cannot reach:
     outside: tuple[str, ...] = ()  # because they are not in the mesh
     sidecars: tuple[str, ...] = ()  # because they have a sidecar
-    passthrough: bool = False  # sidecars and ingress gateways of other clusters do reach those with a sidecar
+    passthrough: bool = False  # sidecars and ingress gateways of other clusters can still reach `sidecars`
 
 
 class ServingCluster(Record, frozen=True, order=True):
@@ -94,7 +94,7 @@ class ServingCluster(Record, frozen=True, order=True):
 
 
 class ServedName(Record, frozen=True):
-    """Who serves a global name now, for debug pages."""
+    """The clusters that serve a global name now, for debug pages."""
 
     name: str  # of the service
     namespace: str
@@ -175,7 +175,7 @@ class Member(Record, frozen=True):
 
 
 class Neighbour(Record, frozen=True):
-    """A link of another cluster, as that cluster shows it. The texts are the peer's."""
+    """A link of another cluster, as that cluster shows it. All texts come from the peer."""
 
     cluster: str
     state: str  # a PeerState, or another state of a newer version
@@ -193,7 +193,7 @@ class SharedView(Record, frozen=True):
 
 
 class Answers(Record, frozen=True):
-    """Which addresses answered, and which did not, the last time that any of them answered."""
+    """The addresses that answered and those that did not, in the last attempt that got any answer."""
 
     answering: tuple[HostPort, ...] = ()
     silent: tuple[HostPort, ...] = ()

@@ -38,7 +38,7 @@ class GatewayListener(Record, frozen=True):
 
     gateway: str  # `<namespace>/<name>`
     kind: ListenerKind
-    bind: str  # any address in a Pod; an address of the Gateway if several gateways share a machine
+    bind: str  # in a Pod, all interfaces; on a machine with several gateways, an address of the Gateway
     port: int
 
     @property

@@ -8,7 +8,7 @@ from peerd.model.federation import GatewayHistory, HostPort, PeerInfo
 
 
 def host_port(address: str, port: int) -> HostPort:
-    """Return an address and a port in the one spelling that can be compared."""
+    """Return an address and a port in normalised form, so that they can be compared."""
     ip = parse_ip(address)
     return (address.rstrip(".").lower() if ip is None else ip_text(ip), port)
 

@@ -1,6 +1,6 @@
 """Records an outdated link in its Gateway's status, for a peerd without its state directory (decision D46).
 
-The entries stand beside the ordinary ones of `status.addresses`, with types that other programs ignore.
+The record consists of extra entries in `status.addresses`, with types that other programs ignore.
 """
 
 from collections.abc import Iterable
@@ -47,7 +47,7 @@ def read_record(entries: Iterable[Entry]) -> GatewayRecord:
 
 
 def recorded_history(record: GatewayRecord, link: tuple[str, ...]) -> GatewayHistory:
-    """Return the history of a *link* that a record stands for."""
+    """Rebuild the address history of a *link* from its record."""
     if record == GatewayRecord():
         return GatewayHistory()
     answering = tuple(host_port(each.value, each.port) for each in record.current)

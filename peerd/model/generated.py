@@ -30,8 +30,8 @@ ordinary Service of the cluster."""
 def is_generated(metadata: Mapping[str, Any]) -> bool:
     """Return whether peerd generated the object with this `metadata` (JSON).
 
-    peerd must have applied more than its status; a user may have removed the label. A user's copy of such an
-    object is taken as a restored backup only if it has the label and a generated name.
+    True if peerd applied more than the object's status, even if a user removed the label. Also true if the
+    object has the label and a generated name: it is then taken as a restored backup.
     """
     if any(
         isinstance(entry, Mapping) and entry.get("manager") == FIELD_MANAGER and not entry.get("subresource")
@@ -48,8 +48,8 @@ class Generate(StrEnum):
 
     NOTHING = "nothing"  # there is no API server
     STANDALONE = "standalone"  # a record of each global name; peerd serves the ztunnels
-    BESIDE = "beside"  # `--mode=beside`: all that an istiod needs to serve them
-    BOTH = "both"  # `--mode=both`: both, during a migration
+    BESIDE = "beside"  # `--mode=beside`: all that an istiod needs to serve global names
+    BOTH = "both"  # `--mode=both`: STANDALONE and BESIDE together, during a migration
     SPLIT = "split"  # `--mode=split`: peerd serves ztunnels, istiod all Envoys: waypoints, ingress, sidecars
 
     @property
@@ -59,9 +59,9 @@ class Generate(StrEnum):
 
     @property
     def waypoints_know_names(self) -> bool:
-        """Whether waypoints accept calls to a host name, not only to an address. Other clusters call names.
+        """Whether waypoints accept calls to a host name, not only to an address. Peers always call by name.
 
-        istiod configures them so only with a flag that it must not have where it serves ztunnels.
+        istiod enables this only with a flag that must be off while istiod serves ztunnels.
         """
         return self not in {Generate.BESIDE, Generate.BOTH}
 

@@ -1,4 +1,4 @@
-"""Who a caller is: SPIFFE ids, callers and their requests for certificates, and the check of a peer."""
+"""Identities: SPIFFE ids, callers and their requests for certificates, and the check of a peer."""
 
 from collections.abc import Collection, Sequence
 from enum import StrEnum
@@ -40,7 +40,7 @@ class CallerKind(StrEnum):
     WORKLOAD = "workload"  # by the token of a service account; ztunnels are recognised by their account
     GATEWAY = "gateway"  # by client certificate: an east-west gateway of our own trust domain
     PEER = "peer"  # by client certificate: the control plane of another cluster
-    LOOPBACK = "loopback"  # not at all: the plaintext port on the loopback address
+    LOOPBACK = "loopback"  # no authentication: the plaintext port on the loopback address
 
 
 class Caller(Record, frozen=True):

@@ -9,7 +9,7 @@ class Settings(Record, frozen=True):
     """The operator's settings of peerd, as derivation needs them. They override the mesh configuration."""
 
     cluster_id: str = "Kubernetes"
-    trust_domain: str = ""  # empty: that of the mesh configuration
+    trust_domain: str = ""  # empty: taken from the mesh configuration
     system_namespace: str = "istio-system"
     network: str = ""  # used if the system namespace has no label `topology.istio.io/network`
     revision: str = ""
@@ -21,7 +21,7 @@ class Settings(Record, frozen=True):
     # Gateways that link clusters are trusted here and in the system namespace; our own east-west gateways
     # also in `gateway_namespaces`.
     trusted_gateway_namespaces: tuple[str, ...] = ("istio-eastwest",)
-    service_exports: bool = True  # whether ServiceExports have an effect, those of peers too
+    service_exports: bool = True  # whether ServiceExports have an effect, both ours and those of peers
 
 
 class ScopeRule(KubeRecord, frozen=True):

@@ -15,8 +15,8 @@ def retry_wait(
 ) -> float:
     """Return the seconds to wait before the next attempt, after *failures* earlier failures in a row.
 
-    The bound doubles with each failure, from *first* to *longest* seconds. The wait is a random part of the
-    bound, *least* or more, so that clients of a restarted server do not all return at once.
+    The bound doubles with each failure, from *first* to *longest* seconds. The wait is a random fraction of
+    the bound, *least* or more, so that clients of a restarted server do not all return at once.
     """
     bound = min(longest, first * 2.0 ** min(failures, 10))
     return random.uniform(bound * least, bound)
@@ -67,7 +67,7 @@ class TokenBucket:
         return missing / self._rate if missing > _ROUNDING else 0.0
 
     def take(self, now: float, tokens: float = 1.0) -> None:
-        """Take *tokens*. More than the bucket holds is a debt: `wait(now, 0)` says when it is paid."""
+        """Take *tokens*. The level may go below 0; `wait(now, 0)` returns the time until it is 0 again."""
         self._level = self._filled(now) - tokens
         self._updated = now
 
@@ -78,4 +78,4 @@ class TokenBucket:
         return min(self._burst, self._level + (now - self._updated) * self._rate)
 
 
-_ROUNDING = 1e-6  # tokens: sums of floats are not exact, and a wait for less than this would be endless
+_ROUNDING = 1e-6  # tokens; a smaller deficit is a rounding error, and waiting for it would never end

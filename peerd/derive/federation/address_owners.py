@@ -92,7 +92,7 @@ class AddressOwners:
 
 
 def _configured(_key: tuple[str, str, int], gateway: NetworkGateway) -> tuple[NetworkAddress, ...]:
-    """Return the address of a gateway, if our own object has it."""
+    """Return a gateway's IP address if it comes from our Gateway object, not from the peer."""
     destination = gateway.address.destination
     return (destination,) if isinstance(destination, NetworkAddress) and not gateway.address_from_peer else ()
 

@@ -39,7 +39,7 @@ class Claim(Record, frozen=True):
 
 
 class AliasOwners:
-    """The owner of each alias, and the definitions of the alias by the owner's clusters."""
+    """Finds the service that owns each alias, and how that service's clusters define the alias."""
 
     def __init__(
         self,

@@ -11,7 +11,7 @@ from peerd.model.federation import FederatedPort
 DOMAIN = "svc.clusterset.local"
 
 TEMPLATE = AliasTemplate(f"{{service}}.{{namespace}}.{DOMAIN}", ())
-"""Makes the name. Unlike the templates of Segments, every cluster has it."""
+"""The alias template for clusterset names. Every cluster has it, whatever its Segment."""
 
 
 def clusterset_host(name: str, namespace: str) -> str:

@@ -34,6 +34,6 @@ def check_draining(gateway: Gateway) -> tuple[Diagnostic, ...]:
 
 
 def remaining_share(gateway: Gateway, info: PeerInfo | None) -> int:
-    """Return a peer's remaining share of traffic, out of WHOLE, after its own drain and our Gateway's."""
+    """Return a peer's share of traffic, out of WHOLE. Both the peer and our Gateway can drain it."""
     own = 0 if info is None else min(100, info.draining)
     return (100 - own) * (100 - draining_weight(gateway))

@@ -94,8 +94,8 @@ def find_entrances(
 ) -> Entrances:
     """Return the addresses behind an istio-remote Gateway.
 
-    *info* is the peer's description. Only *usable* hosts are taken from there. *home* is our cluster id. If
-    the peer is *stale*, another replica of peerd may know more, and has recorded it.
+    *info* is the peer's description. Only its *usable* hosts are used. *home* is our cluster id. If the peer
+    is *stale*, another replica may have recorded newer addresses in the Gateway's status.
     """
     port = hbone_port(gateway)
     own = status_addresses(gateway, port) if port else ()

@@ -30,7 +30,7 @@ from peerd.model.record import shared
 class FlatEndpoints:
     """Workloads under their uid, `autogenflat.<cluster>.<namespace>.<name>.<12 hex>`.
 
-    `gateways` are the Workloads of gateways into other networks, because peers also send addresses of these.
+    `gateways` are the Workloads of gateways into other networks. Peers send their addresses, too.
     """
 
     def __init__(
@@ -101,7 +101,7 @@ class FlatEndpoints:
             # ztunnel finds its own Pods by name and node, so these must not look like ours (§3.1).
             name=uid,
             node="",
-            network_gateway=self._gateways.into(ctx, workload.network),  # as every workload of a network
+            network_gateway=self._gateways.into(ctx, workload.network),  # like all workloads of this network
             services=shared(tuple(sorted(services, key=lambda joined: joined.service))),
             locality=None if locality == Locality() else shared(locality),
             capacity=capacity,

@@ -102,8 +102,8 @@ def clusters(
 ) -> dict[str, GatewayCluster]:
     """Return the authorities that callers can use for an exported service: each host with each port.
 
-    The local host is always among them, because any cluster may have taken it over (D25). *names* are those
-    of the endpoints of each port.
+    The local host is always among them, because any cluster may have taken it over (D25). *names* maps each
+    port to the name of its endpoints.
     """
     hosts = dict.fromkeys((service.global_host, service.local_host, *aliases))
     authorities = {f"{host}:{port}": name for port, name in names.items() for host in hosts}

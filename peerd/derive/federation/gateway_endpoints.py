@@ -30,7 +30,7 @@ class Member(Record, frozen=True):
         return cls(workload.addresses[0], HBONE_PORT, capacity, locality, workload.node)
 
     def times(self, factor: int) -> "Member":
-        """Return the member with a multiple of its weight."""
+        """Return a copy whose weight is multiplied by *factor*."""
         return msgspec.structs.replace(self, weight=self.weight * factor)
 
 
@@ -69,8 +69,8 @@ RANKED = tuple(_IS_SHARED)
 def ranked(endpoints: GatewayEndpoints, here: GatewayLocation) -> GatewayEndpoints:
     """Set the priorities for a gateway *here*, as ztunnel ranks for a caller (FAILOVER, wire-contract §3.3).
 
-    The more leading preferences a place shares, the earlier it is used. Priorities start at 0 and have no
-    gaps, because Envoy requires that.
+    A place ranks higher the more preferences it shares with the gateway, counted from the first one.
+    Priorities start at 0 and have no gaps, because Envoy requires that.
     """
 
     def count_shared(place: GatewayPlace) -> int:

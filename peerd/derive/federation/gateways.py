@@ -129,7 +129,7 @@ def gateway_workload(gateway: NetworkGateway) -> Workload:
         network=gateway.network,
         trust_domain=gateway.trust_domain,
         service_account=gateway.service_account,
-        workload_name=gateway.service_account,  # Istio's gateways and ours give both the same name
+        workload_name=gateway.service_account,  # gateways are named like their account, also in Istio
         cluster_id=gateway.cluster,
         workload_type=WorkloadType.DEPLOYMENT,  # istiod leaves it unset (golden: networks)
     )

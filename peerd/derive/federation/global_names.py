@@ -33,7 +33,7 @@ _DISTRIBUTIONS = {
 _CLUSTERS_IN_CONFLICT = 5
 """How many clusters the message about a conflict names."""
 
-# Called for each of thousands of definitions at every change of one.
+# These must be fast: when one definition changes, they are called for thousands.
 _PORTS, _IDENTITIES = attrgetter("ports"), attrgetter("identities")
 _AGE = attrgetter("created", "cluster", "peer")
 _CLUSTERSET = f".{DOMAIN}"
@@ -90,7 +90,7 @@ class GlobalName(Record, frozen=True):
     host: str
     name: str  # of the service
     namespace: str
-    ports: tuple[FederatedPort, ...]  # of the oldest definition; of all, if ServiceExports made the name
+    ports: tuple[FederatedPort, ...]  # of the oldest definition; with ServiceExports, of all definitions
     distribution: str  # of the oldest definition
     identities: tuple[str, ...]  # of all peers
     common_ports: frozenset[int]  # the port numbers that every cluster has
@@ -111,7 +111,7 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
     """Merge one or more definitions of one host.
 
     The oldest definition wins a conflict, then the first by cluster name (decision D32). Our own Service
-    reports the conflict, if there is one. Only a name of ServiceExports has the ports of all clusters.
+    reports the conflict, if there is one. Ports are merged only for names that ServiceExports made.
     """
     oldest = _oldest(definitions)
     # Keep the order, which is mostly sorted: sorting a set of 2,000 takes ten times as long.

@@ -93,8 +93,8 @@ class GlobalServices:
             hostnames=hostnames,
         )
         self.scoped = scoped.table  # by `<namespace>/<name>` of the service
-        # A waypoint may be bound by IP. Only addresses of Services are looked at: Kubernetes allocates them,
-        # but a ServiceEntry can name any address.
+        # Finds the Service of a waypoint that is bound by IP address. ServiceEntries are left out, because
+        # their authors can claim any address. Kubernetes allocates the addresses of Services.
         self.by_address = engine.index(
             "Services by address",
             hostnames.table,
@@ -142,7 +142,7 @@ class GlobalServices:
         self.ports = engine.derive("ports of global services", self.wire, _ports)
         self.local_ports = engine.derive("ports of local services", self.local_wire, _ports)
         self._memberships = engine.derive_many("global names of services", self.scoped, self._membership)
-        # By the host alone.
+        # The key is the host, without the namespace.
         self.wanted = engine.derive_many(
             "global hosts that need addresses", self.names, self._wanted, joined=(hostnames.table,)
         )
@@ -192,7 +192,7 @@ class GlobalServices:
     def served_names(self, ctx: Context, imported: Import) -> list[ServicePorts]:
         """Return the Services of an import's global name and aliases, with all ports that they have.
 
-        A name that a user's ServiceEntry has is not among them.
+        Names that belong to a user's ServiceEntry are left out.
         """
         keys = (imported.key, *self.owned_aliases(ctx, imported.service.resource_name, imported.aliases))
         return [ports for key in keys if (ports := ctx.get(self.ports, key)) is not None]
@@ -244,9 +244,9 @@ class GlobalServices:
         return {name.host: GLOBAL_POOL}
 
     def _is_service_entry(self, ctx: Context, name: GlobalName) -> bool:
-        """Return whether an alias that only peers have is the host of our own ServiceEntry.
+        """Return whether *name* is both an alias that only peers define and a local ServiceEntry's host.
 
-        Callers keep an alias that already has an address: a later ServiceEntry does not get it.
+        An alias that already has an address stays in use: a later ServiceEntry cannot take it over.
         """
         return name.is_alias and not name.own and bool(ctx.find(self._hostnames.by_host, name.host))
 

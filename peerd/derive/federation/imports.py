@@ -91,7 +91,7 @@ class Origin(Record, frozen=True):
     network: str  # behind the Gateway
     trust_domain: str
     stale: bool
-    share: int  # of WHOLE: the share of its traffic that is left while it is drained (decision D47)
+    share: int  # the peer's share of traffic after draining, out of WHOLE (decision D47)
     may_take_over: bool  # the Gateway allows takeovers
     # The peer says that it is on our network, and its endpoints are reached one by one (decision D31).
     flat: bool
@@ -218,8 +218,8 @@ def source_of(
 def accept(source: Source, service: FederatedService, system_namespace: str) -> Import | None:
     """Return the import of *service*, or None if it is refused.
 
-    Refused are names outside the peer's own domain or in the system namespace; identities outside its trust
-    domain; `segment` services of another segment; and namespaces that the Gateway's annotation does not list.
+    It refuses names outside the peer's domain or in the system namespace, identities outside its trust
+    domain, `segment` services of another segment, and namespaces missing from the Gateway's annotation.
     """
     prefix = f"{service.name}.{service.namespace}"
     if (

@@ -17,7 +17,7 @@ _OwnerKey = tuple[str, str, bool]
 
 
 def _unreachable_owners(_uid: str, workload: Workload) -> Iterable[tuple[_OwnerKey, int]]:
-    """Return the owner of a workload that other clusters reach only through a waypoint, for each service."""
+    """Return the workload's owner for each service where other clusters need a waypoint to reach it."""
     owner = workload.workload_name or workload.name
     return [
         ((entry.service, owner, workload.sidecar), 1)

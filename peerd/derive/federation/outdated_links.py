@@ -12,7 +12,7 @@ from peerd.model.federation import DataPlaneAddress, GatewayHistory, HostPort, P
 from peerd.model.gateway_history import announced_places, host_port, host_port_text
 from peerd.model.record import Record
 
-_NAMED = 3  # addresses in a message
+_NAMED = 3  # the most addresses that a message lists
 
 
 class Link(Record, frozen=True):
@@ -24,7 +24,7 @@ class Link(Record, frozen=True):
 
 
 class OutdatedLink(Record, frozen=True):
-    """The fault of a link, and the addresses for HBONE that are used until it is corrected."""
+    """Why a link is outdated, and which HBONE addresses are used until it is corrected."""
 
     message: str
     fix: str

@@ -1,9 +1,9 @@
 """Machines in other networks, which reach global names through gateways alone (docs/machines.md).
 
-A ztunnel resolves a name only if its Service has an address on the caller's network, reaches endpoints of
-another network only through their gateway, and checks who answers by the identities of the Service
-(wire-contract §3.2, §3.4). So, where WorkloadEntries are in other networks, all of this is sent for our own
-endpoints, too.
+A ztunnel resolves a name only if its Service has an address on the caller's network. It reaches endpoints of
+another network only through their gateway, and accepts only the identities that the Service lists
+(wire-contract §3.2, §3.4). So if WorkloadEntries are in other networks, peerd sends such addresses, gateways
+and identities for our own endpoints, too.
 """
 
 import msgspec
@@ -22,7 +22,7 @@ from peerd.model.record import Record
 
 
 class Networks(Record, frozen=True):
-    """Networks other than our own in which machines are."""
+    """The networks that have machines, except our own network."""
 
     names: tuple[str, ...]
 

@@ -82,7 +82,7 @@ class OwnPeerInfo:
         return {port.port: port.node_port for service in services for port in service.spec.ports}
 
     def _check_network(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """Report a gateway with another network than the system namespace: the most common mistake."""
+        """Report a gateway whose network label is not the cluster's network: the most common mistake."""
         label, network = gateway.metadata.labels.get(labels.NETWORK, ""), self._mesh.of(ctx).network
         if not label or label == network:
             return {}

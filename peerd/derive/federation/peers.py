@@ -77,8 +77,8 @@ def remote_peer(
     """Return the peer behind an istio-remote Gateway, or None if its configuration is invalid.
 
     *trust_domain* is the mesh's, for Gateways that name none. *domains* are the allowed domains of the peer's
-    segment. *entrances* are those of its gateway. The peer's control plane (D14) has the account of the
-    settings by default, in a namespace with the name of our system namespace.
+    segment. *entrances* are the addresses of its gateway. By default, the peer's control plane must have the
+    service account from our settings and the same system namespace as ours (D14).
     """
     addresses, port, issuer = _addresses(gateway), xds_port(gateway), _issuer(gateway)
     if not addresses or not 0 < port < 65536 or (issuer and not _SHA256.fullmatch(issuer)):

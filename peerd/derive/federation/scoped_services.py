@@ -204,7 +204,7 @@ class ScopedServices:
             )
         if definition is None:
             return ScopedService(info, Reach(), None, diagnostics=tuple(diagnostics)) if diagnostics else None
-        # No takeover: the local name is that of a Service.
+        # A ServiceEntry is never taken over: only Services have local names.
         return ScopedService(
             info, Reach(scope), definition, _waypoint_name(info), diagnostics=tuple(diagnostics)
         )

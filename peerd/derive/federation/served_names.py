@@ -1,4 +1,4 @@
-"""The clusters that serve each global name now: read on request, so that it costs nothing in between.
+"""The clusters that serve each global name now. This is computed only on request, not at each change.
 
 `name_status.py` derives a Service's status. Unlike this data, the status must not change with the Pods.
 """
@@ -14,7 +14,7 @@ from peerd.model.federation import FederatedService, ServedName, ServingCluster
 
 
 class ServedNames:
-    """Reads the derived tables. A thread may use it.
+    """Reads the derived tables. It may be used from another thread.
 
     While a batch is being derived, an answer may show part of it. `healthy` is None where the number is not
     there yet.

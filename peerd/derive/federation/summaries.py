@@ -89,7 +89,7 @@ class Summaries:
         self._mesh = mesh
         self._waypoints_know_names = waypoints_know_names
         self._global_services = global_services
-        # Nearly all workloads have a ztunnel. With this filter, rules for the rest read few workloads.
+        # Nearly all workloads have a ztunnel. Rules about the others read only this small table.
         self.without_ztunnel = engine.filter(
             "workloads without a ztunnel", workloads, lambda workload: not has_ztunnel(workload)
         )

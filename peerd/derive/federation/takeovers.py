@@ -54,7 +54,7 @@ class Takeovers:
         self._scoped = scoped
         self._recorded = recorded
         self._usual = engine.derive("takeover policies of namespaces", namespaces, self._of_namespace)
-        # Hardly any of the thousands of names that peers have is in these tables.
+        # Peers have thousands of names, but very few of them are in these tables.
         self._decided = engine.union(
             "takeover policies",
             engine.derive_many("takeover policies of services", hostnames.table, self._of_service),
@@ -85,8 +85,8 @@ class Takeovers:
         if name == host:
             return {}
         service = f"{namespace}/{name}"
-        # A user's ServiceEntry keeps its name. Beside istiod, a Service does too: istiod gives a Service no
-        # identities (D25).
+        # The host of a user's ServiceEntry is never taken over. Beside istiod, neither is the name of a
+        # Service, because istiod gives a Service no identities (D25).
         if own.source != SERVICE or self._beside_istiod:
             return {service: shared(TakeoverPolicy(requested=False, peers_may_request=False))}
         scoped = ctx.get(self._scoped, service)

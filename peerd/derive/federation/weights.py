@@ -19,7 +19,7 @@ from peerd.model.record import Record
 
 STALE_DIVISOR = 10
 FINER = 100
-"""While a cluster is drained in part, the weights of its names' remote endpoints are multiplied by this.
+"""The factor for all remote weights of a name while one of its clusters is partly drained.
 
 A quarter of one endpoint is then still a whole number.
 """
@@ -31,7 +31,7 @@ def reduce_stale(capacity: int) -> int:
 
 
 class Weight(Record, frozen=True):
-    """The weight of one import: `share` of WHOLE, multiplied by `times`, and a tenth of it if stale."""
+    """The weight factor of one import: `share` / WHOLE * `times`, divided by 10 if `stale`."""
 
     share: int = WHOLE
     times: int = 1
@@ -143,7 +143,7 @@ class Weights:
         return fresh is not None and fresh.amount > 0
 
     def _serves(self, ctx: Context, service: str, key: str, *, to_all: bool = True) -> bool:
-        """Return whether this cluster has capacity for a global name: *to_all*, or to its own sidecars."""
+        """Return whether this cluster can serve a global name: to all if *to_all*, else to its sidecars."""
         scoped = ctx.get(self._global_services.scoped, service)
         if scoped is None or scoped.definition is None or scoped.definition.key != key:
             return False

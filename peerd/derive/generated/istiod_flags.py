@@ -30,9 +30,9 @@ def istiod_flags(
 ) -> IstiodFlags:
     """Return whether every istiod of our revision reads generated entries correctly.
 
-    *multi_network* is the required value of that flag. It is true if istiod serves only Envoys, which then
-    know host names and gateways. It is false if istiod serves ztunnels, because they then get no other
-    networks.
+    *multi_network* is the value that istiod's multi-network flag must have. If istiod serves only Envoys, it
+    is true, so that they know host names and gateways. If istiod serves ztunnels, it is false, because with
+    the flag they would get no other networks.
 
     During a rollout, old Pods may have other flags. If the new Pods are correct, the result *before* stays
     safe. Without any istiod, the result *before* stays too, because no program reads the entries.

@@ -8,7 +8,7 @@ import hashlib
 import re
 
 LOCAL = "svc"
-"""The role of a ServiceEntry for a local host name only, because not all peers may serve it (D23)."""
+"""The role of a separate ServiceEntry for a local host name that only some peers may serve (D23)."""
 
 ENTRY_LABEL = "peering.peerd.io/entry"
 LOCAL_ENTRY_LABEL = "peering.peerd.io/entry-local"
@@ -35,7 +35,7 @@ def service_entry_name(namespace: str, name: str, role: str = "") -> str:
 
 
 def workload_entry_name(uid: str, cluster: str, namespace: str, name: str) -> str:
-    """Return the name for a remote Workload: its uid, if that is valid and comes from us.
+    """Return the name for a remote Workload: its uid, if peerd generated it and it is a valid name.
 
     Endpoints on our own network are `autogenflat.<cluster>.<ns>.<pod>.<12 hex>`.
     """

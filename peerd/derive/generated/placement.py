@@ -2,13 +2,14 @@
 
 A ServiceEntry selects only Pods of its own namespace. So one with local endpoints is in the namespace of its
 Service and has the Service's selector, and its WorkloadEntries have labels that this selector matches. If
-that is unsafe or there is nothing to select, a private label connects them, which no other selector uses.
+that is unsafe or there is nothing to select, the entry selects its WorkloadEntries by a private label
+instead.
 
 Several Services may select the same Pods, such as a headless Service beside an ordinary one. If the same
 clusters serve both with the same accounts, the WorkloadEntries of one are the endpoints of both.
 
-A user's global ServiceEntry gets no WorkloadEntries. They would also be endpoints of its own hosts, which
-lack the identities.
+A user's global ServiceEntry gets no WorkloadEntries. They would also become endpoints of the ServiceEntry's
+own hosts, which do not list the peers' identities.
 """
 
 from peerd.derive import labels
@@ -50,7 +51,7 @@ class _Selection(Record, frozen=True):
         return (len(self.selector), self.created or "~", self.key)
 
     def wins_over(self, other: "_Selection") -> bool:
-        """Return whether this selector is used and also matches the entries of *other*."""
+        """Return whether this selector ranks before *other* and also matches its WorkloadEntries."""
         return self.rank < other.rank and labels.contains(dict(other.selector), self.selector)
 
 

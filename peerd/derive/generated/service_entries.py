@@ -49,8 +49,8 @@ _PROTOCOLS = {
     AppProtocol.TCP: "TCP",
     AppProtocol.TLS: "TLS",
 }
-# With these, a proxy sees which of several hosts a client calls. Istiod's webhook refuses an entry with
-# several hosts and any other port, including a port without a protocol.
+# With these protocols, a proxy sees which host a client calls. Istiod's webhook refuses an entry with several
+# hosts if a port has another protocol, or none.
 _PROTOCOLS_WITH_HOST = frozenset({"HTTP", "HTTP2", "GRPC", "TLS"})
 _WAYPOINT_LABELS = (
     labels.USE_WAYPOINT,
@@ -301,8 +301,8 @@ def entry_ports(name: GlobalName, own: ServiceInfo | None) -> tuple[GeneratedPor
     """Return the ports for a ServiceEntry: those that all clusters have, else those of the oldest definition.
 
     Istiod maps a port to the Pod's container port of the same name, else to the target. So a port gets the
-    name of the Service's named target, or the name that a user's ServiceEntry has for it. Any other name is
-    too long for a container port, so that none matches.
+    name of the Service's named target, or the name that a user's ServiceEntry has for it. Other ports get a
+    name that is too long for a container port, so it never matches.
     """
     ports = [port for port in name.ports if port.number in name.common_ports] or name.ports
     names = {}

@@ -11,7 +11,7 @@ from peerd.model.generated import GeneratedServiceImport
 from peerd.model.kube.core import Service
 
 _API_SERVER = "default/kubernetes"
-"""Every cluster has this Service. Its address is of the family that all Pods have."""
+"""Every cluster has this Service. Its address shows which IP family all Pods have."""
 
 
 class ServiceImports:
@@ -60,9 +60,9 @@ class ServiceImports:
         return {f"ServiceImport/{name.namespace}/{name.name}": service_import}
 
     def _addresses(self, ctx: Context) -> tuple[str, ...]:
-        """Return the address of the name that every Pod can call.
+        """Return only the name's address in the IP family that all Pods have.
 
-        A gateway would spread requests over several, and those of a missing family would fail.
+        A gateway spreads requests over all addresses, and requests to an unsupported family would fail.
         """
         service, api_server = ctx.same(self._global_services.wire), ctx.get(self._objects, _API_SERVER)
         size = 16 if api_server is not None and ":" in api_server.spec.cluster_ip else 4

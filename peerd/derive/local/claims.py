@@ -2,7 +2,7 @@
 
 ServiceEntries and WorkloadEntries may name any host and address. For an address, ztunnel looks for a service
 before it looks for a Pod: first in the caller's own namespace, then the canonical one (wire-contract §3.2).
-So an entry that names something of another owner serves its own namespace only.
+So an entry that uses another owner's host or address serves its own namespace only.
 """
 
 from collections.abc import Iterable
@@ -22,7 +22,7 @@ from peerd.model.mesh import Settings
 if TYPE_CHECKING:
     from peerd.derive.local.pods import PodFacts
 
-# Lengths of the counted prefixes in bytes, by length of address: they show whether any Pod is in a block.
+# Pods are counted by address prefix, to see if a block has any. Address length -> prefix lengths, in bytes.
 _PREFIXES = {4: (1, 2, 3), 16: (0, 2, 4, 6, 8)}
 _FEW = 128  # addresses or prefixes that are looked up one by one
 
@@ -54,7 +54,7 @@ class Claims:
         self._gateways = engine.index("gateways by address", gateways, _gateway_place)
         machines = engine.index("WorkloadEntries by address", workload_entries, _places)
         self._machines = engine.derive("first WorkloadEntries by address", machines, _first_two)
-        # In two steps: most Pods change only one sum.
+        # Count in two steps, so that most changes of Pods update only one sum.
         longest = engine.aggregate("longest used prefixes", (pods, node_ips), _longest_prefixes)
         used = engine.aggregate("used prefixes", (longest,), _prefixes)
         self._used = engine.derive("prefixes in use", used, _is_used)
@@ -64,7 +64,7 @@ class Claims:
         return namespace in {self._settings.system_namespace, self._mesh.of(ctx).config.root_namespace}
 
     def owner_of_host(self, ctx: Context, namespace: str, host: str) -> str:
-        """Return the other owner of *host*, or of names that it covers; empty if there is none.
+        """Return who, besides *namespace*, owns *host* or names that it covers; empty if nobody does.
 
         A name in the cluster's domain belongs to the namespace that it contains. In the segment's domain, a
         name that no cluster shares is free, but a wildcard must not cover names of others.
@@ -84,7 +84,7 @@ class Claims:
         return ""
 
     def owner_of_place(self, ctx: Context, namespace: str, created: str, place: NetworkAddress) -> str:
-        """Return the other owner of an entry's address, or of one in its block; empty if there is none.
+        """Return who else owns an entry's address, or an address in its block; empty if nobody does.
 
         Owners are Pods and Nodes, whose addresses Kubernetes gives, gateways of other networks, and
         WorkloadEntries older than *created*.
@@ -157,7 +157,7 @@ def _with_prefixes(address: bytes) -> tuple[bytes, ...]:
 
 
 def _first_two(_ctx: Context, _place: bytes, group: tuple[WorkloadEntry, ...]) -> tuple[tuple[str, str], ...]:
-    """Return the two oldest namespaces, with their times: at least one is not the namespace that asks."""
+    """Return the first two namespaces that used an address, and when. A look-up skips its own namespace."""
     oldest: dict[str, str] = {}
     for entry in sorted(group, key=lambda entry: (entry.metadata.creation_timestamp, str(entry.key))):
         oldest.setdefault(entry.metadata.namespace, entry.metadata.creation_timestamp)

@@ -39,7 +39,7 @@ class Routes(Record, frozen=True):
 
 
 class PodContext(Record, frozen=True):
-    """The Workload fields derived from a Pod's shape. `selected`: whether discovery includes the Pod."""
+    """The Workload fields that similar Pods share. `selected` is true if discovery includes the Pod."""
 
     selected: bool
     network: str = ""
@@ -56,7 +56,7 @@ class PodContext(Record, frozen=True):
 
 
 def takes_names(workload: Workload, entry: ServicePorts) -> bool:
-    """Whether *workload* accepts a gateway's calls to the service of *entry*, which name a host.
+    """Whether *workload* accepts calls by host name, as a gateway sends them, for the service of *entry*.
 
     Ztunnels and waypoints accept them. A waypoint's Pod is recognised by port 15008 of its Service. A sidecar
     accepts only calls to its own address.

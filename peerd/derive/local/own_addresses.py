@@ -54,7 +54,7 @@ class OwnAddresses:
         return _HOST.fullmatch(host) is not None and not is_local
 
     def owner(self, address: bytes) -> str:
-        """Return the local object at *address*; empty if another cluster may have it. Not for derivation."""
+        """Return the local object at *address*; empty if a peer may use it. Do not call it in derivation."""
         address = _unmapped(address)
         owners = (name for name, table in self._tables if address in table.values)
         return _special(address) or next(owners, "")

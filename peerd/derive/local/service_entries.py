@@ -52,7 +52,7 @@ def resolution_of(entry: ServiceEntry) -> str:
 
 
 def may_allocate(entry: ServiceEntry) -> bool:
-    """Whether hosts get allocated addresses: none in spec, not NONE, no opt-out (wire-contract §4.4)."""
+    """True if spec has no addresses, resolution is not NONE, and no label opts out (wire-contract §4.4)."""
     return (
         not entry.spec.addresses
         and resolution_of(entry) != "NONE"
@@ -234,7 +234,7 @@ class ServiceEntries:
         return msgspec.structs.replace(info, contested=True) if contested else info
 
     def _owner(self, ctx: Context, service: Service, created: str) -> tuple[str, str]:
-        """Return the other owner of the host or an address of *service*, and the field with it; or empty."""
+        """Return who else owns the host or an address of *service*, and the affected field; or empty."""
         owner = self._claims.owner_of_host(ctx, service.namespace, service.hostname)
         if owner:
             return owner, f"spec.hosts[{service.hostname}]"

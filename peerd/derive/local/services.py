@@ -52,7 +52,7 @@ _NAMES = {
     "tls": AppProtocol.TLS,
     "tcp": AppProtocol.TCP,
 }
-# Istio knows these protocols, but peerd cannot send them. With such a name, the port number is ignored.
+# Istio knows these protocols, but peerd cannot send them. They are never guessed from the port number.
 _OTHER_KNOWN = {"udp", "http_proxy", "mongo", "redis", "mysql"}
 _KUBERNETES = {
     "kubernetes.io/h2c": AppProtocol.HTTP2,
@@ -94,7 +94,7 @@ class ServiceInfo(Record, frozen=True):
 
     `source` is SERVICE or SERVICE_ENTRY, `object` the object it comes from, `selector` the labels of its
     endpoints (empty selects nothing). `port_names` has the name and the named target of each of
-    `service.ports`. `contested`: another namespace had one of its addresses before.
+    `service.ports`. `contested` is true if another namespace claimed one of the service's addresses first.
     """
 
     service: WireService
@@ -113,7 +113,7 @@ class ServiceInfo(Record, frozen=True):
 
 
 def age(info: ServiceInfo) -> tuple[str, str, str]:
-    """Return a sort key, the oldest first. Names decide between objects of the same second."""
+    """Return a sort key, the oldest first. Objects created in the same second are sorted by name."""
     return (info.created, info.object.namespace, info.object.name)
 
 

@@ -110,7 +110,7 @@ class Slices:
         if info is None:
             return {}
         if info.selector and _is_made_by_kubernetes(slice_):
-            # Kubernetes made this slice from the Service's selector. Such Pods find their Service themselves.
+            # Kubernetes made this slice from the Service's selector. Its Pods are matched by their labels.
             return {}
         namespace, service = info.object.namespace, info.object.name
         ports = slice_ports(slice_, info) if slice_.ports else None

@@ -37,7 +37,7 @@ class Waypoint(Record, frozen=True):
     namespace: str
     name: str
     address: GatewayAddress | None
-    # Whose traffic it handles: service, workload or all. Any other value: none.
+    # The traffic that it handles: `service`, `workload` or `all`. Any other value means none.
     traffic: str
     # Which namespaces may use it: Same, All or Selector (then `attach_selector` decides).
     attach_from: str

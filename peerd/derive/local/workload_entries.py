@@ -69,7 +69,7 @@ def check(entry: WorkloadEntry) -> tuple[Diagnostic, ...]:
 
 
 class Written(Record, frozen=True):
-    """A workload as its owner wrote it, and when."""
+    """A workload as its owner wrote it, with its creation time."""
 
     workload: Workload
     created: str
@@ -142,7 +142,7 @@ class WorkloadEntries:
         return keyed(problems)
 
     def _limited(self, ctx: Context, _uid: str, written: Written) -> Workload:
-        """Return the workload. It cannot be found by an address that has another owner.
+        """Return the workload, marked as host network if its address has another owner.
 
         ztunnel never finds host-network workloads by address, only through their services.
         """
@@ -177,7 +177,7 @@ class WorkloadEntries:
         return {uid: Written(workload, meta.creation_timestamp)}
 
     def _inline(self, _ctx: Context, key: str, entry: ServiceEntry) -> dict[str, Inline]:
-        """Return inline endpoints by uid. Without any, and without selector, each host is one (DNS)."""
+        """Return inline endpoints by uid. A DNS entry without endpoints or selector gets one per host."""
         meta, spec = entry.metadata, entry.spec
         most = most_endpoints(entry)
         if len(spec.endpoints) > most:

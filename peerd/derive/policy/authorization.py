@@ -1,7 +1,7 @@
 """Convert AuthorizationPolicies to rules that ztunnel can enforce (wire-contract §4.7).
 
 ztunnel sees connections, not HTTP requests. An ALLOW rule with HTTP attributes is left out, which is the safe
-side. A DENY rule keeps its other attributes, as in istiod, and so it denies more.
+choice. A DENY rule keeps its other attributes, as in istiod, and so it denies more.
 """
 
 from collections.abc import Iterable
@@ -46,7 +46,7 @@ def convert_policy(
 ) -> tuple[Authorization | None, tuple[Diagnostic, ...]]:
     """Return *policy* as ztunnel gets it, or None if it is not for ztunnel, and its problems.
 
-    Not sent are policies with targets (for waypoints), and actions other than ALLOW and DENY. Without a
+    Policies with targets (for waypoints) or with actions other than ALLOW and DENY are not sent. Without a
     selector, the scope is GLOBAL in *root_namespace*, else NAMESPACE.
     """
     spec = policy.spec
@@ -150,7 +150,7 @@ _NEVER = Match()
 
 
 def _without_doubtful_clauses(rule: Rule) -> Rule:
-    """Return *rule* without clauses that may have lost layer 4 attributes with an unreadable field."""
+    """Return *rule* without clauses whose layer 4 attributes may have been in an unreadable field."""
     return Rule(tuple([clause for clause in rule.clauses if _NEVER not in clause.matches]))
 
 

@@ -131,7 +131,7 @@ def policies_of(
     converted = (f"{namespace}/{CONVERTED_PREFIX}{own.metadata.name}",)
     if not strict:
         return converted if MtlsMode.STRICT in port_modes else ()
-    # If STRICT is inherited, istiod does not exempt a port with mode DISABLE (recorded).
+    # If STRICT is inherited, istiod does not exempt a port with mode DISABLE (seen in recordings).
     exempting = (MtlsMode.PERMISSIVE,) if mode is MtlsMode.UNSET else _EXEMPT
     return converted if port_modes.intersection(exempting) else static
 

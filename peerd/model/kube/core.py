@@ -13,7 +13,7 @@ from peerd.model.kube.meta import (
 
 
 class Namespace(KubeObject, frozen=True):
-    """Its labels bind waypoints, scope and network."""
+    """A Namespace. Its labels set the waypoint, the scope of its services and the network."""
 
 
 class NodeAddress(KubeRecord, frozen=True):
@@ -30,7 +30,7 @@ class NodeStatus(KubeRecord, frozen=True):
 
 
 class Node(KubeObject, frozen=True):
-    """Its labels give the locality; its addresses are used where a gateway is reached by NodePort."""
+    """A Node. Its labels give the locality; its addresses are used if a gateway is reached by NodePort."""
 
     status: NodeStatus = NodeStatus()
 

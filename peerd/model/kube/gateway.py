@@ -88,7 +88,7 @@ class GatewayClassSpec(KubeRecord, frozen=True):
 
 
 class GatewayClass(KubeObject, frozen=True):
-    """Its labels give defaults for `istio.io/waypoint-for`."""
+    """A GatewayClass. Its labels give defaults for `istio.io/waypoint-for`."""
 
     spec: GatewayClassSpec = GatewayClassSpec()
     status: ConditionsStatus = ConditionsStatus()

@@ -167,7 +167,7 @@ class PeerAuthenticationSpec(KubeRecord, frozen=True):
     selector: LabelSelector | None = None
     mtls: MutualTls = MutualTls()
     port_level_mtls: dict[str, MutualTls] = {}  # by port number
-    doubtful: bool = False  # as above; callers without an identity are refused
+    doubtful: bool = False  # a field could not be read, so callers without an identity are refused
 
 
 class PeerAuthentication(KubeObject, frozen=True):
