@@ -18,8 +18,8 @@ class PeerAuthorizer:
     control plane. Each Gateway adds the identity that it names. A link in one direction needs no Gateway
     here.
     *own* returns our present identity, which may change: the mesh can move to another trust domain.
-    An automatic link names what other members say. So it is used only if *answered* returns that its peer has
-    proved it there.
+    The identity in an automatic link comes from other members. So it is accepted only after the peer has
+    proved it on that link, which *answered* reports.
     """
 
     def __init__(
@@ -101,8 +101,8 @@ class PeerAuthorizer:
 class PeerLocations:
     """The segment and the network of each peer that we dial.
 
-    A peer that connects to us names both in its Hello, without proof. The PeerInfo that we receive from a
-    Gateway's address and identity can contradict it.
+    A peer that connects to us names both in its Hello, without proof. That claim is checked against the
+    PeerInfo that we receive when we dial the peer ourselves.
     """
 
     def __init__(self) -> None:

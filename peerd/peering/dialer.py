@@ -29,9 +29,9 @@ _AGEING = frozenset({PeerState.CONNECTING, PeerState.STALE, PeerState.REFUSED})
 class Dialer:
     """Runs the links: `start`, then `configure` for each change of a Gateway, at the end `close`.
 
-    *owner* returns which object of this cluster has an address, so that no peer can send us there. *derived*
-    waits until derivation has processed the changes that the importer emitted. With *automatic*, some peers
-    announce the clusters that they know.
+    *owner* returns the local object that has an address, so that no peer can make us dial our own cluster.
+    *derived* waits until derivation has processed the changes that the importer emitted. With *automatic*,
+    some peers announce the clusters that they know.
     """
 
     def __init__(

@@ -184,7 +184,7 @@ class PeerExports:
 
 
 def _encode(workloads: dict[str, Workload], uids: Iterable[str]) -> list[ResourceChange]:
-    """Encode the present state of *uids*, which is never older than a change committed meanwhile."""
+    """Encode the current state of *uids*, so that a change committed meanwhile is not overwritten."""
     return [ResourceChange(ADDRESS, uid, _encode_workload(workloads.get(uid))) for uid in uids]
 
 

@@ -27,7 +27,7 @@ from peerd.peering.tellers import Tellers
 from peerd.transport.base import Channel, ClientStream, StatusCode, StreamClosed
 from peerd.transport.tasks import first_of, run_in_turns
 
-# Seconds between two attempts to connect: a random part of a bound that doubles up to the longest.
+# Seconds between attempts to connect: exponential backoff with jitter, from the first to the longest.
 RETRY_FIRST = 1.0
 RETRY_LONGEST = 60.0
 _RETURN_SECONDS = 600.0  # between two attempts to return to an address of the Gateway
@@ -102,7 +102,7 @@ class PeerLink:
         # State of the present connection:
         self._address = ""
         self._issuer = ""
-        self._announced: HostPort | None = None  # if the peer announced this address
+        self._announced: HostPort | None = None  # the connected address, if the peer announced it
         self._was_connected = False
         self._accepted = False  # whether its PeerInfo was accepted
         self._first_answer = 0.0  # monotonic
@@ -189,7 +189,7 @@ class PeerLink:
                 try:
                     stream = await self._open(channel)
                 except (StreamClosed, PeerRefusedError) as error:
-                    if failure is None or target.announced is None:  # people know the Gateway's own addresses
+                    if failure is None or target.announced is None:  # prefer errors at Gateway addresses
                         failure, failed_at = error, self._address
                     continue
                 await self._run_connection(channel, stream)
@@ -219,8 +219,7 @@ class PeerLink:
         self._entry.fire(PeerEvent.OPENED)
         self._was_connected = True
         self._log.info("peer_connected", target=self._address)
-        # If several end at once, the reason is that of the first in the list: the data stream has the best
-        # one.
+        # If several tasks end at once, the first one's error is reported. The data stream's is the clearest.
         self._tasks = [
             asyncio.ensure_future(self._import(stream, session, heartbeats)),
             asyncio.ensure_future(self._send_heartbeats(heartbeat_stream, heartbeats, session)),

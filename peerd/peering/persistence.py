@@ -21,10 +21,10 @@ from peerd.transport.tasks import run_in_turns
 log = structlog.get_logger(__name__)
 
 LAG = 5.0  # seconds
-_HEARTBEAT_EVERY = 10.0  # less than the 15 between heartbeats, or all peers seem stale after a restart
+_HEARTBEAT_EVERY = 10.0  # below the 15 s heartbeat interval, or all peers seem stale after a restart
 _WRITE_BATCH = 1_000  # resources, about a millisecond: a first sync of many peers brings a hundred thousand
 
-# Names in the log. Those of resources are `<type>\0<name>`.
+# Names of entries in the log. A resource's entry is named `<type>\0<name>`.
 _HEARTBEAT = "heartbeat"
 _COMPLETE = "complete"
 # This has the form of a resource. Version 0.1.0 drops it for its unknown type, and reads all others.

@@ -307,7 +307,7 @@ class PeerService:
                 session.last_heartbeat = self.clock.time()
                 session.last_alive = self.clock.monotonic()
             elif missed:
-                # Answers would make the peer believe that its data is current.
+                # Without a data stream, do not answer: the peer would believe that its data is current.
                 raise StreamClosed(StatusCode.UNAVAILABLE, "no data stream of this instance is served")
             missed = session is None  # the first heartbeat may arrive before the data stream
             await stream.send(answer)
@@ -358,7 +358,7 @@ class PeerService:
         )
 
     def _close_changed_views(self, cluster: str = "") -> None:
-        """End the streams that may see other exports now: those of *cluster*, or of any."""
+        """End the streams whose visible exports have changed. With *cluster*, check only its streams."""
         for session in self._sessions.values():
             if cluster in {"", session.hello.cluster} and session.view is not self._visible(session.hello):
                 session.end(StreamClosed(StatusCode.UNAVAILABLE, "the exports for this peer have changed"))

@@ -15,7 +15,7 @@ Resolve = Callable[[str], Awaitable[list[str]]]
 
 
 class Target(NamedTuple):
-    """An IP address and a port; `announced` if the peer announced them, not its Gateway."""
+    """An IP address and a port; `announced` is true if they come from the peer, not from its Gateway."""
 
     host: str
     port: int

@@ -13,7 +13,7 @@ class Tellers:
     """The connected peers that we ask which clusters they know: the first ones, and a few others at random.
 
     If only the first ones were asked, all members could ask the same ones. Then no member would learn of a
-    second mesh that joins by another member.
+    second mesh that joins through another member.
     """
 
     def __init__(self, random: Random) -> None:

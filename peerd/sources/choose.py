@@ -1,4 +1,4 @@
-"""The source that `--source` names, except the API server."""
+"""Creates the source that `--source` names, unless that is the API server."""
 
 import re
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -21,7 +21,7 @@ PLUGINS = "peerd.sources"
 
 
 def choose(text: str) -> Source:
-    """Return the source, or several with commas between them as one.
+    """Return the source that *text* names. Several sources, separated by commas, are joined into one.
 
     Raises:
         ConfigError: there is no such source, directory or plug-in.

@@ -46,7 +46,7 @@ def restrict(kind: str, tree: Tree, faults: Iterable[Fault]) -> tuple[Tree, str]
 
 
 def restriction(label: str, effect: str, where: str = "") -> Diagnostic:
-    """Return the problem of a restricted policy. Its faults are reported besides.
+    """Return the problem of a restricted policy. Its faults are reported separately.
 
     For a file (*where*), the policy's last good state is used first (peerd/sources/directory.py).
     """

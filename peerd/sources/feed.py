@@ -62,7 +62,7 @@ class FeedSource:
         if self._manifest.objects and not after.objects:
             self._report(sink, "has no objects any more; if that is right, restart peerd", *problems)
             return
-        if collected.diagnostics and not after.objects:  # an error message: clients must keep their data
+        if collected.diagnostics and not after.objects:  # probably an error message: keep the old objects
             self._report(sink, "has no objects that peerd reads", *problems)
             return
         if changes:

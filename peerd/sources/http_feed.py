@@ -16,11 +16,11 @@ _SECONDS = 60.0
 
 
 class HttpFeedError(Exception):
-    """The endpoint gives no manifests."""
+    """The HTTP endpoint did not return manifests."""
 
 
 async def read_http(url: str) -> AsyncIterator[list[Any]]:
-    """Yield what *url* returns, when it has changed.
+    """Poll *url*, and yield its manifests whenever they have changed.
 
     Raises:
         HttpFeedError: there is no answer in time, or it has another status than 200 and 304, is empty or too

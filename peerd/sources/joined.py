@@ -12,7 +12,7 @@ _Key = tuple[str, ObjectKey]
 
 
 class JoinedSource:
-    """The objects of all *sources*. If two have the same object, that of the earlier source is used."""
+    """The objects of all *sources*. If two have the same object, the earlier source wins."""
 
     def __init__(self, sources: Sequence[Source]) -> None:
         self._sources = sources
@@ -33,7 +33,7 @@ class JoinedSource:
 
 
 class _Joined:
-    """The objects of all sources: for each object its value by the number of the source."""
+    """Keeps each source's version of every object, by the index of the source."""
 
     def __init__(self, sink: Sink, sources: int) -> None:
         self.sink = sink

@@ -86,7 +86,7 @@ class KubernetesSource:
                 return handlers
 
             pods = follow([POD])
-            # Required kinds first: after they are read, a refusal of an optional kind is not temporary.
+            # Read required kinds first. Once that works, a refusal of an optional kind is not temporary.
             for kinds in (required, optional):
                 for handler in follow(kinds):
                     await handler.complete.wait()

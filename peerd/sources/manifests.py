@@ -47,7 +47,7 @@ class Manifest(Record, frozen=True):
     broken: tuple[FileKey, ...] = ()
     unknown: tuple[UnknownKind, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
-    # The creation times that the file does not have. The next parse keeps them.
+    # Creation times given to objects that have none in the file. The next parse reuses them.
     created: dict[FileKey, str] = {}
 
 

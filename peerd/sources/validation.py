@@ -18,7 +18,7 @@ from peerd.model.record import Record
 from peerd.sources.fields import TIME, Field, ObjectType, field_parents, object_type
 
 Path = tuple[str | int, ...]
-"""The path of a field in an object. Free names, such as those of labels, are in brackets."""
+"""The path of a field in an object. User-chosen keys, such as label names, are in brackets."""
 
 
 class FaultKind(Enum):
@@ -182,7 +182,7 @@ class _Checker:
         return result if changed else items
 
     def _check_map(self, tree: dict[Any, Any], field: Field, path: Path) -> dict[str, Any]:
-        """Check a mapping with free names, such as labels."""
+        """Check a mapping with user-chosen keys, such as labels."""
         if all(type(value) is field.python_type and type(key) is str for key, value in tree.items()):
             return tree
         changed: dict[Any, Any] = {}

@@ -29,7 +29,7 @@ class GrpcChannel:
             ("grpc.keepalive_time_ms", 30_000),
             ("grpc.keepalive_timeout_ms", 10_000),
             ("grpc.keepalive_permit_without_calls", 1),
-            ("grpc.use_local_subchannel_pool", 1),  # or all channels to one address share a connection
+            ("grpc.use_local_subchannel_pool", 1),  # else all channels to one address share a connection
         ]
         if server_name:
             arguments.append(("grpc.ssl_target_name_override", server_name))
@@ -40,7 +40,7 @@ class GrpcChannel:
         )
         self._target = target
         self._problem = "cannot be reached"
-        if roots is not None:  # gRPC does not report which of the two problems occurred
+        if roots is not None:  # gRPC reports an untrusted certificate like a failed connection
             self._problem += ", or its certificate is not trusted here"
 
     async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> "GrpcClientStream":

@@ -76,7 +76,7 @@ class Http2Server:
         """
         mutual = self._options.mutual_tls
         context = None if self._tls is None else server_context(self._tls, self._log_refusal, mutual=mutual)
-        # For ztunnels, both addresses of all interfaces mean IPv4 and IPv6, as in istiod.
+        # For ztunnels, `0.0.0.0` and `::` each listen on both IPv4 and IPv6, as in istiod.
         host = "" if not mutual and self._host in {"::", "0.0.0.0"} else self._host  # noqa: S104
         self._server = await asyncio.get_running_loop().create_server(
             lambda: self._protocol(context), host, self._port, backlog=socket.SOMAXCONN

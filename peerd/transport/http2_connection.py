@@ -17,7 +17,7 @@ from peerd.transport.http2_frames import DATA, HEAD, MAX_NUMBER, Code, Http2Erro
 from peerd.transport.http2_stream import Http2Stream
 from peerd.transport.tasks import Turns
 
-_TURN_US = 1000  # estimated work within a second, after which a connection lets others go first
+_TURN_US = 1000  # after this much estimated work (µs) within a second, a connection lets others go first
 _HEAD_BYTES = HEAD.size
 _REQUIRED = (":method", ":scheme", ":path")
 
@@ -33,7 +33,7 @@ class Http2Options:
     max_headers: int = 64 << 10
     max_streams: int = 100
     keepalive: float = 30.0
-    """After so much silence a PING is sent. Its answer may take `keepalive_timeout`."""
+    """A PING is sent after this many seconds of silence. Its answer may take `keepalive_timeout`."""
     keepalive_timeout: float = 20.0
     handshake_timeout: float = 10.0
     max_age: float = 0.0
@@ -81,7 +81,7 @@ class Http2Connection(asyncio.Protocol):
         # Receiving.
         self._preface = b"" if self.is_client else frames.PREFACE  # the part that has not arrived yet
         self._unread = b""
-        self._work = 0  # microseconds since its last turn; -1 while it waits for the next
+        self._work = 0  # estimated microseconds of work in this turn; -1 while waiting for the next turn
         self._turn_began = time.monotonic()
         self._receive_window = options.connection_window
         self._consumed = 0  # bytes that the next WINDOW_UPDATE returns

@@ -122,7 +122,7 @@ def header_frames(stream_id: int, headers: Mapping[str, str], *, end: bool) -> I
 
 
 def read_headers(decoder: Decoder, block: bytes, pseudo: tuple[str, ...]) -> dict[str, str]:
-    """Return headers by name; of a repeated one the last. *pseudo* are the allowed names with a colon.
+    """Return headers by name. If a name repeats, the last value wins. *pseudo*: allowed pseudo-headers.
 
     Raises Http2Error if the block cannot be decoded, and StreamError if a header is malformed (§8.2, §8.3).
     """

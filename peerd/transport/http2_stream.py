@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _PREFIX = Struct(">BI")  # of a message: whether it is compressed, and its length
 _PIECE = frames.MAX_PAYLOAD - frames.HEAD.size  # so that a frame fills one TLS record
-_PIECES_AT_ONCE = 16  # then other tasks run
+_PIECES_AT_ONCE = 16  # other tasks run after this many pieces
 _RESPONSE = {":status": "200", "content-type": "application/grpc"}
 _UNQUOTED_CHARACTERS = "".join(chr(c) for c in range(0x20, 0x7F) if c != ord("%"))
 _STATUS_OF_TEXT = {str(code.value): code for code in StatusCode}
@@ -159,7 +159,7 @@ class Http2Stream:
         self._headers_received = True
 
     def data(self, data: bytes, size: int) -> None:
-        """Add received bytes. With padding they had *size* bytes."""
+        """Add received bytes. *size* is their length including padding."""
         self._held += size
         self._received += len(data)
         if self._far_end_done or not self._headers_received:
@@ -271,7 +271,7 @@ class Http2Stream:
     def _refuse(self, code: StatusCode, message: str) -> NoReturn:
         if not self._connection.is_client:
             self.finish(code, message)
-        reason = self._status or StreamClosed(code, message)  # the text of an HTTP error is no message
+        reason = self._status or StreamClosed(code, message)  # an HTTP error's body is not a gRPC message
         self._reset(Code.CANCEL, reason)
         raise reason
 

@@ -25,7 +25,7 @@ from peerd.transport.base import PeerCertificate
 
 NO_TRUSTED_ROOT = frozenset({2, 18, 19, 20, 21})
 """OpenSSL's codes for a chain that does not end at a trusted root."""
-_MAX_NAMES = 5  # roots in one message
+_MAX_NAMES = 5  # the most roots that an error message names
 _Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 
 
@@ -153,7 +153,7 @@ def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMat
     names = extension(leaf, x509.SubjectAlternativeName)
     uris = () if names is None else tuple(names.get_values_for_type(x509.UniformResourceIdentifier))
     if len(uris) > 1:
-        # An X.509 SVID has exactly one. With several, a check of one would miss the others.
+        # An X.509 SVID has exactly one URI. With several, a check of one URI would miss the others.
         raise TlsError(f"the far end's certificate names several identities: {', '.join(uris)}")
     if material.roots_by_trust_domain:
         for uri in uris:
@@ -247,7 +247,7 @@ def _roots_der(pem: bytes) -> list[bytes]:
 def _as_file(content: bytes) -> Iterator[str]:
     """Yield a path where OpenSSL can read *content*: Python's ssl loads certificates only from files.
 
-    On Linux it is memory without a name in any directory; elsewhere a file that only we can read.
+    On Linux this is an anonymous file in memory; elsewhere it is a file that only we can read.
     """
     if hasattr(os, "memfd_create"):
         descriptor = os.memfd_create("peerd-tls")

@@ -8,14 +8,14 @@ from typing import Any, cast
 from peerd.limits import PEER_UNREAD_BYTES, hit
 
 _SLICE = 4 << 10
-"""Received bytes that OpenSSL gets at once: its buffer keeps the size of the largest piece for ever."""
+"""How many received bytes OpenSSL gets at once. Keep it small, because OpenSSL's buffer never shrinks."""
 _RECORD = 16 << 10
 """Bytes of the longest TLS record. Records are written and read whole."""
 _CLOSE_SECONDS = 30.0
 
 
 class TlsConnection(asyncio.Protocol, asyncio.Transport):
-    """The protocol of a TCP connection, and the transport of *protocol*, which gets it after the handshake.
+    """Acts as the protocol of a TCP connection and, after the handshake, as the transport of *protocol*.
 
     asyncio's own class needs more processor time for each message, and uvloop's keeps up to 256 KiB.
     """

@@ -55,7 +55,7 @@ class Admission:
         self._resident = resident
         self._draining = False
         self._streams = 0
-        self._next_turn = 0.0  # of a token bucket that holds one second's worth of streams
+        self._next_turn = 0.0  # time of the last slot given out; a burst may use one second's slots
 
     def drain(self) -> None:
         """Refuse all new streams from now on."""

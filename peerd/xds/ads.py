@@ -114,7 +114,7 @@ class AdsService:
         self._refusal = refusal
         self._debug = debug
         self._admission = Admission(limits, clock, ready=ready, resident=resident)
-        # Callers that may have none of the types get an error. They use no stream slots of other callers.
+        # Callers without a right to any type get an error. Their streams count against a separate limit.
         few = replace(limits, streams=min(limits.streams, UNENTITLED_STREAMS.value))
         self._unentitled = Admission(few, clock, ready=ready, resident=resident, counts_as=UNENTITLED_STREAMS)
         self._streams: dict[AdsStream, None] = {}
@@ -191,7 +191,7 @@ class AdsService:
     async def state_of_the_world(self, stream: Stream, authenticate: Authenticate) -> None:
         """Handle istioctl's debug requests."""
         caller = await authenticate(stream)
-        self.check_type(caller, DEBUG_SYNCZ)  # all debug types have the same right, so refuse at once
+        self.check_type(caller, DEBUG_SYNCZ)  # all debug types need the same right, so refuse at once
         await self._debug.serve(stream, lambda type_url: self.check_type(caller, type_url))
 
     def check_type(self, caller: Caller, type_url: str) -> None:
@@ -266,7 +266,7 @@ class AdsStream(DeltaStream):
             self._old_ztunnel = rejects_passthrough(request.node.text("ISTIO_VERSION"))
 
     def check(self) -> None:
-        """Also end the stream if its caller has lost the right to a type, as a removed machine has."""
+        """Also end the stream if its caller, such as a removed machine, has lost the right to a type."""
         super().check()
         try:
             for type_url in self.connection.asked:

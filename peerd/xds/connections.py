@@ -103,7 +103,7 @@ class Connection:
         self.remote = remote
         self.connected_at = connected_at
         self.node = Node()
-        self.asked: tuple[str, ...] = ()  # types that it asked for and may have
+        self.asked: tuple[str, ...] = ()  # types that the client requested and is allowed to get
         self.views = views
 
     @property

@@ -74,7 +74,7 @@ class DeltaStream:
         return False
 
     def next_response(self) -> Outgoing | None:
-        """Return the next response, or None; then `wake` is called again when the machine asks for it."""
+        """Return the next response. If there is none, return None and schedule `wake` for `wake_at`."""
         now = self._clock.monotonic()
         outgoing = self.machine.next(now)
         if outgoing is None and self.machine.wake_at is not None:
@@ -164,7 +164,7 @@ class DeltaStream:
                 if self.machine.comparing:
                     async with self._large_requests:
                         await self._compare()
-            del message  # it may have megabytes, and only ACKs may follow
+            del message  # free it now: it may be megabytes, and the next message may come much later
             self.wake()
 
     async def _compare(self) -> None:
@@ -172,7 +172,7 @@ class DeltaStream:
             await asyncio.sleep(0)
 
     def _acknowledge(self, message: bytes) -> bool:
-        """Handle a plain ACK, which most requests are. Return False for any other request."""
+        """Handle a plain ACK, the most common request. Return False for any other request."""
         ack = parse_ack(message)
         if ack is None or not self.machine.acknowledge(*ack, self._clock.monotonic()):
             return False

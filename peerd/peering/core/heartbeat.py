@@ -32,8 +32,8 @@ class HeartbeatClient:
         """Return the heartbeat to send now, if one is due."""
         if now < self._next:
             return None
-        # A late heartbeat does not delay the next. Otherwise each delay of the process would let more links
-        # send at once, until the heartbeats of thousands delay all other work.
+        # A late heartbeat does not delay the next. Otherwise each pause of the process would put more links
+        # on the same schedule, until thousands of heartbeats at once delay all other work.
         self._next = now + self._rules.interval - (now - self._next) % self._rules.interval
         self._sequence += 1
         self._sent_at[self._sequence] = now

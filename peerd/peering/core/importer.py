@@ -39,14 +39,14 @@ from peerd.peering.core.subscription import Put
 from peerd.peering.core.validation import LocalCluster, check_info, check_resource, describe, same_cluster
 
 IMPORT_BATCH = 32
-"""Resources that are checked at once, in less than a millisecond, and that may wait for derivation.
+"""How many resources are checked at once (in under a millisecond), and how many may wait for derivation.
 
 A peer with thousands of changes gets only this many into one batch of derivation. So the single change of
 another peer waits for milliseconds, not seconds (`make bench NAME=hostile`).
 """
 
 WITHDRAWAL_BATCH = IMPORT_BATCH // 2
-"""Resources that are withdrawn at once. To derive a removal takes twice as long as to check a resource."""
+"""Resources that are withdrawn at once. Deriving a removal takes twice as long as checking a resource."""
 
 
 @dataclass(slots=True)
@@ -61,7 +61,7 @@ class _Peer:
     connections: int = 0
     synced: bool = False  # since the start of this process
     complete: bool = False  # a full sync ended, and its imports were not withdrawn since
-    given_up: bool = False  # it never answered, and its time is over (`unsynced`)
+    given_up: bool = False  # it expired without ever answering (see `unsynced`)
     unlinking: bool = False  # its Gateway is being deleted
     withdrawing: bool = False  # expired; treated as stale until the last batch is withdrawn
 

@@ -12,7 +12,7 @@ from peerd.model.federation import Member, RemotePeer
 from peerd.model.record import Record
 
 FIRST_ANSWER = 60.0
-"""Seconds that a new link has to connect if no peer announces its cluster any more."""
+"""A new link must connect within this many seconds if no peer announces its cluster any more."""
 
 SHORT_BREAK = 60.0
 """Seconds for which a silent cluster stays the owner of its CA."""
@@ -91,8 +91,7 @@ def choose_links(
     written = {link.cluster for link in links if not link.remote.automatic}
     working = {link.cluster for link in links if not link.remote.automatic and link.member is not None}
     excluded = {own, *(link.cluster for link in links if not link.takes_part)}
-    # In a complete mesh all peers announce clusters that we are connected to already: thousands of
-    # repetitions.
+    # Skip clusters that we are connected to: in a complete mesh, peers repeat them thousands of times.
     connected = {link.cluster for link in links if link.member is not None}
     reported = [member for member in announced.reported if member.cluster not in connected]
     announced = Announced(announced.introduced, reported)
@@ -127,8 +126,8 @@ def choose_links(
 def _owners(links: Iterable[Link], announced: Announced) -> dict[str, str]:
     """Return the owner of each CA: the first cluster that proves it has a certificate from that CA.
 
-    Otherwise a member could announce clusters that do not exist, and answer in their names. A cluster that
-    proved it a moment ago keeps it, or each short break of a connection would give its CA to another cluster.
+    Otherwise a member could announce clusters that do not exist, and answer in their names. A cluster keeps
+    its CA during a short disconnection, so that no other cluster can take the CA meanwhile.
     """
     owners: dict[str, str] = {}
     introduced: dict[str, list[Member]] = defaultdict(list)
@@ -148,7 +147,7 @@ def _owners(links: Iterable[Link], announced: Announced) -> dict[str, str]:
 
 
 def _is_renamed(link: Link, member: Member) -> bool:
-    """Return whether the cluster of a silent link now has the id of *member*, which has the same address."""
+    """Return whether a silent link's cluster was renamed: *member* has the same address but another id."""
     places = {each.value for each in member.addresses if each.control_port in {0, link.remote.port}}
     return member.cluster != link.cluster and not places.isdisjoint(link.remote.addresses)
 
@@ -206,7 +205,7 @@ def _most_reported(records: Sequence[Member]) -> Member:
 
 
 def _leads_to(remote: RemotePeer, member: Member) -> bool:
-    """Return whether a link has the same data of its cluster as *member*."""
+    """Return whether a link and *member* describe the cluster in the same way."""
     places = {address.value for address in member.addresses}
     return (
         set(remote.addresses) == places
@@ -217,7 +216,7 @@ def _leads_to(remote: RemotePeer, member: Member) -> bool:
 
 
 def _as_member(link: Link) -> Member:
-    """Return the data of the peer that the link itself has."""
+    """Return a Member made from the link's own data about its peer."""
     remote = link.remote
     return Member(
         link.cluster,

@@ -10,10 +10,10 @@ from peerd.model.resource import DecodeError
 from peerd.peering.core.resources import decode_member, member_payload
 
 CAPABILITY = "linking"
-"""`PeerInfo.capabilities` of a cluster that links automatically. Only these are members."""
+"""A cluster lists this in `PeerInfo.capabilities` if it links automatically. Only then is it a member."""
 
 VIEW_CAPABILITY = "view"
-"""The same for a cluster that shows its state to operators of other clusters."""
+"""A cluster lists this capability if it shows its state to operators of other clusters."""
 
 _SHA256 = re.compile(r"[0-9a-f]{64}")
 _HOST = re.compile(r"[A-Za-z0-9.:-]{1,253}")

@@ -392,7 +392,7 @@ def _unchanged(value: Any) -> Any:
 
 
 def _offered(healthy: int, percent: int) -> int:
-    """Return this per cent of *healthy*, but at least 1 unless the result is 0."""
+    """Return *percent* per cent of *healthy*, rounded. The result is at least 1 unless *percent* is 0."""
     return max(1, (healthy * percent + 50) // 100) if percent else 0
 
 

@@ -13,7 +13,7 @@ from peerd.xds.core.messages import MalformedMessageError, Node, delta_response_
 
 # Requested after PeerInfo, which says who the peer is.
 _REST = (FEDERATED_SERVICE, SEGMENT, ADDRESS)
-_OPTIONAL = {SEGMENT, ADDRESS}  # early servers do not know them
+_OPTIONAL = {SEGMENT, ADDRESS}  # older servers do not know these types
 
 
 class ResumeState(Record, frozen=True):
@@ -84,7 +84,7 @@ class PeerSession:
             rest = {type_url: self._subscription(type_url) for type_url in _REST}
             self._types |= rest
             later = {type_url: self._resume.versions.get(type_url, {}) for type_url in (MEMBER, VIEW)}
-            self._resume = ResumeState(self._resume.lineage, later)  # free the memory of the others
+            self._resume = ResumeState(self._resume.lineage, later)  # free the versions of other types
             opening = tuple(subscription.open() for subscription in rest.values())
             settled = msgspec.structs.replace(settled, requests=(*settled.requests, *opening))
         self._count(settled.requests)
@@ -113,9 +113,9 @@ class PeerState(StrEnum):
     LIVE = "live"
     """Connected and in sync."""
     STALE = "stale"
-    """Not connected, and no heartbeat for 45 s: imports weigh a tenth beside fresh ones (D21)."""
+    """Not connected, and no heartbeat for 45 s: imports get a tenth of the weight of fresh ones (D21)."""
     EXPIRED = "expired"
-    """Not connected until the imports expired and were withdrawn."""
+    """Disconnected for so long that the imports expired and were withdrawn."""
     REFUSED = "refused"
     """One side refuses the other, and the last error says why. The link still retries."""
     SELF = "self"
@@ -169,7 +169,7 @@ TRANSITIONS: dict[tuple[PeerState, PeerEvent], PeerState] = {
     (_S.REFUSED, _E.OPENED): _S.SYNCING,
     (_S.REFUSED, _E.LOST): _S.REFUSED,
     (_S.REFUSED, _E.REFUSED): _S.REFUSED,
-    # People must see the refusal. The withdrawn imports show in the counts.
+    # Stay REFUSED, so that people see the refusal. The counts show that the imports were withdrawn.
     (_S.REFUSED, _E.EXPIRED): _S.REFUSED,
     (_S.REFUSED, _E.CHANGED): _S.CONNECTING,
     (_S.SELF, _E.CHANGED): _S.CONNECTING,

@@ -1,8 +1,8 @@
 """Delays small changes of capacity, so that exports stay steady while Pods come and go (decision D20).
 
-These changes go out at once, compared with the last announcement: a new or removed service, any field other
-than capacity, capacity from 0 or to 0, and a loss of a quarter or more. Every other change of capacity waits
-until it is 5 s old without another change, but at most 30 s after the first change that waits.
+These differences from the last announcement go out at once: a new or removed service, any field other
+than capacity, capacity from 0 or to 0, and a loss of a quarter or more. Any other change waits until the
+capacity has been stable for 5 s, but at most 30 s after the first delayed change.
 """
 
 import heapq
@@ -16,7 +16,7 @@ ExportChange = tuple[str, FederatedService | None]
 
 
 class SteadyRules(Record, frozen=True):
-    """Seconds without a change, seconds at most, and the loss of capacity that is announced at once."""
+    """A change waits for `quiet` stable seconds, at most `longest`. A drop by `loss` or more never waits."""
 
     quiet: float = 5.0
     longest: float = 30.0

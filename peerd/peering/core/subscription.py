@@ -139,7 +139,7 @@ class PeerSubscription:
         answer = delta_ack(self.type_url, delivery.nonce)
         if refused:
             answer = delta_request(self.type_url, nonce=delivery.nonce, error=reasons(refused.items()))
-        # Only the first answer can be that of an older server.
+        # Only the first answer can show that the server is too old to know this type.
         optional, self._optional = self._optional, False
         if delivery.sync is None:
             if optional and not (delivery.puts or delivery.removed):
@@ -169,7 +169,7 @@ class PeerSubscription:
                 )
             return Settled((answer, self._request_all()))
         self.phase = Phase.SYNCED
-        # Only a sync needs these, and none follows on this stream.
+        # Free these: only a sync needs them, and this stream will not sync again.
         self.versions = {}
         self._confirmed = set()
         self._refused = {}

@@ -150,7 +150,7 @@ def check_resource(  # noqa: PLR0911 (a return for each type)
     *,
     known: ImportedResource | None = None,
 ) -> CheckedResource:
-    """Decode and check a resource of the peer *info*. PeerInfo itself has `check_info`.
+    """Decode and check a resource of the peer *info*. For PeerInfo itself, use `check_info`.
 
     *known* is the resource that it replaces, if that resource was accepted from the same peer.
     """
@@ -193,7 +193,7 @@ def _check_service(
             return CheckedResource(service, _number_error(service), summary)
     service = decode_federated_service(payload)
     if summary and has_summary(rest):
-        summary = 0  # other parts of the payload describe it, too
+        summary = 0  # the summary has a second part, which the digest does not cover
     return CheckedResource(service, service_error(name, service, info, local), summary)
 
 

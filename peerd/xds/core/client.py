@@ -24,7 +24,7 @@ class _Subscription:
 
     versions: dict[str, str] = field(default_factory=dict)
     answered: bool = False  # a response of this type was accepted or rejected on this stream
-    accepted: bool = False  # one was accepted without rejections: the type is ready for ztunnel then
+    accepted: bool = False  # a response was fully accepted; ztunnel then counts the type as ready
 
 
 class DeltaClient:

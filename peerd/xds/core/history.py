@@ -209,8 +209,8 @@ class VersionIndex:
         lacking: list[str] = []
         unheld = compress(self._names, held.translate(_INVERT))
         while names := tuple(islice(unheld, _SLICE)):
-            # Leave out names of which the client has another version, and names that it has and that were
-            # published only after its entry was compared.
+            # Leave out names that the client has: either in another version, or published only after the
+            # client's entry was compared.
             lacking += [n for n in names if n is not None and n not in differing and n not in removals]
             yield
         whole = len(self._places) > _SLICE and held.find(1) < 0

@@ -234,5 +234,5 @@ def _node(node: discovery.Node) -> Node:
         )
     try:
         return Node(node.id, node.cluster, MessageToDict(node.metadata))
-    except ValueError as error:  # numbers that JSON does not have
+    except ValueError as error:  # NaN or infinity, which JSON does not allow
         raise MalformedMessageError(f"the node's metadata cannot be read: {error}") from None

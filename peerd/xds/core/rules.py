@@ -40,7 +40,7 @@ class Withheld(Protocol):
         """Return how this cluster itself defines the resource, or None. A new definition is sent at once."""
 
     def lingers(self, type_url: str, name: str, /) -> bool:
-        """Return whether the removal of a resource that was just removed is withheld from all clients."""
+        """Return whether all clients should keep, for now, a resource that was just removed."""
 
 
 View = Callable[[Resource], Resource]
@@ -79,7 +79,7 @@ class TypeRules(Record, frozen=True, gc=True):
     removals_after: str = ""
     """Send removals separately, after the client has ACKed the changes of this type that caused them (D8)."""
     patience: float = 1.0
-    """How many seconds to wait for one of these two types if the client has not requested it."""
+    """Seconds to wait for the type in `puts_after` or `removals_after` if the client has not requested it."""
     own_groups: Callable[[Node], tuple[str, ...]] | None = None
     """Groups that a client with an on-demand subscription follows without naming them (decision D12)."""
     own_only: bool = False

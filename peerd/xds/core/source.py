@@ -72,7 +72,7 @@ class TypeSource(Protocol):
         """Return the changes after *since*; empty if there are none. Raises BehindHorizonError."""
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return a response with removals in (since, until] not changed later. Raises BehindHorizonError."""
+        """Return a response that removes the names from `gone`. Raises BehindHorizonError."""
 
     def answer(
         self,
@@ -92,7 +92,7 @@ class TypeSource(Protocol):
         """Return the names that changed after *since*. Raises BehindHorizonError."""
 
     def gone(self, since: int, until: int) -> tuple[str, ...]:
-        """Return the names in `removals`. Raises BehindHorizonError."""
+        """Return the names removed in (since, until] and not changed later. Raises BehindHorizonError."""
 
     @property
     def indexed(self) -> bool:

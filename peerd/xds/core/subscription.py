@@ -148,7 +148,7 @@ class Subscription:
         self.rejections: dict[str, Rejection] = {}
         self._accepted = 0
         # For the first answer.
-        self.versions: Sequence[bytes] = ()  # the client's, to be compared
+        self.versions: Sequence[bytes] = ()  # the client's versions, not yet compared
         self.puts: tuple[str, ...] = ()
         self.removals: tuple[str, ...] = ()
         self.lacking: frozenset[str] = frozenset()  # names in `puts` that the client lacks entirely
@@ -293,7 +293,7 @@ class Subscription:
         return True
 
     def _forget_rejections(self) -> None:
-        """Delete rejections of resources that have changed since, after an ACK."""
+        """After an ACK, forget the rejection of each resource that has changed since it was rejected."""
         for name, rejection in list(self.rejections.items()):
             resource = self.get(name)
             if (resource.version if resource else "") != rejection.version or not name:

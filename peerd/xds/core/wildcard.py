@@ -6,7 +6,7 @@ from peerd.model.resource import Frame
 from peerd.xds.core.subscription import Subscription
 
 _REDEFINED = object()
-"""Marks a name of which only the removal is withheld: the client has its newest definition."""
+"""Marks a name whose newest definition the client has. Only a removal of this name is withheld."""
 
 
 def withhold(subscription: Subscription, names: Iterable[str]) -> frozenset[str]:
@@ -15,7 +15,7 @@ def withhold(subscription: Subscription, names: Iterable[str]) -> frozenset[str]
     if not rule.active():
         return frozenset()
     kept = tuple(name for name in names if rule(subscription.type_url, name))
-    for name in kept:  # in this order, because they are released in it
+    for name in kept:  # keep the order: they are released in the same order
         subscription.withheld[name] = rule.definition(subscription.type_url, name)
     return frozenset(kept)
 
