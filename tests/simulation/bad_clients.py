@@ -1,6 +1,6 @@
 """Clients that break the protocol, each in its own way, and the answers that they must get.
 
-The other guarantees are still checked: nobody else may notice these clients.
+The other guarantees are still checked: these clients must not affect any other client.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ from tests.simulation.network import SimChannel
 from tests.simulation.replica import PEER_PORT, XDS_PORT
 
 _SILENT_SECONDS = 45.0
-_LOOKS_SECONDS = 20.0  # open streams are checked this often, with some reserve
+_LOOKS_SECONDS = 20.0  # the server checks open streams within this time, including a margin
 
 _GARBAGE = b"\xff\xff\xff\xff"
 _NODE = Node("ztunnel~10.0.0.9~stranger.istio-system~x")
@@ -31,7 +31,7 @@ _HELLO = Hello("stranger", "stranger-1", "", "none").metadata()
 
 @dataclass(frozen=True)
 class BadClient:
-    """What the client does on a stream, and the status that must end it in time; None: it stays open."""
+    """A client's behaviour, and the status that must end its stream in time (None: it must stay open)."""
 
     name: str
     port: int
@@ -95,14 +95,14 @@ async def _begins_again(stream):
         for second in ways:
             stream.burst([ask(first), ask(second)])
             await _settled(stream, FEDERATED_SERVICE)
-            if first is ways[-1]:  # the server asks for its versions, and it starts again instead
+            if first is ways[-1]:  # the server asks for the versions, but the client subscribes again
                 for each in (first, second):
                     await stream.send(ask(each))
                     await _settled(stream, FEDERATED_SERVICE)
 
 
 _ANSWERS_NOTHING = _sends(delta_request(AUTHORIZATION, node=_NODE), delta_request(ADDRESS))
-_TORN_MAP = numbered_field(5, b"\x0a\x09x")  # an entry of the versions that ends too early
+_TORN_MAP = numbered_field(5, b"\x0a\x09x")  # a truncated entry in the map of versions
 _TYPES = [
     delta_request(f"type.googleapis.com/{n}", node=_NODE) for n in range(int(TYPES_PER_STREAM.value) + 1)
 ]
@@ -161,7 +161,7 @@ async def visit(client, replica, random, host):
     """Run a bad client on *host* against *replica*. Return whether the result could be judged.
 
     Raises:
-        Violation: it did not get the status that it must get.
+        Violation: the stream did not end with the expected status.
     """
     began = replica.loop.time()
     host.certificate = PeerCertificate((client.identity,), f"{random.getrandbits(64):x}", EPOCH + 1e9)

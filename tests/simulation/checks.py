@@ -4,14 +4,14 @@ from tests.simulation.history import Violation
 
 
 class Checks:
-    """Compares one run with what users did (truth.py), since the last quiet moment."""
+    """Compares a run with the users' actions (truth.py) since all clients were last up to date."""
 
     def __init__(self, history, truth, replicas):
         self.history = history
         self.truth = truth
         self.replicas = replicas
         self.quiet_at = 0.0
-        self.armed = False  # from the first quiet moment on
+        self.armed = False  # becomes true when all clients are up to date for the first time
 
     def check(self, guarantee, holds, problem):
         """Count a check. Raise a Violation if the guarantee does not hold."""
@@ -20,7 +20,7 @@ class Checks:
             raise Violation(guarantee, problem)
 
     def undisturbed(self, client, since):
-        """Return whether a client was connected to a running peerd all the time since then."""
+        """Return whether a client was connected to a running peerd without interruption from *since* on."""
         replica = self.replicas.get(client.at)
         return (
             replica is not None

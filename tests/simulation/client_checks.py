@@ -74,12 +74,12 @@ class ClientChecks(Checks):
         return any(replica.lagged_at > self.quiet_at for replica in self._replicas_of(client))
 
     def _began_poor(self, client):
-        """Whether the client connected after its peerd had lost its state, so that nothing could be kept."""
+        """Whether the client started after its peerd had lost its state, so the old state is unavailable."""
         replicas = self._replicas_of(client)
         return any(client.born > at > self.quiet_at for replica in replicas for at in replica.forgot)
 
     def _given_up(self, client, key):
-        """Whether peerd has stopped waiting for a peer that it has not heard since the disk was lost."""
+        """Whether peerd has stopped waiting for a peer that has not answered since the disk was lost."""
         if key[0] not in {"global", "endpoints", "flat"}:
             return False
         cluster, given_up = client.cluster, False
@@ -128,7 +128,7 @@ class ClientChecks(Checks):
         self._expected.append((now, cluster, pod, present))
 
     def look(self, now, clients):
-        """Check what ztunnels must know by now."""
+        """Check that ztunnels have received every Pod change that is due."""
         due = [each for each in self._expected if now - each[0] > _LOCAL_BOUND]
         if not due:
             return

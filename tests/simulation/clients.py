@@ -1,6 +1,6 @@
 """The clients of a simulated peerd: ztunnels and east-west gateways.
 
-Each is a process of its own, so it continues when its peerd pauses or ends. It resumes with what it has.
+Each client is its own process, so it survives a pause or exit of its peerd. It resumes with its resources.
 """
 
 import asyncio
@@ -35,9 +35,9 @@ class Client:
         self.world = world
         self.process = Process(name)
         self.at = ""  # the host of its replica
-        self.born = 0.0  # virtual seconds, as all times
+        self.born = 0.0  # in virtual seconds, like all times here
         self.opened_at = -1.0  # when its last stream was opened
-        self.connected_since = -1.0  # -1 without a stream that was answered
+        self.connected_since = -1.0  # -1 until the present stream has been answered
 
     async def run(self):
         now = asyncio.get_running_loop().time
@@ -64,7 +64,7 @@ class Client:
 
 
 class SimZtunnel(Client):
-    """Follows workloads and policies. With names *on_demand*, it asks only for these and what they need."""
+    """Follows workloads and policies, or only the names in *on_demand* and their dependencies."""
 
     longest_pause = 15.0  # wire-contract §1.4
 
@@ -88,10 +88,10 @@ class SimZtunnel(Client):
         return dict(self._machine.versions(type_url))
 
     def expected(self, type_url, served, replica):
-        """Return the part of what *replica* serves that it must have.
+        """Return the resources of *replica* that this ztunnel must have.
 
-        On demand, that is what it asked for with the workloads of that, the Pods of its own node, and what it
-        already has (decision D12).
+        An on-demand ztunnel must have the requested names, their workloads, the Pods of its own node, and the
+        resources that it already has (decision D12).
         """
         if not self.on_demand or type_url != ADDRESS:
             return served
@@ -107,7 +107,7 @@ class SimZtunnel(Client):
     def first_requests(self):
         self.asked.clear()
         requests = [*self._machine.start()]
-        # Its versions say what it already has.
+        # The first requests already list the versions of the names that it has.
         missing = [name for name in self.on_demand if name not in self.addresses]
         return [*requests, delta_request(ADDRESS, subscribe=missing)] if missing else requests
 
@@ -150,7 +150,7 @@ class SimGateway(Client):
         return SimGateway(self.name, self.cluster, self.connect, self.world)
 
     def expected(self, type_url, served):
-        """Return the part of what is *served* that this gateway must have."""
+        """Return the resources in *served* that this gateway must have."""
         if type_url == LISTENER:
             group = gateway_group(f"istio-system/{EASTWEST}", ANY_IPV4)
             return {name: version for name, version in served.items() if name.startswith(f"{group}/")}

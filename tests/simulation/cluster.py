@@ -17,12 +17,12 @@ class SimCluster:
 
     Args:
         name: the cluster id.
-        address: its gateway's, which others dial; all replicas are behind it.
-        network: its name.
+        address: the address of its gateway, which peers dial; all replicas are behind it.
+        network: the name of its network.
         fabric: the network of all clusters.
         root: where state directories are.
-        ca: a CA directory (the network replaces TLS, so one does for all).
-        seed: of all randomness.
+        ca: a CA directory (all clusters can share one, because the simulation has no TLS).
+        seed: the seed for all random choices.
         replicas: how many peerds there are.
         prepare: called with each new Peerd before it starts, to watch it.
     """
@@ -35,7 +35,7 @@ class SimCluster:
         self.changes = 0  # how often its objects changed
         self.placed_at = 0.0  # when its network or segment last changed; peers then open their streams again
         self.gateway = False  # whether its peerds configure an east-west gateway
-        self.linking = "manual"  # the setting of its peerds
+        self.linking = "manual"  # the `linking` setting of its peerds
         self.older = False  # whether it runs the first version, which knows fewer types
         self.identity = IDENTITY
         self._seed = seed

@@ -7,7 +7,7 @@ from peerd.xds.core import subscription
 
 TABLES = {"peer": session, "subscription": subscription}
 
-# Both services finish comparing before they read on (DeltaStream._read). The machine itself is tested in
+# Both services finish comparing before they read again (DeltaStream._read). The machine itself is tested in
 # test_server.py::test_a_client_can_subscribe_again_while_its_versions_are_compared.
 UNREACHABLE = {("subscription", "comparing", event) for event in ("plain", "versions", "equal", "wanted")}
 # Fewer than one seed in thirty reaches these. Only a run of many seeds must have them.

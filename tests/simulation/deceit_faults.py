@@ -13,7 +13,7 @@ from tests.simulation.network import Host
 
 @fault(1)
 async def impostor(chaos, random):
-    """Let a control plane show another identity for a while. Nobody may trust it."""
+    """Let a control plane show another identity for a while. No peer may trust it."""
     cluster = chaos.cluster(random)
     if cluster.identity != IDENTITY:
         raise NotNow

@@ -1,8 +1,8 @@
 """The disk of a replica: it can be full, fail or be slow, and it forgets unflushed data in a power loss.
 
-The files are real, so a process that is killed leaves what it wrote. This module remembers what was not
-flushed. A power loss removes that, except for a random part that had reached the disk. As on Linux, data is
-lost if its flush fails, and a later flush does not save it.
+The files are real, so the writes of a killed process remain. This module tracks unflushed data. A power loss
+removes that data, except for a random part that had reached the disk. As on Linux, data is lost if its flush
+fails, and a later flush does not save it.
 """
 
 import errno
@@ -12,7 +12,7 @@ from pathlib import Path
 
 from peerd.state.journal import Disk
 
-WRITTEN_BACK = 35.0  # seconds after which the kernel writes by itself
+WRITTEN_BACK = 35.0  # seconds after which the kernel flushes data by itself
 _SOON = 10.0  # seconds within which a failed write is repeated
 
 
@@ -30,9 +30,9 @@ class _File:
 
 
 class SimDisk(Disk):
-    """*now* returns virtual seconds, *spend* is told how many of them an operation took.
+    """*now* returns the virtual time. *spend* is called with the duration of an operation, in seconds.
 
-    *random* decides what fails, and what is lost.
+    *random* decides which operations fail and which data is lost.
     """
 
     def __init__(self, now, spend, random):
@@ -43,7 +43,7 @@ class SimDisk(Disk):
         self.slow = 0.0  # seconds for each flush
         self.failed = {}  # by file: the last time when it could not be written
         self.flushed = {}  # by file: the last time when it could be written
-        self.troubled = []  # start and end of failures; the last one may still last
+        self.troubled = []  # start and end of each fault; the last one may not have ended
         self.generation = 0  # how often the disk was replaced
         self._files = {}
         self._open = {}
@@ -59,7 +59,7 @@ class SimDisk(Disk):
         self.full, self.failing = full, failing
         start = self._now()
         if self.troubled and start - self.troubled[-1][1] < _SOON:
-            start, _ = self.troubled.pop()  # files that could not be written then may still be old
+            start, _ = self.troubled.pop()  # the writes that failed during that fault may not be retried yet
         self.troubled.append((start, float("inf")))
 
     def mend(self):

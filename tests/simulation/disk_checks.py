@@ -1,7 +1,7 @@
 """Checks what a peerd keeps on its disk, and what it reports about a failing disk ("Kept").
 
 It notes each record that the import journal promises to keep, and looks for it when the next process starts.
-It compares addresses of global names over all crashes.
+It also checks that global names keep their addresses across crashes.
 """
 
 from ipaddress import ip_address
@@ -25,7 +25,7 @@ _LOGGED_WITHIN = 3.0  # seconds
 class DiskChecks(Checks):
     def __init__(self, *run):
         super().__init__(*run)
-        self._generation = {}  # by replica: its disk
+        self._generation = {}  # the generation of each replica's disk
         self._records = {}  # by replica: when each record was written, and its value
         self._logged = {}  # by replica and event
         self._addresses = {}  # by replica and disk
@@ -95,11 +95,11 @@ class DiskChecks(Checks):
                     self.check(KEPT, same, problem)
 
     def _addresses_read(self, replica, peerd):
-        """Check the addresses that a new process has read: all that clients know must be there."""
+        """Check that a new process has restored every address that clients have received."""
         allocations = peerd._allocator._allocations._entries
         for host, address in self._addresses.get((replica.name, replica.disk.generation), {}).items():
             if replica.set_back and host not in allocations:
-                continue  # by the earlier clock, a freed address has been unused for long enough
+                continue  # before the clock was set back, the freed address was old enough to be dropped
             kept = host in allocations and allocations[host].ipv4 == address
             self.check(KEPT, kept, f"{replica.name} has told the address of {host}, and forgot it")
 

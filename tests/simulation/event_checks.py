@@ -1,4 +1,4 @@
-"""Checks the peer table: each event really happened, and people see the state that follows from them."""
+"""Checks the peer table: each event really happened, and the displayed state matches the events."""
 
 from peerd.model.changes import PeerChange
 from peerd.model.federation import Freshness
@@ -7,7 +7,7 @@ from tests.simulation.checks import Checks, forget, watch_calls
 from tests.simulation.guarantees import BOUNDED_STALENESS, ORIGIN, SLACK, STALE_AFTER, STATUS
 from tests.simulation.history import Violation
 
-_SEEN_WITHIN = 4.0  # seconds until an age is shown; peers are checked once a second
+_SEEN_WITHIN = 4.0  # seconds until a stale or expired state must show; peers are checked every second
 _AGES = {PeerEvent.GREW_STALE: Freshness.STALE, PeerEvent.EXPIRED: Freshness.EXPIRED}
 _HIDES_AGE = {
     Freshness.STALE: {PeerState.CONNECTING},
@@ -16,7 +16,7 @@ _HIDES_AGE = {
 
 
 class ExpectedState:
-    """The state of a peer that people should see, calculated from events without peerd's transition table."""
+    """The state that a peer should show, calculated from events without peerd's transition table."""
 
     def __init__(self):
         self._stream = self._synced = self._refused = self._itself = False
@@ -26,7 +26,7 @@ class ExpectedState:
         """Return the state after an event."""
         ends = event in {PeerEvent.LOST, PeerEvent.REFUSED, PeerEvent.SELF, PeerEvent.CHANGED}
         if ends and self._stream:
-            self._stream, self._age = False, PeerState.CONNECTING  # the age of its imports follows separately
+            self._stream, self._age = False, PeerState.CONNECTING  # a separate event gives the imports' age
         match event:
             case PeerEvent.OPENED:
                 self._stream, self._synced, self._refused = True, False, False
@@ -54,9 +54,9 @@ class EventChecks(Checks):
 
     def __init__(self, *run):
         super().__init__(*run)
-        self._synced_as = {}  # who the peer was at its last sync
+        self._synced_as = {}  # the peer's identity at its last sync
         self._odd_since = {}
-        self._age = {}  # what derivation was told last
+        self._age = {}  # the freshness that was last passed to derivation
         self._expected = {}
 
     def watch(self, replica, peerd, guard):
@@ -103,7 +103,7 @@ class EventChecks(Checks):
                 continue
             place, age = (replica.name, change.peer), change.view and change.view.freshness
             if age in {None, Freshness.EXPIRED}:
-                self._synced_as.pop(place, None)  # it starts again anyway
+                self._synced_as.pop(place, None)  # the next sync starts from scratch anyway
             if age is None or change.peer not in importer._peers:
                 continue
             before, self._age[place] = self._age.get(place), age
@@ -114,7 +114,7 @@ class EventChecks(Checks):
                 self.check(BOUNDED_STALENESS, fine, problem)
 
     def look(self, now):
-        """Check what the tables must show by now."""
+        """Check that the peer tables show every change that is due."""
         for replica in self.replicas.values():
             if not replica.running:
                 continue
@@ -133,7 +133,7 @@ class EventChecks(Checks):
                     raise Violation(BOUNDED_STALENESS, problem)
 
     def _lasts(self, replica, key, what, holds, now):
-        """Return whether a short state has lasted too long without a disturbance."""
+        """Return whether a temporary state has lasted too long while the replica was undisturbed."""
         place = replica.name, key, what
         if not holds:
             self._odd_since.pop(place, None)

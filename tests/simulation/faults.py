@@ -1,4 +1,4 @@
-"""What can happen in a history: faults (*_faults.py) and actions of users (user_actions.py).
+"""The events of a history: faults (*_faults.py) and actions of users (user_actions.py).
 
 An event is a function of a Chaos and a Random. It does one thing, or raises NotNow. A temporary fault ends by
 itself during the phase, or in `Chaos.heal`.
@@ -12,7 +12,7 @@ FAULTS, USERS = {}, {}  # by name: the weight and the function
 
 
 class NotNow(Exception):  # noqa: N818 (no error)
-    """This cannot happen at present."""
+    """The event is not possible in the present state."""
 
 
 def fault(weight, name=""):

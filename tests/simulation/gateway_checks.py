@@ -1,4 +1,4 @@
-"""Compares what gateways receive with the truth: exactly what is exported can be called through them."""
+"""Compares what gateways receive with the truth: they must route to all exported services and no others."""
 
 from peerd.model.resource import CLUSTER, ENDPOINT
 from tests.simulation.checks import Checks

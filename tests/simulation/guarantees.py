@@ -1,4 +1,4 @@
-"""The names of the guarantees of docs/guarantees.md, as violations give them."""
+"""The names of the guarantees in docs/guarantees.md. Violations report these names."""
 
 ORIGIN = "Origin"
 COMPLETE = "Complete"

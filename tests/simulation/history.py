@@ -4,7 +4,7 @@ import hashlib
 from collections import Counter
 
 
-class Violation(AssertionError):  # noqa: N818 (a guarantee was broken; the name is the field's)
+class Violation(AssertionError):  # noqa: N818 (the usual term for a broken guarantee)
     """A broken guarantee; `guarantee` is its name in docs/guarantees.md."""
 
     def __init__(self, guarantee, problem):
@@ -28,7 +28,7 @@ class History:
         self.deliveries = 0
 
     def __getstate__(self):
-        """Leave the clock behind, which cannot go to another process."""
+        """Leave out the clock, which cannot be pickled for another process."""
         return {**self.__dict__, "_time": None}
 
     def note(self, where, what):

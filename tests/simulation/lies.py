@@ -1,8 +1,8 @@
 """Lies of peers: messages of a cluster are changed on their way, and the importer must notice that.
 
-A lie about a resource is refused by name, with a reason, and nothing of it is kept. A lie that breaks the
+A lie about a resource is refused by name, with a reason, and the resource is not kept. A lie that breaks the
 protocol ends the connection. All other guarantees still hold, and everything recovers when the lies end.
-lying.py tells them.
+lying.py sends them.
 """
 
 from collections.abc import Callable
@@ -33,11 +33,11 @@ from peerd.xds.core.address import encode_address
 
 @dataclass(frozen=True)
 class Lie:
-    """`change` alters a response of `type_url` ("" for heartbeats) of a peer with that PeerInfo.
+    """`change` alters a peer's response of `type_url` ("" for heartbeats). It also gets the peer's PeerInfo.
 
-    It returns the name of the false resource, or None if it cannot lie in this response. That name is refused
+    It returns the false resource's name, or None if this response allows no lie. That name is refused
     with a text that contains `reason`; without `reason` the connection ends. A `harmless` lie has no effect.
-    After `itself`, the viewer takes the peer for its own cluster until the Gateway is edited.
+    With `itself`, the viewer mistakes the peer for its own cluster until the Gateway is edited.
     """
 
     title: str

@@ -1,6 +1,6 @@
 """Clusters with automatic links. They join, leave, get other names, lose their network, and lie.
 
-The guarantee is Membership (docs/guarantees.md). The others hold for any link: ordinary seeds check them.
+The guarantee is Membership (docs/guarantees.md). Ordinary seeds check the other guarantees for any link.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from tests.support import clusters as objects
 _STEPS = 6
 _QUIET = 400.0
 """Seconds until all members are linked to each other and to no others: a redial may wait for a minute, the
-link to a silent cluster is removed after 90 s, and peers that still hear it name it for 45 s."""
+link to a silent cluster is removed after 90 s, and peers that still hear it announce it for 45 s."""
 
 
 class Mesh:
@@ -33,8 +33,8 @@ class Mesh:
         self.loop = asyncio.get_running_loop()
         self.history = History(self.loop.time)
         self.failure = None
-        self.members = []  # have automatic links, and all must be linked to each other
-        self.others = []  # run, but have only links that people write
+        self.members = []  # clusters with automatic links; all must be linked to each other
+        self.others = []  # running clusters that have only manual links
         self.invented = set()  # clusters that a lying member has invented
         self._fabric = Fabric(Random(f"{seed}/network"), (0.001, 0.08))
         self._arguments = {"fabric": self._fabric, "root": root, "ca": ca, "seed": seed}
@@ -60,7 +60,7 @@ class Mesh:
 
     async def leave(self, random):
         """Shut a cluster down for good, or turn its automatic links off."""
-        await self.settle()  # a new cluster may know only this one
+        await self.settle()  # this cluster may be the only one that a new cluster knows
         cluster = self.members.pop(random.randrange(len(self.members)))
         (replica,) = cluster.replicas
         if random.random() < 0.5:
@@ -169,7 +169,7 @@ def _automatic(replica):
 def _live(replica):
     """Return the clusters to which a replica is connected."""
     federation, peers = replica.peerd.federation, set()
-    for key, row in federation.table._rows.items():  # a snapshot would cost more than all else
+    for key, row in federation.table._rows.items():  # `snapshot()` would dominate the run time
         if row.status.state is PeerState.LIVE:
             info = federation._importer._peers[key].info
             peers.add(row.remote.cluster if info is None else info.cluster)

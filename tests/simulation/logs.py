@@ -13,7 +13,7 @@ from tests.simulation.loop import current_process
 
 @contextmanager
 def watched_logs(fail, expected):
-    """Report each logged error to *fail*, as a violation, unless *expected* says that it had to come.
+    """Report each logged error to *fail* as a violation, unless *expected* returns true for it.
 
     Meanwhile no garbage is collected, which would take a fifth of a seed's time. It is collected once in the
     end, because only then does asyncio log exceptions that were never retrieved.

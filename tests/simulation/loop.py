@@ -1,8 +1,8 @@
 """An event loop in virtual time: nothing really waits, and the same seed always runs the same steps.
 
 If no callback is ready, the time jumps to the next timer. Work for a thread runs at once, and its result
-arrives a little later. Each callback belongs to the *process* that made it (a context variable). So a process
-can be paused as by SIGSTOP, or killed, without noticing.
+arrives a little later. Each callback belongs to the *process* that scheduled it (a context variable). So a
+process can be paused as by SIGSTOP, or killed, without noticing.
 """
 
 import asyncio
@@ -12,7 +12,7 @@ from heapq import heappop, heappush
 
 _DISK_SECONDS = 0.001  # the apparent duration of a thread's work
 _STEP_SECONDS = 0.000_02  # the apparent duration of a callback, so that time always moves
-_MOST_STEPS_AT_ONCE = 200_000  # with more callbacks than this without a wait, something loops for ever
+_MOST_STEPS_AT_ONCE = 200_000  # more callbacks than this without a wait mean an endless loop
 
 EPOCH = 1_780_000_000.0  # the wall clock at virtual time 0
 
@@ -51,7 +51,7 @@ def context_of(process):
     return context
 
 
-NEUTRAL = context_of(None)  # of a message on its way: it arrives even if its sender is paused
+NEUTRAL = context_of(None)  # the context of messages in flight: they arrive even if the sender is paused
 
 
 class _Task(asyncio.Task):
@@ -130,7 +130,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
     def call_later(self, delay, callback, *args, context=None):
         timer = _Handle((copy_context() if context is None else context, callback, args))
-        self._timers += 1  # two timers for the same moment run in the order of their making
+        self._timers += 1  # timers for the same moment run in the order of their creation
         heappush(self._timetable, (self._now + delay, self._timers, timer))
         return timer
 
@@ -156,13 +156,13 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return self.create_task(coro, context=context_of(process))
 
     def pause(self, process):
-        """Stop running its callbacks until `resume`."""
+        """Stop running the callbacks of *process* until `resume`."""
         if not process.paused:
             process.rests.append((self._now, float("inf")))
         process.paused = process.stopped = True
 
     def resume(self, process):
-        """Run it again, beginning with all callbacks that became due."""
+        """Run *process* again, beginning with all callbacks that became due."""
         if process.paused:
             process.rests[-1] = process.rests[-1][0], self._now
         process.paused = process.stopped = False
@@ -170,7 +170,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._ready.extend(deferred)
 
     async def kill(self, process):
-        """End it: none of its tasks and timers runs any more. Call it from outside the process."""
+        """End *process*: none of its tasks and timers runs any more. Call this from outside the process."""
         self.resume(process)
         while tasks := [task for task in process.tasks if not task.done()]:
             for task in tasks:
@@ -195,7 +195,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._spent = _DISK_SECONDS
         try:
             give, result = future.set_result, work(*args)
-        except Exception as error:  # noqa: BLE001 (a thread's failure is its future's)
+        except Exception as error:  # noqa: BLE001 (the future gets the thread's exception)
             give, result = future.set_exception, error
         self.call_later(self._spent, lambda: future.done() or give(result))
         return future

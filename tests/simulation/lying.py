@@ -13,7 +13,7 @@ _NOTICED_WITHIN = 3.0  # seconds
 
 
 class Liar:
-    """Changes messages from one host to another: it tells its lies once.
+    """Changes messages from one host to another. It sends each of its lies once.
 
     `names` maps the names of false resources to their lies. Times are virtual seconds.
     """
@@ -70,7 +70,7 @@ class Liar:
 
 
 def start_lying(world, lies, teller, viewer, random):
-    """Let *teller* lie to *viewer* in its next message of that type, and make it send one.
+    """Make *teller* send *viewer* a message of the lie's type, and put the lies into that message.
 
     Return None if that is not possible.
     """
@@ -83,7 +83,7 @@ def start_lying(world, lies, teller, viewer, random):
     exported = [name for name, each in world.truth.services[peer].items() if each.scope != LOCAL]
     if lie.type_url == ADDRESS and viewer.cluster.network == teller.cluster.network:
         if world.truth.segments[peer]:
-            return None  # in another domain these would be other lies
+            return None  # the lies are written for the default domain
         lies = FLAT_LIES  # clusters that exchange workloads need other lies
     service = lie.replaces == FEDERATED_SERVICE
     if service and not exported:
@@ -104,7 +104,7 @@ def stop_lying(world, liar, teller, viewer):
     world.fabric.tampered.pop(way, None)
     world.truth.rerouted(viewer.cluster.name, peer, world.loop.time())
     if liar.lie.itself:
-        # A link to the own cluster is not used again before its Gateway is edited.
+        # After a link has led to its own cluster, peerd dials it again only if its Gateway is edited.
         world.move(peer)
         world.reroute(peer)
     for connection in world.fabric.between(*way):
@@ -112,7 +112,7 @@ def stop_lying(world, liar, teller, viewer):
 
 
 async def check_noticed(world, liar, teller, viewer):
-    """Check that a lie is noticed, unless something else disturbs. Raises Violation."""
+    """Check that a lie is noticed, unless another fault interferes. Raises Violation."""
     for _ in range(100):
         await asyncio.sleep(0.1)
         if liar.arrived_once:

@@ -164,7 +164,7 @@ def _state_places(node, states):
 
 
 def _timer_places(node):
-    """Yield waits and deadlines. Broken, they never end."""
+    """Yield waits and deadlines. Their mutants never end."""
     if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.args:
         zero = isinstance(node.args[0], ast.Constant) and node.args[0].value == 0
         never = {"call_later": _NEVER, "call_at": _NEVER, "sleep": _NEVER, "timeout": None}

@@ -109,7 +109,7 @@ def _scenarios(root, ca):
             return violation
         except AssertionError:
             continue
-        except Exception as error:  # noqa: BLE001 (what spins or falls over breaks a guarantee too)
+        except Exception as error:  # noqa: BLE001 (an endless loop or a crash breaks a guarantee too)
             return error
     return None
 

@@ -1,6 +1,6 @@
 """A simulated network: latency, bandwidth, cuts in one or both directions, and broken connections.
 
-`Fabric` is the whole network. `Host` is what one machine sees of it, and the `peerd.app.parts.Network` of its
+`Fabric` is the whole network. `Host` is one machine's view of it, and the `peerd.app.parts.Network` of its
 peerd. streams.py has connections and streams.
 There is no TLS. Each host shows the certificate that the CA of its cluster would have issued.
 """
@@ -25,7 +25,7 @@ class Fabric:
 
     Args:
         random: chooses latencies.
-        latency: least and most seconds one way, where a link is not given another.
+        latency: the default minimum and maximum one-way delay of a link, in seconds.
         delivered: called with each message that arrives, as a Parcel.
         sent: called with each message that goes out, whether or not it arrives.
     """
@@ -39,8 +39,8 @@ class Fabric:
         self.names = {}  # addresses of load balancers -> the hosts behind them
         self.silent = set()  # addresses at which nothing answers
         self.connections = {}
-        self.tampered = {}  # answering and asking host -> what changes the answers: lies.py, upgrades.py
-        self.keepalive = {}  # hosts with HTTP/2 pings -> seconds until these notice a dead peer
+        self.tampered = {}  # functions that change responses, by server and client (lies.py, upgrades.py)
+        self.keepalive = {}  # by host that sends HTTP/2 pings: seconds until it notices a dead peer
         self._links = {}
 
     def link(self, source, target):

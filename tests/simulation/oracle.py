@@ -1,4 +1,4 @@
-"""What every client must have in the end: the result of a new derivation, without a network.
+"""The resources that every client must have in the end, from a new derivation without a network.
 
 The objects of each cluster give its exports. All exports and the links give the resources of each cluster.
 Only the addresses of global names come from the running peerds, because they depend on the history.
@@ -43,7 +43,7 @@ class Oracle:
         return self._versions
 
     def _imports(self, cluster, exports):
-        """Return what a cluster must know of others."""
+        """Return the changes that a cluster must import from its peers."""
         changes = []
         for name in sorted(self._truth.links[cluster.name]):
             key, peer, (info, services, pods, segment_pods) = (
@@ -73,7 +73,7 @@ class _Derived:
         self._derive(self._own)
 
     def _derive(self, changes):
-        """Derive everything at once, unlike peerd, which gets it in pieces."""
+        """Derive everything in one batch, whereas peerd gets many small batches."""
         world, self._seen = World(derivation_settings(self.cluster.replicas[0].config())), Seen()
         world.apply(changes)
         self._seen.take(finish(world))
@@ -84,7 +84,7 @@ class _Derived:
         return info, *(dict(parts[part]) for part in ("exports", "flat_exports", "segment_flat_exports"))
 
     def versions(self, imports):
-        """Return the version of each resource, with what the cluster imports."""
+        """Return the version of each resource, derived from the cluster's objects and *imports*."""
         self._derive([*self._own, *imports])
         parts = self._seen.parts
         addresses, policies = parts["addresses"], parts["policies"]

@@ -40,14 +40,14 @@ class PeerChecks(Checks):
         self._infos = {}  # the last PeerInfo and its time
         self._asked = {}  # by way and number of the heartbeat: when it was sent, in virtual and wall time
         self._answered = {}  # when the last answer to a heartbeat arrived
-        self._alive = {}  # when the heartbeat of the last answer was sent, on this stream
+        self._alive = {}  # when the last answered heartbeat of this stream was sent
         self._recognised = set()  # links on whose present stream the peer has sent its PeerInfo
         self._last_alive = {}  # when the confirmed peer was last alive
         self._last_alive_wall = {}
         self._opened = {}
         self.ended_at = {}
-        self._offered = {}  # what the replica had when the stream was opened
-        self._bytes = {}  # received and sent since then
+        self._offered = {}  # the versions that the replica had when the stream was opened
+        self._bytes = {}  # bytes received and sent since the stream was opened
         self._generation = {}
         self._revisions = {}
 
@@ -64,7 +64,7 @@ class PeerChecks(Checks):
         return self._answered.get((name, peer), -1.0)
 
     def ended(self, name, until):
-        """Note an end: imports up to *until* are on disk, later ones may not be (decision D22)."""
+        """Note that a process ended. Only its imports up to *until* are surely on disk (decision D22)."""
         for way, alive_at in self._last_alive.items():
             if way[0] == name and alive_at > until - HEARTBEAT_LAG:
                 self._last_alive_wall.pop(way, None)
@@ -72,7 +72,7 @@ class PeerChecks(Checks):
     # -- watching a peerd --------------------------------------------------------------------------------
 
     def watch(self, replica, peerd, guard):
-        """Watch a new process, which knows only what it restored."""
+        """Watch a new process, which has only the state that it restored from disk."""
         forget(replica.name, self._generation)
         federation = peerd.federation
         importer, table = federation._importer, federation.table
@@ -80,7 +80,7 @@ class PeerChecks(Checks):
 
         def synced(key):
             held = importer.resume_state(key).versions
-            if not importer.counts(key).refused:  # it has everything that it may have
+            if not importer.counts(key).refused:  # with refused resources the sync cannot be complete
                 guard(self._synced, replica, peer_of(key), held)
 
         def see_check_peer(key):
@@ -220,7 +220,7 @@ class PeerChecks(Checks):
             self._alive.pop(way, None)
             self._recognised.discard(way)
             for key in [key for key in self._generation if key[:2] == way]:
-                del self._generation[key]  # this may come from another replica
+                del self._generation[key]  # the new stream may lead to another replica of the peer
         if event in {PeerEvent.LOST, PeerEvent.REFUSED, PeerEvent.SELF, PeerEvent.CHANGED}:
             self.ended_at[way] = replica.loop.time()
 
@@ -277,7 +277,7 @@ class PeerChecks(Checks):
             except PeerProtocolError:
                 return
             if asked is None:
-                return  # this answers nothing
+                return  # no heartbeat with this number was sent
             self._answered[way] = replica.loop.time()
             self._alive[way] = asked
             if way in self._recognised:
@@ -310,7 +310,7 @@ class PeerChecks(Checks):
     # -- time passes -------------------------------------------------------------------------------------
 
     def look(self, now):
-        """Check what must be true by now."""
+        """Check that the state of each peer matches the time since its last answer."""
         for replica in self.replicas.values():
             if replica.running and now - max(replica.disturbed_at, replica.skewed_at) > SLACK:
                 for peer in sorted(self.truth.links[replica.cluster.name]):
@@ -341,7 +341,7 @@ class PeerChecks(Checks):
 
 
 def _was_sent(exported, exporters, imported, since):
-    """Return whether one of the *exporters* exported *imported* at some time since then."""
+    """Return whether one of the *exporters* exported *imported* at some time from *since* on."""
     for exporter, near in product(exporters, (True, False)):
         sent = exported.get((exporter.name, near), [])
         ends = [at for at, _ in sent[1:]] + [float("inf")]

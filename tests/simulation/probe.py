@@ -1,4 +1,4 @@
-"""A client that a scenario controls: it sends the requests, and answers only if it is told to."""
+"""A client that a scenario controls. The scenario chooses the requests, and whether responses get an ACK."""
 
 import asyncio
 
@@ -13,10 +13,10 @@ from tests.simulation.replica import PEER_PORT, XDS_PORT
 
 
 class Probe:
-    """`responses` has what it received; `ended` says how the stream ended, and is None while it is open.
+    """`responses` lists the received responses. `ended` says how the stream ended, or is None while open.
 
-    As a *peer* it comes as another control plane. With *answers* it ACKs what it receives. Without *reads* it
-    takes nothing from its stream.
+    With *peer* it connects as another control plane. With *answers* it ACKs each response. Without *reads* it
+    never reads from its stream.
     """
 
     def __init__(self, world, replica, name, *, peer=False, answers=True, reads=True):
@@ -31,7 +31,7 @@ class Probe:
         self.ended = None
 
     async def ask(self, type_url, **request):
-        """Send a request; arguments as `delta_request` has them. The first one opens the stream."""
+        """Send a request, with the arguments of `delta_request`. The first request opens the stream."""
         if self._stream is None:
             self._stream = await self._channel.open(DELTA_METHOD, self._hello)
             if self._reads:
@@ -45,7 +45,7 @@ class Probe:
 
     @property
     def machine(self):
-        """The server's side."""
+        """The server's state machine for this stream."""
         machines = [each.machine for each in self._replica.peerd.ads._streams]
         (machine,) = (each for each in machines if each.node.id == self._node.id)
         return machine

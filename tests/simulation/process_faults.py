@@ -85,7 +85,7 @@ async def upgrade(chaos, random):
 
 @fault(1)
 async def downgrade(chaos, random):
-    """Replace the control plane of a cluster by the first version, or that one by the present version."""
+    """Switch the control plane of a cluster to the first version, or back to the present version."""
     cluster = chaos.cluster(random)
     if not all(each.running for each in cluster.replicas):
         raise NotNow

@@ -33,7 +33,7 @@ GLOBAL = {"solo.io/service-scope": "global"}
 KEPT = "kept"
 """a Service that is always global in both clusters"""
 LATEST = 900.0
-"""Wait long enough: a silent watch is noticed after ten minutes, and the writes follow later."""
+"""A wait in seconds that is long enough: peerd notices a silent watch after ten minutes, and then writes."""
 
 
 def host(name):
@@ -119,7 +119,7 @@ class Rig:
         self._absent = {}, {}
         """when each name was last not global in east, and in west"""
         self.unsettled = 0.0
-        """until then, two replicas may think that they hold the Lease, because a backup was restored"""
+        """until this time, two replicas may both think that they hold the Lease, after a restored backup"""
         fabric = Fabric(Random(f"{seed}/network"), (0.0005, 0.08))
         common = {"fabric": fabric, "ca": ca, "seed": str(seed)}
         east = SimCluster("east", "192.0.2.1", network="east-net", root=root, replicas=0, **common)
@@ -162,7 +162,7 @@ class Rig:
         return [kinds.namespace("shop"), gateway, kinds.service(KEPT, **GLOBAL), theirs, system]
 
     def export(self, name, pods):
-        """Let west serve a name with that many Pods, or with 0 not at all."""
+        """Let west export a name with *pods* Pods. With 0, delete the Service."""
         known = [key for kind, key in self.west.objects if kind == "Pod" and key.name.startswith(f"{name}-")]
         self.west.apply(*(objects.gone("Pod", "shop", key.name) for key in known))
         if not pods:
@@ -205,7 +205,7 @@ class Rig:
         return {each["type"]: f"{each['status']}, {each['reason']}" for each in listed}
 
     def served(self, replica):
-        """Return the global names that its clients have."""
+        """Return the services with global names that *replica* serves to its clients."""
         collection = replica.peerd.store.collection(ADDRESS)
         names = [name for name in collection.names() if name.endswith(".mesh.internal")]
         return {name: decode_address(decode_frame(collection.get(name).frame).payload) for name in names}

@@ -40,7 +40,7 @@ class DictSource:
         self.sent = set()  # kinds and keys of the objects that its peerd knows
 
     async def run(self, sink):
-        await asyncio.sleep(self._random.uniform(0.0, 2.0))  # as an API server's first list
+        await asyncio.sleep(self._random.uniform(0.0, 2.0))  # simulates the first list from an API server
         self._queue.clear()
         self.sent = set(self._objects)
         sink.apply(list(self._objects.values()))
@@ -56,7 +56,7 @@ class DictSource:
             sink.apply(list(batch.values()))
 
     def changed(self, changes):
-        """Objects were put or deleted."""
+        """Queue *changes*, which put or delete objects."""
         self._queue += changes
         self._more.set()
 
@@ -80,7 +80,7 @@ class Replica:
         self.forgot = []  # when it lost its disk
         self.lagged_at = -1.0  # when it last ended with unsaved imports
         self.written_until = 0.0  # all imports up to this time were on disk when it last ended
-        self._pauses = []  # of all earlier processes
+        self._pauses = []  # the pauses of all earlier processes
         self._ca = ca
         self._seed = seed
         self._fabric = fabric
@@ -116,7 +116,7 @@ class Replica:
         return served
 
     def peer_state(self, peer):
-        """Return the state of a peer that people see; None without one."""
+        """Return the displayed state of a peer, or None if the peer table has no row for it."""
         row = self.peerd.federation.table._rows.get(gateway_key(peer))
         return None if row is None else row.status.state
 
@@ -145,7 +145,7 @@ class Replica:
         self.peerd = peerd
 
     async def stop(self):
-        """SIGTERM: it drains, and ends."""
+        """Stop the process as SIGTERM does: it drains its streams and exits."""
         peerd, self.peerd = self.peerd, None
         self.disturbed_at = self.loop.time()
         if peerd is None:
@@ -156,7 +156,7 @@ class Replica:
         self.written_until = min(self.loop.time(), self.disk.troubled_since() - WRITE_LAG)
 
     async def crash(self, *, silently=False):
-        """Kill the process. With *silently* the machine loses power: nobody notices, and data is lost."""
+        """Kill the process. *silently* means a power loss: no other host notices, and data is lost."""
         peerd, self.peerd = self.peerd, None
         self.disturbed_at = self.loop.time()
         if peerd is None:
@@ -192,7 +192,7 @@ class Replica:
             (self.state / name).write_text(text)
 
     def config(self):
-        """Return the configuration as the flags of `peerd serve` would have it."""
+        """Return the configuration that the flags of `peerd serve` would produce."""
         return ServeConfig(
             source="dir:scripted",
             ca_dir=str(self._ca),

@@ -1,7 +1,7 @@
 """Scenarios: fixed histories with names (scenes/).
 
-Each one starts with linked clusters in a quiet state. All guarantees (validators.py) hold all the time, and
-at the end all clients must have what follows from the sources.
+Each one starts with linked clusters whose clients are up to date. All guarantees (validators.py) must hold
+all the time, and at the end all clients must be up to date again.
 """
 
 import shutil
@@ -109,12 +109,12 @@ def has(world, client, prefix):
 
 
 def imports(replica, peer):
-    """Return what a replica has imported from a peer."""
+    """Return the counts of a replica's imports from a peer."""
     return replica.peerd.federation._importer.counts(gateway_key(peer))
 
 
 def last_error(replica, peer):
-    """Return the last error that people see of a link."""
+    """Return the last error that the status of a link shows."""
     return replica.peerd.federation.table.row(gateway_key(peer)).status.last_error
 
 

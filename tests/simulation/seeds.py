@@ -1,6 +1,6 @@
 """One seed: the plan of its steps, and their run. Everything random comes from the seed.
 
-Each step has its own Random. So it does the same when shrink.py leaves out other steps. Use `run_seed`.
+Use `run_seed`. Each step has its own Random, so it is unchanged when shrink.py leaves out other steps.
 """
 
 import shutil
@@ -17,7 +17,7 @@ from tests.simulation.truth import GLOBAL, LOCAL, TAKEOVER
 from tests.simulation.user_actions import NAMES, SHARED_NETWORK
 from tests.simulation.world import World
 
-# These fill FAULTS. Seeds depend on the order.
+# These imports fill FAULTS. Their order affects the result of each seed.
 from tests.simulation import network_faults, process_faults, deceit_faults  # noqa: F401  # isort: skip
 
 CLUSTERS = ("east", "west", "north", "south", "delta", "echo", "golf", "hotel", "india", "juliett")
@@ -41,7 +41,7 @@ class Step:
 
 @dataclass(frozen=True)
 class Plan:
-    """What a seed means; `clusters` maps names to numbers of replicas."""
+    """The clusters and steps of a seed; `clusters` maps names to numbers of replicas."""
 
     seed: int
     clusters: dict[str, int]
@@ -80,7 +80,7 @@ def plan_of(seed):
     flat = random.sample(names, random.randint(2, count)) if random.random() < 0.2 else ()
     steps = []
     for phase in range(_PHASES):
-        # Often nobody changes anything in the first phase: then no ztunnel may receive anything.
+        # The first phase often has only faults and no user actions. Then no ztunnel may receive anything.
         quiet = phase == 0 and random.random() < 0.5
         passed = 0.0
         while passed < _PHASE_SECONDS:
@@ -96,7 +96,7 @@ def run_seed(seed, root, ca):
 
 
 def run_plan(plan, root, ca, without=()):
-    """Run a plan. Steps *without* only take their time."""
+    """Run a plan. The steps whose numbers are in *without* are skipped, but their waits remain."""
     home = root / f"seed-{plan.seed}"
     worlds = []
 

@@ -18,7 +18,7 @@ from tests.simulation.seeds import make_ca, run_seed
 
 _MANY = 500  # a run of this many seeds must cover every event
 _LINKED = 10  # every tenth seed also runs a mesh with automatic links (linked.py)
-_DELIVERIES, _FAULTS = 500, 5  # of the median seed
+_DELIVERIES, _FAULTS = 500, 5  # the minimum counts for the median seed
 
 
 def main(arguments=None):
@@ -109,7 +109,7 @@ class Total:
         self._transitions += history.transitions
 
     def missing(self):
-        """Return in words what should have happened in so many seeds, but did not."""
+        """Describe the events and checks that are missing in a run of this many seeds."""
         gaps = [f"no {name}" for name in (*FAULTS, *USERS, *linked.EVENTS) if name not in self._events]
         expected = coverage.expected(rare=self.seeds >= _MANY)
         gaps += [f"never {' + '.join(pair)}" for pair in expected if pair not in self._transitions]

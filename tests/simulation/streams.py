@@ -13,7 +13,7 @@ from tests.simulation.loop import NEUTRAL
 
 log = logging.getLogger(__name__)
 
-WINDOW = 64 * 1024  # bytes on their way before `send` waits
+WINDOW = 64 * 1024  # bytes in flight before `send` waits
 MAX_MESSAGE = 64 * 1024 * 1024
 _QUEUE_SECONDS = 60.0
 
@@ -36,7 +36,7 @@ class Link:
     """One direction between two hosts. As with TCP, a cut direction delivers everything later."""
 
     def __init__(self, latency=(0.0, 0.0), window=WINDOW):
-        self.latency = latency  # least and most seconds
+        self.latency = latency  # minimum and maximum, in seconds
         self.bytes_per_second = 0.0  # 0: no limit
         self.window = window  # bytes that the receiver accepts before it reads; at least one message
         self.cut = False
@@ -63,7 +63,7 @@ class Link:
 
 
 class Connection:
-    """The common part of the streams between a client and a server. Either side can lose it unnoticed."""
+    """The state that all streams of one connection share. One side can lose it without the other noticing."""
 
     def __init__(self, fabric, client, server, address):
         self.address = address  # the address that the client dialled, without port
@@ -83,7 +83,7 @@ class Connection:
         return self.client not in self._gone
 
     def vanish(self, host, *, after=False):
-        """Let *host* lose it, now or *after* a delay. The other side does not notice."""
+        """Let *host* lose the connection, now or *after* a delay. The other side does not notice."""
         if after:
             seconds = self._fabric.random.uniform(*self._fabric.latency)
             asyncio.get_running_loop().call_later(seconds, self.vanish, host, context=NEUTRAL)
@@ -96,7 +96,7 @@ class Connection:
             self._fabric.connections.pop(self, None)
 
     def drop(self):
-        """Let both sides lose it, each at its own time."""
+        """Let both sides lose the connection, each after its own delay."""
         self.vanish(self.client, after=True)
         self.vanish(self.server, after=True)
 
@@ -109,7 +109,7 @@ class SimStream:
         self.metadata = metadata
         self.host = host
         self.certificate = None
-        self.most = MAX_MESSAGE  # the most that the other side accepts
+        self.most = MAX_MESSAGE  # the largest message that the other side accepts
         self.remote = ""
         self.answering = False
         self._fabric = fabric
@@ -245,7 +245,7 @@ class SimStream:
             asyncio.get_running_loop().call_at(arrival, self._deliver, context=NEUTRAL)
 
     def _mended(self):
-        """Send what was held back."""
+        """Send the messages that were held back while the link was cut."""
         self._pumping = False
         now = self._last_arrival = asyncio.get_running_loop().time()
         held = list(self._under_way)
@@ -273,7 +273,7 @@ class SimStream:
 
 
 async def answer(handler, stream):
-    """Run the handler of a stream, and end the stream with the status that follows."""
+    """Run the handler of a stream, and end the stream with the handler's status."""
     closed = StreamClosed(StatusCode.OK)
     try:
         await handler(stream)

@@ -24,7 +24,7 @@ class Brisk(Chaos):
 
 
 class Unmoved:
-    """A sink that hides troubles of the API server, because a validator takes logged errors for bugs."""
+    """A sink that hides errors of the API server, because a validator treats logged errors as bugs."""
 
     def __init__(self, sink):
         self._sink = sink

@@ -15,7 +15,7 @@ def test_members_link_to_each_other_and_to_no_others(tmp_path):
 
 
 def test_a_lying_member_is_noticed(tmp_path, monkeypatch):
-    """This peerd lets one CA speak for several clusters."""
+    """The patched peerd accepts one CA for several clusters."""
     monkeypatch.setattr(linking, "_owners", lambda *_: {})
     _, failure = run_mesh(1, tmp_path, make_ca(tmp_path))
     assert isinstance(failure, Violation)

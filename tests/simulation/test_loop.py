@@ -115,7 +115,7 @@ def test_nothing_of_a_killed_process_runs_any_more():
 
 
 def test_a_set_of_tasks_iterates_in_the_order_they_were_made():
-    """Ordered by address, runs would differ, and no seed could be repeated."""
+    """If tasks were ordered by memory address, runs would differ, and no seed could be repeated."""
 
     async def main():
         tasks = {asyncio.ensure_future(asyncio.sleep(1)) for _ in range(50)}

@@ -1,4 +1,4 @@
-"""The simulated network has exactly the faults that it is told to have."""
+"""The simulated network has exactly the faults that a test sets."""
 
 import asyncio
 from random import Random

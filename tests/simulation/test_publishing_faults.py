@@ -119,7 +119,7 @@ class Changes:
             self._server.storage.restore(backup)
         for each in kinds.DEFINED:
             self._server.define(each)
-        # The system Namespace is last: peerd may trust the rest once it sees this.
+        # The system Namespace comes last, because peerd trusts all other objects once it sees that one.
         for each in () if restores else self._rig.manifests():
             self._server.put(each)
         self._restored()
@@ -143,7 +143,7 @@ class Changes:
         replica.begin()
 
     async def go_on(self, until):
-        """Make random changes until then."""
+        """Make random changes until the given time."""
         often = [self.service] * 4 + [self.export] * 4 + [self.edit] * 3 + [self.erase, self.namespace]
         seldom = [
             self.compact, self.restart, self.backup, self.backup, self.restore, self.lose_etcd,

@@ -206,7 +206,7 @@ def never_announces_what_waits(patch):
 
 @breaks(MONOTONIC, LIVENESS)
 def forgets_one_service(patch):
-    """Nobody would notice a wrong digest for one resource, but a missing resource is noticed."""
+    """The patched importer keeps only the first port of a service whose generation is odd."""
 
     def odd(decode, payload):
         service = decode(payload)

@@ -1,4 +1,4 @@
-"""What users and operators did: the truth that all results are compared with.
+"""The record of the actions of users and operators. All results are compared with this "truth".
 
 It has names, scopes, numbers and links, but does not know how peerd works. Times are virtual seconds.
 """
@@ -27,17 +27,17 @@ class Truth:
         self.clusters = tuple(clusters)
         self.services = {each: {} for each in self.clusters}
         self.links = {each: set() for each in self.clusters}
-        self.expiry = {}  # by viewer and peer: after so many seconds, the peer's imports expire
-        self.drained = set()  # viewer and peer: its endpoints change together with those of other peers
+        self.expiry = {}  # by viewer and peer: seconds until the peer's imports expire
+        self.drained = set()  # (viewer, peer): this peer's endpoints change with those of other peers
         self.expired = set()  # viewer, peer, and the replica of the viewer
         self.generations = {}
         self.segments = dict.fromkeys(self.clusters, "")
         self.owners = {}  # by address of a gateway: the first cluster that had it
         self.heirs = {}  # by address of a gateway: another cluster that got it later
-        self.pods = {}  # by cluster and address, also former ones
-        self._created = {}  # by cluster and Pod
-        self._touched = {}  # by viewer and Service
-        self._gone = {}  # by key of `_absent`
+        self.pods = {}  # Pod names by cluster and address, including deleted Pods
+        self._created = {}  # the creation time, by cluster and Pod
+        self._touched = {}  # the time of the last change, by viewer and Service
+        self._gone = {}  # the last time when each key of `_absent` was absent
 
     def dialled(self, viewer, address):
         """Return the cluster that *viewer* expects at a gateway's address, which may be its own old one."""
@@ -59,13 +59,13 @@ class Truth:
         self.look(now)
 
     def touch_peer(self, viewer, peer, now):
-        """Note that a link appeared, ended or expired: this changes everything of the peer there."""
+        """Note that a link appeared, ended or expired. All names of the peer may change at the viewer."""
         for name in {*self.services[peer], *self.services[viewer]}:
             self._touched[viewer, name] = now
         self.look(now)
 
     def rerouted(self, viewer, peer, now):
-        """Note another address or network of a peer, which changes all its endpoints at the viewer."""
+        """Note a new address or network of a peer, which changes all its endpoints at the viewer."""
         for name in self.generations:
             for kind in ("import", "endpoints"):
                 self._gone[kind, viewer, peer, name] = now
@@ -79,7 +79,7 @@ class Truth:
         self._gone["pod", cluster, pod] = now
 
     def look(self, now):
-        """Note what is absent now."""
+        """Record the time for every key that is absent now."""
         self._gone.update(dict.fromkeys(self._absent(), now))
 
     # -- what that means ---------------------------------------------------------------------------------
@@ -89,11 +89,11 @@ class Truth:
         return [each for each in self.clusters if self._exported(viewer, each, name)]
 
     def touched_since(self, viewer, name, moment):
-        """Return whether something changed that *viewer* can see of *name*."""
+        """Return whether *name* has changed since *moment*, in a way that *viewer* can see."""
         return self._touched.get((viewer, name), _NEVER) >= moment
 
     def absent_since(self, moment, *key):
-        """Return whether it was absent at some time since *moment*. Keys are those of `_absent`.
+        """Return whether *key* was absent at some time since *moment*. `_absent` defines the keys.
 
         A global name is present only while the same cluster of its domain exports it. If two clusters take
         turns, a viewer may learn the changes in either order.

@@ -22,13 +22,13 @@ class Newer:
         return response.SerializeToString() + _OF_TOMORROW
 
     def arrived(self, _message):
-        """Do nothing: all of it is the truth."""
+        """Do nothing: these messages contain no lies."""
 
 
 class Older:
-    """Makes answers those of the first version, without Segments and without Workloads of flat networks.
+    """Changes responses to look like the first version's: no Segments, and no Workloads of flat networks.
 
-    They do not even have the end of the sync of these types (specification §2).
+    For these types, even the end-of-sync marker is removed (specification §2).
     """
 
     def __call__(self, method, message):
@@ -40,4 +40,4 @@ class Older:
         return message
 
     def arrived(self, _message):
-        """Do nothing: all of it is the truth."""
+        """Do nothing: these messages contain no lies."""

@@ -105,7 +105,7 @@ async def mirror(chaos, random):
 
 @user_action(1)
 async def inherit(chaos, random):
-    """Give a peer a new address, and its old address to the cluster that still dials it there."""
+    """Give a peer a new address. Then give its old address to a cluster that still dials that address."""
     world = chaos.world
     viewer, peers = _links(world, random)
     if viewer in world.mirrors:

@@ -12,7 +12,7 @@ _LABELS = {
 
 
 class Users:
-    """The actions of everybody who can write into a cluster. World (world.py) is based on it."""
+    """The actions of all users with write access to a cluster. It is the base class of World (world.py)."""
 
     def __init__(self, truth, validators):
         self.truth = truth
@@ -20,7 +20,7 @@ class Users:
         self._addresses = self._pods = 0
         self.mirrors = {}  # by cluster whose Gateway leads to itself: the intended peer
         self.inherited = set()  # clusters whose old addresses others now have
-        self.inherited_at = -1.0  # when one of them was last dialled there
+        self.inherited_at = -1.0  # when the last link to such an old address was corrected
         self._dead = {}  # by viewer and peer: addresses at which nobody answers
         self._weights = {}  # by viewer and peer: for draining
         self.policies = {name: set() for name in truth.clusters}
@@ -52,7 +52,7 @@ class Users:
         self.truth.touch(cluster, [name], self.loop.time())
 
     def scale(self, cluster, name, count):
-        """Let a Service have so many ready Pods."""
+        """Give a Service *count* ready Pods."""
         pods = self.truth.services[cluster][name].pods
         self.note(cluster, f"scale {name} from {len(pods)} to {count}")
         while len(pods) > count:
@@ -138,13 +138,13 @@ class Users:
         self._edit_gateway(viewer, peer, f"its Gateway to {peer} names {count} addresses where nobody is")
 
     def drain(self, viewer, peer, weight):
-        """Set how many per cent of traffic the Gateway to *peer* takes away (decision D47)."""
+        """Set the draining weight of the Gateway to *peer*, in per cent of its traffic (decision D47)."""
         self._weights[viewer, peer] = weight
         (self.truth.drained.discard if weight == "0" else self.truth.drained.add)((viewer, peer))
         self._edit_gateway(viewer, peer, f"it drains {peer} by {weight} %")
 
     def mirror(self, viewer, peer, *, says_so):
-        """Let the Gateway to *peer* lead to *viewer* itself. With *says_so*, its labels say so, too."""
+        """Point the Gateway for *peer* at *viewer* itself. With *says_so*, its labels name *viewer* too."""
         self.mirrors[viewer] = peer, says_so
         note = f"its Gateway to {peer} leads to itself{', and says so' if says_so else ''}"
         self._edit_gateway(viewer, peer, note)
@@ -204,7 +204,7 @@ class Users:
         self.clusters[cluster].inherit(address)
 
     def relabel(self, cluster, network=""):
-        """Give the cluster another network, by default its own."""
+        """Move the cluster to *network*, by default to a network that no other cluster uses."""
         target = self.clusters[cluster]
         own = f"{cluster}-net2" if target.network == f"{cluster}-net" else f"{cluster}-net"
         target.network = network or own
@@ -221,12 +221,12 @@ class Users:
         if segment:
             metadata = {"name": segment, "namespace": "istio-system"}
             tree = {"metadata": metadata, "spec": {"domain": self.truth.domain(cluster)}}
-            for each in self.clusters.values():  # clusters that know it now accept names in its domain
+            for each in self.clusters.values():  # a cluster needs the Segment to accept names in its domain
                 each.apply(objects.put("Segment", tree))
         self._write_system(cluster)
 
     def _write_system(self, cluster):
-        """Write its system Namespace, which has the network and segment. This changes everything of it."""
+        """Write the system Namespace, which sets network and segment. All exports of the cluster change."""
         segment, now = self.truth.segments[cluster], self.loop.time()
         labels = {"admin.solo.io/segment": segment} if segment else {}
         self.clusters[cluster].placed_at = now

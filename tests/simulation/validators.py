@@ -1,7 +1,7 @@
 """The guarantees of docs/guarantees.md as code. They are checked at each step.
 
-A check compares with the truth (truth.py) *since the last quiet moment*, when all clients had exactly what
-follows from it. A name that nobody has changed since then must stay, whatever else fails.
+Checks compare with the truth (truth.py) *since the last quiet moment*, which is the last time when all
+clients were up to date. A name that nobody has changed since then must stay, whatever else fails.
 """
 
 from peerd.model.resource import DELTA_METHOD
@@ -28,7 +28,7 @@ class Validators:
         self.disks = DiskChecks(*run)
 
     def quiet(self, now):
-        """Note a quiet moment: all clients have exactly what follows from the truth."""
+        """Note a quiet moment: all clients are up to date with the truth."""
         for checks in (self.peers, self.clients, self.gateways):
             checks.quiet_at, checks.armed = now, True
         self.work.quiet()

@@ -1,8 +1,8 @@
 """Checks that peerd does no unnecessary work ("No work for nothing").
 
 It counts changes for derivation, writes to the state directory, messages to clients, ended streams, and steps
-through the change log. At a quiet moment it wakes every stream of a ztunnel twice. The second time must not
-search again.
+through the change log. When all clients are up to date, it wakes every stream of a ztunnel twice. The second
+wake-up must not search for changes again.
 """
 
 import re
@@ -22,19 +22,19 @@ from tests.simulation.guarantees import NO_WORK
 _HEARTBEAT, _HEARTBEATS_APART = "heartbeat", 10.0
 _NOTHING = object()
 _SHARED = re.compile(r"-0-\d+(-\d+)?$")  # the nonce of the answer that all clients without resources share
-_FAR = (PEER_CHANGES, PEER_REASON_CHARACTERS)  # limits that are far away here
+_FAR = (PEER_CHANGES, PEER_REASON_CHARACTERS)  # limits that the simulation should never reach
 
 
 class WorkChecks(Checks):
     def __init__(self, *run):
         super().__init__(*run)
-        self._views = {}  # by replica and Gateway: what derivation was told
+        self._views = {}  # by replica and Gateway: the last view that was passed to derivation
         self._written = {}  # by replica, group and name
         self._removed = {}  # by receiver, sender and type: names that are gone
         self.begin()
 
     def begin(self):
-        """Fail from now on if a limit is reached that should be far away."""
+        """From now on, fail if one of the limits in `_FAR` is reached."""
         self._hits = [hits(each) for each in _FAR]
 
     def _check(self, holds, problem):
@@ -61,7 +61,7 @@ class WorkChecks(Checks):
             for replica in self.replicas.values():
                 for stream in replica.peerd.ads._streams:
                     if any(each.outstanding for each in stream.machine.statuses()):
-                        continue  # its answer may release a response that waits
+                        continue  # the client's ACK may release a waiting response
                     if any(each.state is not State.LIVE for each in stream.machine._ordered):
                         continue  # a client has just connected, and its workloads wait for policies
                     for _ in range(2):
@@ -118,7 +118,7 @@ class WorkChecks(Checks):
             if event is PeerEvent.OPENED:
                 forget(replica.name, self._removed)
             if event is PeerEvent.REFUSED:
-                # A cluster with a new id is asked again, and may get its old state, which is on disk.
+                # After a cluster changes its id, peerd syncs again and may write the same PeerInfo again.
                 self._written.pop((replica.name, str(key), f"{PEER_INFO}\x00self"), None)
 
         def see_put(group, name, value, *, replaces):
@@ -144,7 +144,7 @@ class WorkChecks(Checks):
                 self._check(before is None or before != change.view, problem)
 
     def _wrote(self, replica, group, name, value):
-        """Check that *value* is new, or with None that the record existed."""
+        """Check that a write changes the record. A *value* of None deletes it, so it must exist."""
         key = replica.name, group, name
         if name == _HEARTBEAT:
             at = msgspec.msgpack.decode(value, type=float) if value is not None else 0.0

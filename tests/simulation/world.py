@@ -19,10 +19,10 @@ from tests.simulation.validators import Validators
 from tests.support import clusters as objects
 
 LIVENESS_SECONDS = 240.0
-"""The time after the last fault until all clients must have what follows from the sources:
+"""The time after the last fault until all clients must be up to date:
 
 the longest delay of a redial (60 s), the longest life of a dead stream (45 s), steady summaries (30 s), and a
-reserve.
+margin.
 """
 
 _KEEPALIVE = 40.0  # seconds until a ztunnel's HTTP/2 pings notice that the node of its peerd has lost power
@@ -38,13 +38,13 @@ class World(Users):
     """Everything in one run.
 
     Args:
-        seed: of all randomness.
+        seed: the seed for all random choices.
         root: a directory for state directories.
         ca: a CA directory.
         names: the clusters, and how many replicas of peerd each has.
         on_demand: clusters that also have a ztunnel that asks for single names.
         gateways: clusters that have an east-west gateway which their own peerds configure.
-        networks: of clusters that begin on another than their own `<name>-net`.
+        networks: the initial network of each cluster that does not start on `<name>-net`.
     """
 
     def __init__(self, seed, root, ca, names, on_demand=(), *, gateways=(), networks=None):
@@ -145,7 +145,7 @@ class World(Users):
                 raise self.failure
 
     async def quiesce(self, seconds=LIVENESS_SECONDS):
-        """Wait until all clients have what follows from the sources."""
+        """Wait until all clients are up to date with the sources."""
         began = self.loop.time()
         while differences := self._differences():
             if self.loop.time() - began > seconds:
@@ -226,7 +226,7 @@ class World(Users):
         self.guard(self.validators.after, client, response)
 
     def expects_error(self, process, event):
-        """Return whether peerd had to log that error, an event of structlog (disk_checks.py)."""
+        """Return whether a disk fault explains the logged error *event* (disk_checks.py)."""
         try:
             return self.validators.disks.expects_error(process, event["event"])
         except Violation as violation:
@@ -252,7 +252,7 @@ class World(Users):
         self._tasks.append(self.loop.create_task(self._watch_for_failures(replica, peerd)))
 
     async def _watch_for_failures(self, replica, peerd):
-        while not peerd._tasks:  # noqa: ASYNC110 (it has no event for it)
+        while not peerd._tasks:  # noqa: ASYNC110 (peerd has no event to wait for)
             await asyncio.sleep(0.01)
         try:
             await peerd.finished()

@@ -1,4 +1,4 @@
-"""Unusual clients, and everybody who breaks the protocol, one after the other and without other faults."""
+"""Unusual clients and clients that break the protocol, one at a time and without other faults."""
 
 from random import Random
 
@@ -17,7 +17,7 @@ from tests.simulation.scenarios import must, scenario, until
 from tests.simulation.truth import GLOBAL
 
 _SOON = 3.0  # seconds; peerd delays a response for at most 1 s to keep the order of types
-_LOOKS = 20.0  # open streams are checked this often, with some reserve
+_LOOKS = 20.0  # the server checks open streams within this time, including a margin
 
 
 @scenario("policies alone", "who asks for no workloads is told which policies are gone all the same")

@@ -1,4 +1,4 @@
-"""Small limits: each limit is reached, refuses with its message, and harms nobody else.
+"""Each limit is reached, causes a refusal with its message, and affects no other client or peer.
 
 The limits are real, but lowered so that two clusters reach them.
 """

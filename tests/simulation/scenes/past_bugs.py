@@ -62,8 +62,8 @@ async def _(world):
     a = world.replicas["a"]
     await restart_without_disk(a)
     await until(world, lambda: imports(a, "b").info is not None, 20, "PeerInfo comes", step=0.001)
-    cut(world, "b", "a")  # services take longer than this
-    await world.pass_time(10)  # it is saved
+    cut(world, "b", "a")  # the PeerInfo has arrived, but the services have not
+    await world.pass_time(10)  # long enough to save the PeerInfo
     assert a.peer_state("b") is PeerState.SYNCING
     await a.crash()
     await a.start()
@@ -129,7 +129,7 @@ async def expiry_in_a_sync(world):
     mend(world, "west", "east")
     syncing = lambda: east.peer_state("west") is PeerState.SYNCING  # noqa: E731
     await until(world, syncing, 20, "it is dialled again", step=0.001)
-    cut(world, "west", "east")  # the peer has received it, and its answer is late
+    cut(world, "west", "east")  # west has received the request, and its answer is delayed
     assert world.loop.time() < alive_at + EXPIRY, "the sync begins before the expiry"
     await world.pass_time(alive_at + EXPIRY + 5 - world.loop.time())
     assert syncing(), "and is not over after it"
@@ -212,7 +212,7 @@ async def _(world):
     "what a neighbour tells", "the ports of its endpoints followed what others had told it", a=1, b=1, c=1
 )
 async def ports_of_neighbours(world):
-    world.unlink("c", "a")  # c knows b's web only, and b knows a's too
+    world.unlink("c", "a")  # c imports `web` only from b, but b also imports it from a
     _share_network(world, "b", "c")
     await world.quiesce()
     assert has(world, "zt-c", "autogenflat.b.shop.web")
@@ -236,7 +236,7 @@ async def old_neighbour(world):
 async def another_view(world):
     _share_network(world, "a", "b")
     await world.quiesce()
-    for count in (3, 4, 5):  # only neighbours receive these one by one
+    for count in (3, 4, 5):  # only peers on the same network receive each of these changes
         world.scale("a", "web", count)
         await world.pass_time(2)
     assert has(world, "zt-b", "autogenflat.a.shop.web")

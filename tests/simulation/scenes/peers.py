@@ -280,7 +280,7 @@ async def _(world):
     info = world.replicas["west"].peerd.federation.info
     unnamed = objects.remote_gateway(gateway_key("west").name, west.network, west.address)
     lies = [each for each in LIES if each.type_url == PEER_INFO and not each.reason]
-    lies = [each for each in lies if "sync" not in each.title]  # the protocol has to notice this
+    lies = [each for each in lies if "sync" not in each.title]  # the protocol itself must notice these lies
     same = Lie("the viewer's own name", PEER_INFO, _of_the_same_name)
     for lie in (*lies, Lie("nothing of itself", PEER_INFO, _of_nothing), same):
         await east.crash()
@@ -335,7 +335,7 @@ async def _(world):
     await restart_without_disk(world.replicas["a"])
     await world.pass_time(15)
     world.put_service("a", "web", LOCAL)
-    await world.pass_time(10)  # and no empty answer either, which the validators check
+    await world.pass_time(10)  # the validators also check that no empty response is sent
     must(NO_PHANTOM_DELETE, has(world, "zo-a", "shop/web.shop.mesh.internal"), "a name went too soon")
     mend(world, "a", "b")
 
@@ -376,7 +376,7 @@ async def _(world):
     world.truth.rerouted("east", "west", world.loop.time())
     await until(world, lambda: entered(west.address) and not entered(old), 10, "the new address is used")
     must(STATUS, old in outdated() and west.address in outdated(), "nobody says that the link is outdated")
-    await world.pass_time(10)  # until it is on disk
+    await world.pass_time(10)  # long enough for the state to reach the disk
     await viewer.crash()
     await viewer.start()
     must(LIVENESS, entered(west.address), "after a restart, requests go to the old address")
