@@ -34,7 +34,7 @@ yaml.SafeLoader = yaml.CSafeLoader  # type: ignore[misc, assignment]
 
 
 def pytest_configure() -> None:
-    """Collect no garbage while modules are imported, because they stay."""
+    """Turn garbage collection off during imports, because imported modules are never freed."""
     gc.disable()
 
 
@@ -45,7 +45,7 @@ def pytest_collection_finish() -> None:
 
 @pytest.fixture
 def log_restored() -> Iterator[None]:
-    """Commands configure the log of the whole process. Later tests must find it as it was."""
+    """Restore the logging configuration, which commands change for the whole process."""
     root = logging.getLogger()
     handlers, level = root.handlers[:], root.level
     yield

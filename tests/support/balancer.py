@@ -1,4 +1,4 @@
-"""Plays the Service in front of several replicas: one port for all of them."""
+"""Simulates the Service in front of several replicas: one port for all of them."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""Clusters with an istiod: what peerd generates, what istiod makes of it, and a comparison of both."""
+"""Clusters with an istiod: compares the objects that peerd generates with istiod's output for them."""
 
 from pathlib import Path
 
@@ -28,7 +28,7 @@ def manifests(generated):
 
 
 def objects(generated):
-    """Return them as objects of an API server, with addresses where istiod allocates them."""
+    """Return generated objects as an API server has them, with the addresses that istiod allocates."""
     return [
         _allocated(msgspec.convert(tree, KINDS_BY_NAME[key.partition("/")[0]].type), position)
         for position, (key, tree) in enumerate(manifests(generated).items())
@@ -46,7 +46,7 @@ def _allocated(entry, position):
 
 
 def sent_by_istiod(local, generated, cluster, flags=None, domain="cluster.local"):
-    """What a ztunnel of *cluster* would receive, by the model of istiod."""
+    """Return the resources that the model of istiod sends to a ztunnel of *cluster*."""
     users = (_allocated(user, 255 - position) for position, user in enumerate(local))
     return istiod([*users, *objects(generated)], flags, cluster=cluster, domain=domain)
 
@@ -129,7 +129,7 @@ def _gateway(gateway):
 
 
 def as_istiod_knows(host, balancing):
-    """Return the traffic distribution of a name with istiod (decision D26)."""
+    """Return the traffic distribution that a name gets when istiod serves it (decision D26)."""
     if balancing in {PREFER_NETWORK, PREFER_REGION}:
         return SAME_ZONE
     return SAME_NODE if balancing == LOCAL_NODE and ".svc." not in host else balancing
@@ -148,7 +148,7 @@ class Beside(Scenario):
         return str(self._settings[cluster].get("domain", "cluster.local"))
 
     def received(self, cluster, flags=None, *, without=False):
-        """Return what istiod with *flags* sends to ztunnels of a cluster, or would *without* peerd."""
+        """Return the resources that istiod with *flags* sends to ztunnels, with or *without* peerd."""
         domain = self.domain(cluster)
         generated = {} if without else self.clusters[cluster].generated
         return sent_by_istiod(self.objects(cluster), generated, cluster, flags, domain)

@@ -18,7 +18,7 @@ KINDS = {resource.plural: kind for kind, resource in RESOURCES.items()}
 
 
 class Link:
-    """What west announces, as east's importer passes it on."""
+    """West's exports, as east's importer passes them on."""
 
     def __init__(self, east, west, name, network=""):
         self._east = east
@@ -67,7 +67,7 @@ class Rig:
             self._kept.observe([GeneratedChange(KINDS[plural], ObjectKey(where, name), tree)])
 
     async def work(self, seconds=0):
-        """Write what follows from the present derivation, while some seconds pass."""
+        """Write the objects of the present derivation, and let some seconds pass."""
         now = self.east.generated
         changed = [(key, obj) for key, obj in now.items() if self._before.get(key) != obj]
         self._kept.update([*changed, *((key, None) for key in self._before if key not in now)])

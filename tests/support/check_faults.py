@@ -134,7 +134,7 @@ def no_dns_capture(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
 
 @asynccontextmanager
 async def unready_ztunnel(pair: CheckedPair) -> AsyncIterator[None]:
-    """A Node reports a failure as a kubelet does."""
+    """ztunnel's Pod has not been ready for ten minutes, as a kubelet would report it."""
     admin = pair.east.api.admin
     since = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - 600))
     condition = {

@@ -61,7 +61,7 @@ def link(name, cluster="", *, address="203.0.113.7", **annotations):
 
 
 def roots_config_map(*roots):
-    """What ztunnels mount."""
+    """Return the ConfigMap with the roots, which ztunnels mount."""
     text = pem.write_certificates(*(root.certificate for root in roots)).decode()
     return {"metadata": metadata("istio-ca-root-cert"), "data": {"root-cert.pem": text}}
 

@@ -110,7 +110,7 @@ class CheckedPair:
     async def until(
         self, done: Callable[[report.Report], object], seconds: float = 90.0, *, dial: bool = True
     ) -> report.Report:
-        """Check until that is true, as `--wait` does."""
+        """Repeat the check until the condition is true, as `--wait` does."""
         end = time.monotonic() + seconds
         while True:
             result = await self.check(dial=dial)
@@ -164,7 +164,7 @@ def gateway_pod() -> Tree:
 
 
 def cni_configuration(capture: str = "true", where: str = SYSTEM) -> Tree:
-    """What Istio's chart `cni` writes."""
+    """Return the ConfigMap that Istio's chart `cni` writes."""
     return kube_object(
         "ConfigMap",
         "istio-cni-config",
@@ -174,7 +174,7 @@ def cni_configuration(capture: str = "true", where: str = SYSTEM) -> Tree:
 
 
 def ztunnel_daemon_set(network: str, where: str = SYSTEM) -> Tree:
-    """What Istio's chart `ztunnel` writes."""
+    """Return the DaemonSet that Istio's chart `ztunnel` writes."""
     env = [{"name": "NETWORK", "value": network}]
     container = {"name": "istio-proxy", "image": "istio/ztunnel:1.32.0", "env": env}
     return deployment("ztunnel", container, kind="DaemonSet", namespace=where)

@@ -34,8 +34,8 @@ class Cluster(Seen):
     def __init__(self, cluster_id, objects=(), **settings):
         super().__init__()
         self.world = World(Settings(cluster_id=cluster_id, **settings))
-        self.inputs: list[Change] = []  # all that were ever derived
-        self.changed: set[str] = set()  # names of services and workloads, by the last `apply`
+        self.inputs: list[Change] = []  # every change that was ever applied
+        self.changed: set[str] = set()  # the services and workloads that the last `apply` changed
         self._allocations: dict[str, Allocation] = {}
         self._recorded: dict[str, Any] = {}
         self._imported: dict[str, Exports] = {}
@@ -114,7 +114,7 @@ def exports_to(home, peer):
 
 
 def imports(key, exports):
-    """Return what the importer of a link passes on."""
+    """Return the changes that the importer of a link passes on."""
     services, workloads = (sorted(each.items()) for each in exports)
     return [
         *(ImportChange(key, name, record) for name, record in services),

@@ -57,7 +57,7 @@ def ztunnel_store(**options):
 
 
 class Missing:
-    """`Withheld` with the names in `names`; `here` says whether they are our own."""
+    """A `Withheld` for the names in `names`. `here` says whether they belong to our own cluster."""
 
     def __init__(self, *names, here="1"):
         self.names = set(names)

@@ -1,4 +1,4 @@
-"""Which test runs the commands of which page: each shell block of these pages belongs to one test.
+"""Maps each shell block of the documentation to the one test that runs it.
 
 A new block needs a test that runs it exactly as it is written.
 """

@@ -109,10 +109,10 @@ class StaticEnvoy:
     """An Envoy with the hbone listener and fixed clusters, without a peerd, to test Envoy itself.
 
     Args:
-        directory: its own.
-        clusters: addresses of receiving ends by authority, all of weight 1 and of no place.
-        places: instead, those of every authority with their places and weights.
-        locality: where it runs itself.
+        directory: a directory for its files.
+        clusters: endpoint addresses by authority, all with weight 1 and without a locality.
+        places: endpoints with localities and weights, which every authority gets instead.
+        locality: the locality of the Envoy itself.
     """
 
     def __init__(
@@ -202,7 +202,7 @@ class StaticEnvoy:
         """Wait until a statistic is greater than 0."""
         try:
             async with asyncio.timeout(60):
-                while not await self.counter(name):  # noqa: ASYNC110 (Envoy tells nobody)
+                while not await self.counter(name):  # noqa: ASYNC110 (Envoy can only be polled)
                     await asyncio.sleep(0.05)
         except TimeoutError:
             raise AssertionError(f"{name} stays 0") from None
@@ -211,13 +211,13 @@ class StaticEnvoy:
         """Wait until its log holds *text*."""
         try:
             async with asyncio.timeout(60):
-                while text not in self.log.read_text("utf-8", "replace"):  # noqa: ASYNC110 (it tells nobody)
+                while text not in self.log.read_text("utf-8", "replace"):  # noqa: ASYNC110 (no event)
                     await asyncio.sleep(0.05)
         except TimeoutError:
             raise AssertionError(f"{text!r} is not logged") from None
 
     async def stop(self) -> None:
-        """End it."""
+        """Stop Envoy."""
         if self._process is not None and self._process.returncode is None:
             self._process.kill()
             await self._process.wait()

@@ -23,7 +23,7 @@ _USED = (
     *("peerd.peering.server", "peerd.peering.dialer", "peerd.transport.grpcaio", "peerd.transport.http2"),
     *("peerd.observe.metrics", "peerd.gateway.peer_probe", "peerd.cli.gateway", "peerd.gateway.companion"),
 )
-"""What `peerd serve` and `peerd gateway` import, some of it late."""
+"""The modules that `peerd serve` and `peerd gateway` import, including late imports."""
 _SET_PARENT_DEATH_SIGNAL = 1  # of prctl(2)
 
 
@@ -66,7 +66,7 @@ def _original() -> tuple[socket.socket, subprocess.Popen[bytes]]:
 
 
 def _serve(requests: socket.socket) -> None:
-    """Start a process for each request. Return in that process, and at the end.
+    """Start a process for each request, and return in that process. Exit when the socket is closed.
 
     Each process ends with the one that started it, also if a test run is killed.
     """

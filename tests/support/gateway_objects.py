@@ -104,5 +104,5 @@ class GatewayStory:
         ]
 
     async def until(self, look: Callable[[], Any], what: str) -> None:
-        """Wait until that is true."""
+        """Wait until the condition is true."""
         await self._cluster.until(look, PATIENCE, what)

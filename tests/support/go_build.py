@@ -27,8 +27,8 @@ class Recipe:
         file: the recipe's own file, beside go.mod and *.go; a change of any of them is a new build.
         make: fills the directory that it is given.
         lasts: how long that takes on two cores.
-        skipped: what does not happen without it.
-        instead: a variable that makes it unnecessary, if there is one.
+        skipped: says which tests cannot run without the build.
+        instead: an environment variable that makes the build unnecessary, if there is one.
     """
 
     file: Path

@@ -5,8 +5,8 @@ from typing import Any
 from peerd.api.istio import security_pb2, workload_pb2
 from tests.support import golden
 
-# Where peerd differs from istiod on purpose: (case, resource) -> what changes in istiod's answer. None:
-# istiod has no such resource, and all of it is given here.
+# Deliberate differences from istiod: the changes to istiod's answer, by (case, resource). None means that
+# istiod has no such resource, and the whole resource is given here.
 QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
     # The Gateway says gateway.istio.io/trust-domain: other.local, and its gateway has that identity. istiod
     # ignores it (decision D29).
@@ -14,7 +14,7 @@ QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
         "trust_domain": "other.local",
         "cluster_id": "c2",  # for ztunnel's metrics, as below
     },
-    # An endpoint without a network is on the cluster's own. istiod gives it that of the endpoint before it.
+    # An endpoint without a network is on the cluster's network. istiod uses the previous endpoint's network.
     ("service-entry-static", "Kubernetes/networking.istio.io/ServiceEntry/se-static/static/fd00:3::1"): {
         "network": ""
     },

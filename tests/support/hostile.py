@@ -121,7 +121,7 @@ def exporting(*services: FederatedService, info: PeerInfo = INFO) -> Behaviour:
 async def hostile(
     root: Authority, behave: Behaviour, *, material: TlsMaterial | None = None
 ) -> AsyncIterator[tuple[str, list[Hostile]]]:
-    """Its address, and its streams."""
+    """Run such a peer. Yield its address and its streams."""
     streams: list[Hostile] = []
 
     async def data(stream: Stream) -> None:

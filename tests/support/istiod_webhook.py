@@ -14,7 +14,7 @@ _LABEL_VALUE = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 
 
 def refusals(kind, tree):
-    """Return what the webhook says about an object; nothing if it accepts it."""
+    """Return the webhook's complaints about an object. There are none if it accepts the object."""
     rules = {"ServiceEntry": _service_entry, "WorkloadEntry": _workload_entry}
     return list(rules[kind](tree["spec"]))
 

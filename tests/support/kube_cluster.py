@@ -128,13 +128,13 @@ class KubeCluster:
         self._flags = flags
         self._ca_files = dict(ca_files or {})
         self._balancer = Balancer()
-        self._ways: dict[str, Balancer] = {}  # to each replica that has clients
+        self._ways: dict[str, Balancer] = {}  # a balancer for each replica that has clients
         self._ztunnel: Tree = {}
         self._clients: list[Ztunnel] = []
 
     @property
     def peer_port(self) -> int:
-        """Where its peers dial."""
+        """The port that its peers dial."""
         return self._balancer.port
 
     async def prepare(self) -> None:
@@ -161,7 +161,7 @@ class KubeCluster:
         return self.api.token(SYSTEM, "ztunnel", audiences=[AUDIENCE], pod=self._ztunnel)
 
     def roots(self) -> bytes:
-        """What ztunnel mounts: the root ConfigMap of its namespace, which peerd wrote."""
+        """Return the roots that ztunnel mounts, from the ConfigMap that peerd wrote in its namespace."""
         config_map = self.api.admin.get(kube_object("ConfigMap", "istio-ca-root-cert", SYSTEM))
         assert config_map is not None, "there is no ConfigMap istio-ca-root-cert"
         return str(config_map["data"]["root-cert.pem"]).encode()
@@ -229,7 +229,7 @@ class KubeCluster:
                     return
 
     def forward(self, dead: Replica, other: Replica) -> None:
-        """Clients of *dead* that connect again get to *other*, as through a Service."""
+        """Send clients of *dead* to *other* when they reconnect, as a Service would."""
         self._ways[dead.name].ports = [other.ports["xds"]]
 
     async def until(self, look: Callable[[], Any], seconds: float, what: str) -> Any:

@@ -1,4 +1,4 @@
-"""What peerd's own client and source read of a real API server."""
+"""Reads a real API server with peerd's own client and source."""
 
 from random import Random
 

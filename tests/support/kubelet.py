@@ -1,4 +1,4 @@
-"""What a kubelet does for a port-forward: it connects to a port of a Pod.
+"""Simulates a kubelet for port-forwards: it connects to a port of a Pod.
 
     async with Kubelet(api_server, {("istio-system/peerd-0", 15014): replica.ports["http"]}) as kubelet:
         ...  # Pods with `spec.nodeName: kubelet.node` can be forwarded to
@@ -42,7 +42,7 @@ class Kubelet:
         url = await self._server.enter_async_context(serving(routes, context))
         node = kube_object("Node", self.node)
         held = await asyncio.to_thread(self._api.admin.apply, node)
-        # The API server prefers a host name, and peers are told the other addresses.
+        # The API server prefers a host name. The other addresses are announced to peers.
         others = [each for each in held.get("status", {}).get("addresses", ()) if each["type"] != "Hostname"]
         others = others or [{"type": "InternalIP", "address": "127.0.0.1"}]
         status = {

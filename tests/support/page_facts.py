@@ -43,7 +43,7 @@ def stream(proxy="ztunnel-1.istio-system", *types, kind="workload", **fields):
 
 
 def certificate(days, trust_domain="cluster.local", lived=400, key="ab12"):
-    """Return a CA certificate that expires in so many days."""
+    """Return a CA certificate that expires after the given number of days."""
     return CertificateView("CN=test", key, NOW + days * DAY, trust_domain, NOW - lived * DAY)
 
 

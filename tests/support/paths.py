@@ -1,4 +1,4 @@
-"""Follows a request through several clusters: who answers in the end, or who refuses it and why.
+"""Follows a request through several clusters, to find which workload answers or why the request fails.
 
 First ztunnel chooses (tests/support/ztunnel_choice.py). Behind a double tunnel, the gateway of the other
 cluster chooses again by name (wire-contract §3.5), and the caller checks the identity of the answer.

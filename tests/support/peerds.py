@@ -124,9 +124,7 @@ class Cluster:
     # -- who looks ---------------------------------------------------------------------------------------
 
     async def ztunnel(self, before: Ztunnel | None = None) -> Ztunnel:
-        """Return a connected ztunnel with both first answers. With *before*, it starts with what that one
-        had.
-        """
+        """Return a ztunnel that has both first responses. It resumes with the state of *before*, if given."""
         roots = (self._certificates / "root-cert.pem").read_bytes()
         client = Ztunnel(self.name, self.bound["--xds-addr"], roots, self._token)
         self._clients.append(client)
@@ -138,13 +136,13 @@ class Cluster:
         return client
 
     def peer(self, other: str) -> PeerSnapshot:
-        """Return what it knows of its peer."""
+        """Return the status of its peer."""
         assert self.peerd is not None
         key = ObjectKey("istio-system", f"peer-{other}")
         return next(row for row in self.peerd.federation.table.snapshot() if row.key == key)
 
     async def until_peer(self, other: str, condition: Callable[[PeerSnapshot], bool]) -> PeerSnapshot:
-        """Wait until its peer is as expected, and return what it knows."""
+        """Wait until the status of its peer is as expected, and return that status."""
         last: PeerSnapshot | None = None
         try:
             async with asyncio.timeout(PATIENCE):

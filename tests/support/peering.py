@@ -93,7 +93,7 @@ def workload(
 
 
 class PeeringCluster:
-    """One cluster. `imports` and `views` are what derivation would receive."""
+    """One cluster. `imports` and `views` record the input that derivation would receive."""
 
     def __init__(
         self,
@@ -172,7 +172,7 @@ class PeeringCluster:
         self.address = await self._server.start()
 
     async def hang_up(self) -> None:
-        """End the process, as others see it."""
+        """Close the server and its connections. To peers, the process seems to have ended."""
         assert self._server is not None
         await self._server.close(0)
 

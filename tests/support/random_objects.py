@@ -16,7 +16,7 @@ SEGMENTS = ("acme", "beta")
 
 
 def one_of(*values):
-    """Choose one of the values. Those that are there twice come more often."""
+    """Choose one of the values. A value that is listed twice is chosen more often."""
     return st.sampled_from(values)
 
 

@@ -53,7 +53,7 @@ def _in_system(tree):
 _systems = st.builds(_system, one_of("net1", "net1", ""), one_of("", "acme", "acme", "beta"))
 _segments = TREES["Segment"].map(_in_system)
 
-# A Service that peers may see, or that uses theirs, and a Pod of it that they can reach.
+# A Service that is exported to peers or uses their endpoints, and one of its Pods that peers can reach.
 _REACHING = one_of(
     {"solo.io/service-scope": "global"},
     {"solo.io/service-scope": "segment"},

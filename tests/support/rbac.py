@@ -75,7 +75,7 @@ def install(server: ApiServer) -> Path:
     system = kube_object("Namespace", NAMESPACE)
     for tree in [system, *manifests()]:
         server.admin.apply(tree)
-    # A role is in force as a whole, so one of its rights shows it.
+    # A role takes effect as a whole, so it is enough to check one of its rights.
     roles = [grants_of([tree])[0] for tree in manifests() if tree.get("rules")]
     end = time.monotonic() + _PATIENCE
     while late := [grant for grant in roles if not _allowed(server, grant)]:

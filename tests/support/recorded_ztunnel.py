@@ -1,4 +1,4 @@
-"""A ztunnel in dedicated mode, as far as its control plane sees it: recorded requests, sent again.
+"""A stand-in for a ztunnel in dedicated mode. It replays recorded requests to its control plane.
 
 It is started like ztunnel, with the same variables, and sends what a real one sent on machine `shop/legacy`
 (tests/conformance/transcripts/ztunnel-machine.json). It answers on the readiness port, logs what it gets, and
@@ -37,7 +37,7 @@ def say(**what: object) -> None:
 
 async def open_stream(channel: GrpcChannel, method: str) -> ClientStream:
     """Open a stream as ztunnel does: it reads the token's file each time."""
-    token = Path(os.environ["AUTH_TOKEN"]).read_text()  # noqa: ASYNC240 (nobody waits)
+    token = Path(os.environ["AUTH_TOKEN"]).read_text()  # noqa: ASYNC240 (blocking is harmless here)
     headers = {"authorization": f"Bearer {token}", "clusterid": os.environ["ISTIO_META_CLUSTER_ID"]}
     return await channel.open(method, headers)
 
@@ -73,7 +73,7 @@ async def discover(channel: GrpcChannel, ready: asyncio.Event) -> None:
 
 
 async def pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Connect a redirected connection to where it was going, as ztunnel does outside of the mesh."""
+    """Forward a redirected connection to its original destination, as ztunnel does outside the mesh."""
     original = writer.get_extra_info("socket").getsockopt(socket.SOL_IP, 80, 16)  # SO_ORIGINAL_DST
     address = socket.inet_ntoa(original[4:8]), int.from_bytes(original[2:4], "big")
     ours = socket.socket()
@@ -89,7 +89,7 @@ async def pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 async def main() -> None:
     """Run until the process is ended."""
     target = os.environ["XDS_ADDRESS"].removeprefix("https://")
-    roots = Path(os.environ["XDS_ROOT_CA"]).read_bytes()  # noqa: ASYNC240 (nobody waits)
+    roots = Path(os.environ["XDS_ROOT_CA"]).read_bytes()  # noqa: ASYNC240 (blocking is harmless)
     channel = GrpcChannel(target, roots=roots, server_name=os.environ["ALT_XDS_HOSTNAME"])
     ready = asyncio.Event()
 

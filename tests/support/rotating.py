@@ -27,7 +27,7 @@ class Workload:
         ca: the address of the CA.
         roots: returns the mounted roots, which verify the CA.
         token: returns a token of `ACCOUNT`.
-        directory: its own.
+        directory: a directory for its files.
     """
 
     def __init__(
@@ -87,7 +87,7 @@ class Workload:
     async def until_answered(self, more: int) -> None:
         """Wait until so many further requests got an answer."""
         wanted = self.answered + more
-        while self.answered < wanted:  # noqa: ASYNC110 (as simple as an event for each request)
+        while self.answered < wanted:  # noqa: ASYNC110 (polling is simpler than an event)
             await asyncio.sleep(0.1)
 
     async def stop(self) -> None:

@@ -1,4 +1,4 @@
-"""The language of scenarios: several clusters in one YAML file, what happens to them, and who is asked.
+"""The YAML format of scenarios: one file has several clusters, changes to them, and expected answers.
 
     proves: one sentence
     covers: [row 8, istio 57395]       # features, faults and decisions, each by its usual name
@@ -123,7 +123,7 @@ class Scenario:
         return fresh
 
     def _remembered(self, name):
-        """Return what survives a restart, except objects and imports."""
+        """Return the state that survives a restart, except objects and imports."""
         return [TakeoverChange(service, each) for service, each in self.clusters[name].takeovers.items()]
 
     # -- what happens ------------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""A cluster with several tenants, and what each of them sees: to test what a tenant can do to others."""
+"""A cluster with several tenants and the view of each, to test how one tenant can affect the others."""
 
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.world import World
@@ -27,7 +27,7 @@ SEGMENT = [
 
 
 def entry(name, host, namespace, **spec):
-    """Return a ServiceEntry with one port. The tenant's is a month younger."""
+    """Return a ServiceEntry with one port. The tenant's entries are a month newer than the others."""
     created = f"2026-0{1 + (namespace == TENANT)}-01T00:00:00Z"
     ports = [{"number": 80, "name": "http", "protocol": "HTTP"}]
     metadata = {"name": name, "namespace": namespace, "creationTimestamp": created}
@@ -45,7 +45,7 @@ def waypoint(address):
 
 
 def honest():
-    """Return what exists before the tenant writes: services, entries, a VM, and two linked peers."""
+    """Return the objects that exist before the tenant writes: services, entries, a VM, two linked peers."""
     far = Cluster("far", [system("far"), service("reviews", GLOBAL), pod("r", "reviews", "10.1.0.1")])
     near = Cluster("near", [system("east"), service("rates", GLOBAL), pod("n", "rates", "10.2.0.1")])
     vm = {"address": "10.9.0.1", "labels": {"app": "mainframe"}, "serviceAccount": "mainframe"}

@@ -1,4 +1,4 @@
-"""Runs and compares worlds: their inputs, and what a client of their commits has."""
+"""Runs and compares worlds: their inputs, and the state of a client that applies their commits."""
 
 from typing import Any
 
@@ -48,7 +48,7 @@ class Inputs:
                 self._held[name] = change
 
     def puts(self):
-        """Return a batch that makes this from nothing."""
+        """Return a batch that creates these inputs in an empty world."""
         return list(self._held.values())
 
     def deletes(self):

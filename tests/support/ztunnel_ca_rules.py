@@ -48,7 +48,7 @@ def check_answer(chain, csr, identity, now):
 def _issued(root, below):
     try:
         below.verify_directly_issued_by(root)
-    except Exception:  # noqa: BLE001 (any reason is a no)
+    except Exception:  # noqa: BLE001 (any error means that the check failed)
         return False
     return True
 

@@ -148,10 +148,10 @@ class Ztunnel:
     # -- the choice (§3.3, §3.4) -------------------------------------------------------------------------
 
     def request(self, client, destination, port):
-        """Return who may answer *client* at a host name or IP, with shares that add up to 1.
+        """Return the workloads that may answer *client* at a host name or IP, with shares that add up to 1.
 
         Raises:
-            RefusedError: the name does not resolve, or nobody can be picked.
+            RefusedError: the name does not resolve, or no endpoint can be chosen.
         """
         address = parse_ip(destination)
         if address is None:
@@ -322,7 +322,7 @@ def _listens(service, workload, port, *, waypoint):
 
 
 def _port(service, workload, port):
-    """The endpoint's target wins over that of the service."""
+    """Return the port to call. The endpoint's target port overrides the service's target port."""
     own = _entry(service, workload, port)
     if own is not None and own.target_port:
         return own.target_port

@@ -1,8 +1,8 @@
 """ztunnel's rules for the resources that it receives, as checks (wire-contract §1.6, §2.2, §6).
 
-`violations` takes a resource or its record, and returns a sentence for each broken rule: what ztunnel would
-reject, and what it would accept but not use as intended. `world_violations` checks a whole set of resources:
-names that do not exist, and VIPs that hide each other.
+`violations` takes a resource or its record, and returns a sentence for each broken rule. The rules cover
+values that ztunnel rejects, and values that it accepts but does not use as intended. `world_violations`
+checks a whole set of resources: names that do not exist, and VIPs that hide each other.
 """
 
 from collections import Counter, defaultdict

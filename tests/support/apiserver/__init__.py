@@ -1,7 +1,7 @@
 """A real kube-apiserver with etcd for tests, started in seconds on a port the OS chose.
 
-`make apiserver` builds both once (build.py); envtest's `KUBEBUILDER_ASSETS` is taken where it is set.
-Fixtures are in tests/conftest.py; where nothing can be started, tests that use them are skipped with one
+`make apiserver` builds both once (build.py); envtest's `KUBEBUILDER_ASSETS` is used if it is set.
+Fixtures are in tests/conftest.py; if no server can be started, tests that use them are skipped with one
 line, or fail if `PEERD_TEST_EVERYTHING` is set, as in CI.
 
     def test_x(api_server: ApiServer) -> None:          # shared by all tests of a process, emptied for each

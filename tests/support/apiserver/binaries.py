@@ -22,7 +22,7 @@ class Binaries:
 
 
 def find() -> Binaries:
-    """Find envtest's `KUBEBUILDER_ASSETS` (kube-apiserver, etcd), else what `make apiserver` has built.
+    """Find kube-apiserver and etcd in envtest's `KUBEBUILDER_ASSETS`, else in the build of `make apiserver`.
 
     CRDs always come from the build, or from the directory in `PEERD_CRDS` if there is no Go. Raises
     MissingError.

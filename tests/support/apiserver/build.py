@@ -1,4 +1,4 @@
-"""Building the API server that tests run, `apiserver`, and the CustomResourceDefinitions, `crds/*.yaml`.
+"""Builds the API server for tests (`apiserver`) and the CustomResourceDefinitions (`crds/*.yaml`).
 
 Those of Istio and the Gateway API are taken from their Go modules.
 """

@@ -17,7 +17,7 @@ Resource = tuple[str, str, bool, frozenset[str]]
 _SERVER_OWNED = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
 
 
-class ApiFailure(Exception):  # noqa: N818 (a refusal is what some tests want)
+class ApiFailure(Exception):  # noqa: N818 (some tests expect a refusal)
     """The API server refused; `status` is the HTTP status."""
 
     def __init__(self, status: int, what: str) -> None:
@@ -190,7 +190,7 @@ class Client:
     # -- discovery ---------------------------------------------------------------------------------------
 
     def resources(self) -> list[Resource]:
-        """Return all that the server has."""
+        """Return all resource types that the server has."""
         groups = self.request("GET", "/apis")["groups"]
         roots = ["/api/v1", *(f"/apis/{group['preferredVersion']['groupVersion']}" for group in groups)]
         return [

@@ -1,4 +1,4 @@
-"""The CustomResourceDefinitions that peerd reads objects of, installed and established."""
+"""Installs the CustomResourceDefinitions of the kinds that peerd reads."""
 
 import time
 from collections.abc import Iterable
@@ -38,7 +38,7 @@ def wanted(directory: Path) -> list[dict[str, Any]]:
 
 
 def install(admin: Client, definitions: Iterable[dict[str, Any]]) -> None:
-    """Make them and wait until the API server serves every version."""
+    """Create the CRDs, and wait until the API server serves every version."""
     for tree in definitions:
         admin.create({key: tree[key] for key in tree if key != "status"})
     until_served(admin)

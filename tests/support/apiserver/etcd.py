@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-_NAMES = {"minions": "nodes", "specs": "services"}  # in etcd: in the API
+_NAMES = {"minions": "nodes", "specs": "services"}  # maps names in etcd to names in the API
 
 
 class _Connection(http.client.HTTPConnection):
@@ -27,7 +27,7 @@ def revision(path: Path) -> int:
 
 
 def created(path: Path, since: int = 0) -> tuple[int, set[str]]:
-    """Return the revision, and the plurals of what was made after *since*.
+    """Return the revision, and the plurals of the kinds with objects created after *since*.
 
     Names of groups are among the plurals.
     """

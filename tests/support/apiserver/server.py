@@ -23,9 +23,9 @@ from tests.support.ports import unused_ports
 
 ISSUER = "https://kubernetes.default.svc"
 _PATIENCE = 500.0  # a busy machine can be a hundred times slower
-_ATTEMPTS = 3  # a port that was free may be somebody else's a moment later
+_ATTEMPTS = 3  # another process may take a free port before the server binds it
 _NO_ADMISSION = (
-    "ServiceAccount,"  # it wants an account and its controller for every Pod
+    "ServiceAccount,"  # this plugin requires an account and its controller for every Pod
     # These take processor time, and concern nothing that tests create.
     "CertificateApproval,CertificateSigning,CertificateSubjectRestriction,ClusterTrustBundleAttest,"
     "DefaultIngressClass,DefaultStorageClass,PersistentVolumeClaimResize,RuntimeClass,"
@@ -60,7 +60,7 @@ class ApiServer:
         self._etcd: subprocess.Popen[bytes] | None = None
         self._api: subprocess.Popen[bytes] | None = None
         self._baseline: frozenset[str] = frozenset()
-        self._revision = 0  # of etcd, at the start
+        self._revision = 0  # etcd's revision at the start
         self._resources: list[Resource] = []
         self._users = 0
         self._etcd_socket = root / "etcd:0"  # etcd demands a port
@@ -79,7 +79,7 @@ class ApiServer:
         return self.root / "ca.pem"
 
     def start(self) -> None:
-        """Start both and wait until the API is there; on the same port as before, if it ran before."""
+        """Start etcd and the API server, and wait until the API answers. A restart uses the same port."""
         if self._with_crds and not (self.root / "etcd").exists():
             _copy(_prepared(self._binaries), self.root / "etcd")
         self._start_etcd()
@@ -126,7 +126,7 @@ class ApiServer:
                 self._signal(signal.SIGSTOP)
 
     def revision(self) -> int:
-        """Return a number that grows with every write. It costs far less than a look at objects."""
+        """Return a number that grows with every write. This is far cheaper than listing objects."""
         return etcd.revision(self._etcd_socket)
 
     def _signal(self, number: signal.Signals) -> None:
@@ -141,7 +141,7 @@ class ApiServer:
         self._baseline = frozenset()
 
     def reset(self) -> None:
-        """Delete all that was made since the start, also by requests that end meanwhile."""
+        """Delete all objects created since the start, including those of requests that finish meanwhile."""
         for _ in range(3):
             if not (created := self._created()):
                 return
@@ -265,10 +265,10 @@ class ApiServer:
         """A real token of a ServiceAccount, which is made if it is not there (TokenRequest).
 
         Args:
-            namespace, account: whose; the namespace must exist.
+            namespace, account: the ServiceAccount; the namespace must exist.
             audiences: default: the API server itself.
-            pod: the created Pod to which the token is bound; a TokenReview tells its name and uid.
-            seconds: until it expires; the API server takes no less than 600.
+            pod: the created Pod to which the token is bound; a TokenReview returns its name and uid.
+            seconds: the token's lifetime; the API server requires at least 600.
         """
         manifest = kube_object("ServiceAccount", account, namespace)
         if self.admin.get(manifest) is None:
@@ -287,7 +287,7 @@ class ApiServer:
         return str(answer["status"]["token"])
 
     def new_admin(self) -> Client:
-        """One more connection of the administrator: each makes one request at a time."""
+        """Return another client for the administrator. Each client makes one request at a time."""
         return Client(self.port, self.ca, certificate=self.root / "admin.pem", key=self.root / "admin.key")
 
     def client(self, token: str = "") -> Client:
@@ -309,7 +309,7 @@ class ApiServer:
 
 
 def _prepared(binaries: Binaries) -> Path:
-    """Return an etcd directory with the CustomResourceDefinitions, made once for each state of them.
+    """Return an etcd directory with the CustomResourceDefinitions, built once for each version of the CRDs.
 
     A server that starts with a copy of it takes half the processor time.
     """

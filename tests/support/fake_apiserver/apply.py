@@ -25,7 +25,7 @@ _SERVER_OWNED = frozenset(
 )
 
 
-class ApplyConflict(Exception):  # noqa: N818 (an answer, not a failure of ours)
+class ApplyConflict(Exception):  # noqa: N818 (a normal API answer)
     """Another manager owns these fields, with other values."""
 
 

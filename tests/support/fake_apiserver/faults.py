@@ -8,7 +8,7 @@ from peerd.kube.base import ApiUnreachableError, Response
 
 
 class Faults:
-    """No faults. Override what should fail."""
+    """Injects no faults. Subclasses override the steps that should fail."""
 
     async def before(self, method, path):
         """Called before each request and stream. It can wait, raise, or answer instead of the server."""
@@ -168,7 +168,7 @@ def status(code, reason, message):
 
 
 def refused(verb, resource, group, namespace):
-    """Return the Status of a 403 with the words of RBAC; *resource* is `plural/subresource`."""
+    """Return the Status of a 403 with RBAC's message; *resource* is `plural/subresource`."""
     plural = resource.partition("/")[0]
     where = f'in the namespace "{namespace}"' if namespace else "at the cluster scope"
     return status(

@@ -24,7 +24,7 @@ _REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 
 @dataclass(frozen=True)
 class FakeToken:
-    """What a token proves, its end (Unix seconds), and its audiences."""
+    """The identity that a token proves, its expiry (Unix seconds), and its audiences."""
 
     account: str  # namespace/name
     audiences: tuple[str, ...] = ("istio-ca",)
@@ -71,7 +71,7 @@ class FakeApiServer:
         self.refuse_tokens = False
         self._definitions: dict[tuple[str, str, str], Definition] = {}
         self._changed = asyncio.Event()
-        self._epoch = 0  # of the process; a restart breaks the streams of an earlier one
+        self._epoch = 0  # counts restarts; a restart breaks all earlier streams
         self._down = False
         self._pages: dict[str, tuple[int, list[Tree]]] = {}
 
@@ -136,7 +136,7 @@ class FakeApiServer:
         return dict(self.storage.items(resource))
 
     def deny(self, verb, resource, seconds):
-        """Remove a right, and return it after some seconds."""
+        """Remove a right, and restore it after some seconds."""
         self.forbidden.add((verb, resource))
         again = self.forbidden.discard
         asyncio.get_running_loop().call_later(seconds, again, (verb, resource))
@@ -410,7 +410,7 @@ class FakeTransport:
         query=None,
         body=b"",
         content_type="application/json",
-        timeout=30.0,  # noqa: ASYNC109 (the seam's)
+        timeout=30.0,  # noqa: ASYNC109 (required by the interface)
     ):
         await asyncio.sleep(0)
         try:

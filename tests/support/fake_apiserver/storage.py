@@ -51,7 +51,7 @@ class Entry:
     fields: tuple[tuple[str, str], ...]
 
 
-class Conflict(Exception):  # noqa: N818 (an answer, not a failure of ours)
+class Conflict(Exception):  # noqa: N818 (a normal API answer)
     """The object was changed in the meantime."""
 
 

@@ -45,7 +45,7 @@ def helm(*arguments: str, stdin: str = "", home: Path | None = None) -> str:
 def template(chart: str, values: Mapping[str, Any], *flags: str, namespace: str) -> list[dict[str, Any]]:
     """Return the objects that a chart makes of *values*."""
     text = _rendered(chart, json.dumps(values), flags, namespace)
-    # Python's own parser takes longer than helm.
+    # Python's own YAML parser would take longer than helm itself.
     return [tree for tree in yaml.load_all(text, Loader=yaml.CSafeLoader) if tree]
 
 

@@ -1,4 +1,4 @@
-"""Building what users run beside peerd: `helm`, `kubectl` and `promtool`, and the CRDs `crds/*.yaml`.
+"""Builds the tools that users run beside peerd (`helm`, `kubectl`, `promtool`) and the CRDs `crds/*.yaml`.
 
 The three share most of their packages. In one module, these are compiled once.
 """

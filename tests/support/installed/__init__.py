@@ -7,7 +7,7 @@
     west.until(lambda: west.ready("peerd"), "peerd is ready")
 
 Containers have the rendered command line, environment, files, user and root (container.py), each Pod a
-network of its own and its account's token. Whatever a chart forgets is missing. Needs root and Linux.
+network of its own and its account's token. They get nothing that a chart omits. Needs root and Linux.
 """
 
 from tests.support.installed.cluster import InstalledCluster

@@ -4,7 +4,7 @@
     mesh.serve("reviews")                                     # a Service with one Pod
     mesh.pod("web", "front").get("http://reviews.shop.mesh.internal/")
 
-This plays istio-cni: it gives ztunnel the network namespace of each Pod over a Unix socket (ztunnel's
+This simulates istio-cni: it gives ztunnel the network namespace of each Pod over a Unix socket (ztunnel's
 `proto/zds.proto`), and redirects the Pod's connections and DNS requests to ztunnel's ports.
 """
 
@@ -70,7 +70,7 @@ ARGUMENTS = ("proxy", "ztunnel")
 
 
 def environment(cluster: str, network: str, control_plane: str) -> dict[str, str]:
-    """Return what Istio's chart gives to ztunnel with the values of `peerd install`, except facts of its Pod.
+    """Return the environment that Istio's chart gives ztunnel for `peerd install`, without the Pod's data.
 
     tests/integration/test_install.py compares it with the chart.
     """
@@ -254,11 +254,11 @@ class Ambient:
         return AmbientPod(pod.name, meta["namespace"], account, pod.namespace, self._files)
 
     def metrics(self) -> str:
-        """What Prometheus reads from ztunnel."""
+        """Return the metrics that Prometheus reads from ztunnel."""
         return self._ask("15020/metrics")
 
     def configuration(self) -> str:
-        """Return what ztunnel was told, as istioctl reads it."""
+        """Return the configuration that ztunnel has received, as istioctl reads it."""
         return self._ask("15000/config_dump")
 
     def _ask(self, path: str) -> str:

@@ -1,4 +1,4 @@
-"""What surrounds peerd in a cluster: controllers, addresses of Services, a load balancer, DNS."""
+"""Simulates the cluster around peerd: controllers, addresses of Services, a load balancer, DNS."""
 
 import itertools
 import shutil
@@ -25,15 +25,15 @@ _SELDOM = 5  # turns between two checks of objects that rarely change
 
 
 class InstalledCluster:
-    """A real API server, and a thread that plays the rest of a cluster with one node.
+    """A real API server, and a thread that simulates the rest of a cluster with one node.
 
-    Whatever is applied to the API server happens: Deployments and Jobs get Pods, whose containers run as
+    Applied objects take effect: Deployments and Jobs get Pods, whose containers run as
     processes; Services get addresses that lead to them.
 
     Args:
         api: its API server, running, with nothing in it.
         internet: where other clusters are.
-        number: 1 to 9, its own.
+        number: 1 to 9, different for each cluster.
         balancer: the address that its load balancer gives to Services.
         names: addresses by name, of the DNS outside of clusters.
     """
@@ -66,7 +66,7 @@ class InstalledCluster:
         self.api.admin.create({**node, "status": {"addresses": addresses}})
         self.network.own(self._balancer)
         self._dns = Names(self.network.node, (DNS, 53), self._look)
-        # The one way out of its networks: to the API server, which listens on our loopback.
+        # The only route out of the cluster's networks leads to the API server on our loopback.
         listener = self.network.node.bind((API, 443))
         self._relays[API, 443] = Relay(listener, self.network.host, lambda: [("127.0.0.1", self.api.port)])
 
@@ -109,7 +109,7 @@ class InstalledCluster:
         return now
 
     def trouble(self) -> str:
-        """Return the logs of failed Pods (of all, if none failed), and what Pods wait for."""
+        """Return the logs of failed Pods (of all Pods if none failed), and the reasons why Pods wait."""
         pods = self._failed() or list(self.pods.values())
         waits = [f"{pod.name} waits: {pod.waiting}" for pod in pods if pod.waiting]
         return "\n".join([self.failure, *waits, *(pod.logs() for pod in pods)])
@@ -167,9 +167,9 @@ class InstalledCluster:
                     looked = revision
                 self._run_pods()
             except ApiFailure as failure:
-                if failure.status not in {404, 409}:  # somebody else was quicker
+                if failure.status not in {404, 409}:  # another client was faster
                     self.failure = str(failure)
-            except Exception:  # noqa: BLE001 (this thread tells nobody else)
+            except Exception:  # noqa: BLE001 (otherwise this thread's error would be lost)
                 self.failure = traceback.format_exc()
 
     def _look_after(self) -> None:
@@ -203,7 +203,7 @@ class InstalledCluster:
                 self._relays.pop(place).close()
 
     def _furnish(self, namespace: str) -> None:
-        """Give a namespace what the ServiceAccount and root CA controllers would create."""
+        """Create a namespace's objects as the ServiceAccount and root CA controllers would."""
         if namespace in self._furnished:
             return
         for each in (

@@ -1,7 +1,7 @@
-"""One container: a command in namespaces of its own, with what its Pod's manifest says and nothing else.
+"""One container: a command in namespaces of its own, with only the settings of its Pod's manifest.
 
 Its root holds this machine's programs and libraries, read-only, and the mounted volumes. It is process 1.
-Not played: limits of memory and CPU, seccomp.
+Not simulated: limits of memory and CPU, seccomp.
 """
 
 import contextlib
@@ -136,7 +136,7 @@ class Container:
             os.kill(int(child), number)
 
     def kill(self) -> None:
-        """End it at once, with all that it started."""
+        """Kill the container and all its processes."""
         self.signal(signal.SIGKILL)
         self._process.kill()
         self._process.wait()
@@ -148,7 +148,7 @@ def expand(text: str, environment: Mapping[str, str]) -> str:
 
 
 def _programs() -> dict[str, str]:
-    """Where this Python and its packages are, and what Linux needs to run anything."""
+    """Return the paths of this Python, its packages, and the system files that every program needs."""
     wanted = ["/usr", "/etc/ld.so.cache", str(ROOT), sys.base_prefix, sys.prefix, *sys.path]
     outermost: list[str] = []
     for path in sorted({os.path.realpath(each) for each in wanted if Path(each).exists()}):

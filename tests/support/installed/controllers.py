@@ -24,7 +24,7 @@ _OWNED = {
 
 
 def collect(admin: Client) -> None:
-    """Delete what belongs to an object that is gone."""
+    """Delete objects whose owner is gone."""
     there = {
         each["metadata"]["uid"] for kind, version in _OWNERS.items() for each in admin.items(version, kind)
     }

@@ -1,4 +1,4 @@
-"""Plays ztunnels and applications on a second node, for requests from cluster to cluster."""
+"""Simulates ztunnels and applications on a second node, for requests from cluster to cluster."""
 
 import asyncio
 import random

@@ -30,7 +30,7 @@ OTHERS: dict[str, Image] = {}
 
 
 def find(name: str) -> Image | None:
-    """The image of that name and tag; None where no registry would have it."""
+    """Return the image with that name and tag, or None if no registry would have it."""
     repository, _, tag = name.removeprefix("docker.io/").partition("@")[0].rpartition(":")
     match repository.rpartition("/")[2], tag:
         case "peerd", peerd.__version__:

@@ -37,7 +37,7 @@ class Istio:
         source: the checkout.
         programs: the directory with its programs.
         routes: the directory with the standard CustomResourceDefinitions of the Gateway API.
-        mode: that of peerd, for which istiod gets its flags (docs/beside-istiod.md).
+        mode: peerd's mode, which determines istiod's flags (docs/beside-istiod.md).
     """
 
     def __init__(self, source: Path, programs: Path, routes: Path, mode: str = "split") -> None:
@@ -92,7 +92,7 @@ class Istio:
         )
 
     def close(self) -> None:
-        """End what does not run in the clusters."""
+        """Stop the relays, which run outside the clusters, and delete the temporary files."""
         for each in self._relays:
             each.kill()
             each.wait()

@@ -48,7 +48,7 @@ def ip(*words: str, lines: Iterable[str] = ()) -> None:
 
 
 def _left() -> list[str]:
-    """Networks of tests that were killed."""
+    """Return the network namespaces that killed tests have left behind."""
     paths = Path("/run/netns").glob("peerd-*-*")
     return [path.name for path in paths if not Path("/proc", path.name.split("-")[1]).exists()]
 
@@ -92,7 +92,7 @@ class Place:
         return bound
 
     def close(self) -> None:
-        """End all that runs there."""
+        """Stop everything that runs on this loop."""
 
         async def end() -> None:
             tasks = asyncio.all_tasks() - {asyncio.current_task()}
@@ -142,7 +142,7 @@ class Relay:
 
 
 class Names(asyncio.DatagramProtocol):
-    """A DNS server in a place: *look* gives the address of a name, or nothing."""
+    """A DNS server in a `Place`. *look* returns the address of a name, if there is one."""
 
     def __init__(self, place: Place, address: Address, look: Callable[[str], str]) -> None:
         self._look = look
@@ -171,7 +171,7 @@ class Names(asyncio.DatagramProtocol):
 
 
 class Internet:
-    """Where the nodes of all clusters meet: 203.0.113.0/24."""
+    """The network that connects the nodes of all clusters: 203.0.113.0/24."""
 
     def __init__(self) -> None:
         for name in _left():
@@ -188,8 +188,8 @@ class Network:
     """The network of one cluster: a node, its Pods (10.244.*number*.0/24), and load balancer addresses.
 
     Args:
-        internet: where its node is joined to.
-        number: 1 to 9, its own.
+        internet: the network that its node joins.
+        number: 1 to 9, different for each cluster.
     """
 
     def __init__(self, internet: Internet, number: int) -> None:

@@ -41,11 +41,11 @@ def serve(
 
     Args:
         mesh: the Pod's cluster.
-        shell: its operator's.
-        name: of Service, Pod and account.
+        shell: the shell of the cluster's operator.
+        name: the name of Service, Pod and account.
         sidecar: `istioctl`, which adds the sidecar; None for a plain Pod.
         hbone: whether the sidecar takes HBONE, as by Istio's profile `ambient`.
-        labels: of the Service.
+        labels: the labels of the Service.
     """
     images.OTHERS[_IMAGE] = images.Image((sys.executable, "-c", APPLICATION), {"PATH": images.PATH}, 1000, {})
     metadata = {"ISTIO_META_ENABLE_HBONE": str(hbone).lower(), "ISTIO_META_DNS_CAPTURE": "true"}

@@ -1,4 +1,4 @@
-"""Plays the kubelet of a node: Pods become containers, and probes become conditions."""
+"""Simulates the kubelet of a node: it runs the containers of Pods, and reports probes as conditions."""
 
 import asyncio
 import shutil
@@ -24,10 +24,10 @@ class Pod:
 
     Args:
         api: the cluster.
-        network: where it is joined to.
+        network: the network that the Pod joins.
         manifest: the Pod as the API server has it.
         root: a directory of its own.
-        services: gives all Services, for their variables.
+        services: returns all Services, for their environment variables.
     """
 
     def __init__(
@@ -94,7 +94,7 @@ class Pod:
     # -- life --------------------------------------------------------------------------------------------
 
     def turn(self) -> None:
-        """Do the next step of its life, and report changes to the API server."""
+        """Run the next step of the Pod's lifecycle, and report changes to the API server."""
         if self._stopping is not None:
             self._stop()
         elif self.phase in {"Pending", "Running"}:
@@ -182,12 +182,12 @@ class Pod:
             self._api.admin.delete(self.manifest)
 
     def stop(self) -> None:
-        """Start to end it, because it was deleted."""
+        """Begin the graceful shutdown of a deleted Pod."""
         if self._stopping is None:
             self._stopping = time.monotonic()
 
     def close(self) -> None:
-        """End it at once."""
+        """Kill the Pod's containers at once."""
         for task in self._probes.values():
             self._network.node.loop.call_soon_threadsafe(task.cancel)
         for container in self._running.values():
@@ -247,7 +247,7 @@ class Pod:
                     self._answers[name] = good
             elif failed >= probe.get("failureThreshold", 3):
                 container.signal(signal.SIGTERM)
-            # A test cannot wait for the whole period until the container is ready for the first time.
+            # Probe more often while the container is not ready, because a test cannot wait a whole period.
             starting = kind == "readinessProbe" and not good
             await asyncio.sleep(0.2 if starting else probe.get("periodSeconds", 10))
 

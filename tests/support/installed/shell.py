@@ -14,9 +14,9 @@ class Shell:
     """An operator's shell, in a checkout of the project, with the cluster's kubeconfig.
 
     Args:
-        cluster: what helm and kubectl speak to.
-        directory: the working directory; what is written there lies beside the project's own files.
-        kubeconfig: another one than that of the cluster's administrator.
+        cluster: the cluster that helm and kubectl connect to.
+        directory: the working directory; files written there appear beside the project's own files.
+        kubeconfig: a kubeconfig to use instead of the administrator's.
     """
 
     def __init__(self, cluster: InstalledCluster, directory: Path, kubeconfig: Path | None = None) -> None:

@@ -1,4 +1,4 @@
-"""`systemctl` on a machine without systemd: what it does with the units of `peerd machine add`.
+"""A stand-in for `systemctl` on a machine without systemd. It runs the units of `peerd machine add`.
 
 A long-running service gets a file with its process id, and a log, in `/etc/systemd/running`.
 """

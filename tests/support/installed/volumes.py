@@ -52,7 +52,7 @@ class Volumes:
         return by_path
 
     def refresh(self) -> None:
-        """Write what has changed. Raises NotYetError."""
+        """Write the files that have changed. Raises NotYetError."""
         for name, volume in self._all.items():
             place = self._root / name
             if "emptyDir" in volume:

@@ -27,7 +27,7 @@ _UNLIMITED = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_l
 
 
 def adapt(resource: Any) -> None:
-    """Change one resource, an `Any`, to what upstream's Envoy knows."""
+    """Change one resource, an `Any`, so that upstream's Envoy accepts it."""
     if resource.type_url.endswith(".Listener"):
         listener = Listener.FromString(resource.value)
         for chain in (*listener.filter_chains, listener.default_filter_chain):

@@ -1,4 +1,4 @@
-"""A model of istiod, as a test oracle: what it makes of the objects of one cluster.
+"""A model of istiod, as a test oracle: it computes istiod's resources from the objects of one cluster.
 
 It follows wire-contract §4 and measurements of istiod (docs/beside-istiod.md).
 tests/unit/support/test_istiod_model.py compares it with recordings of a real one. It covers what global

@@ -36,7 +36,7 @@ _PASSTHROUGH = LoadBalancing((), Mode.PASSTHROUGH, HealthPolicy.ALLOW_ALL)
 
 
 class Definition(Record, frozen=True):
-    """A service from any kind of object, with what selects its endpoints.
+    """A service from any kind of object, with the selector of its endpoints.
 
     `port_names` has the name and the named target of each port.
     """
@@ -50,8 +50,8 @@ class Definition(Record, frozen=True):
 
 
 def served(held, waypoints, domain):
-    """Choose one service for each host in a namespace: a Service, else the oldest ServiceEntry. One of all is
-    canonical.
+    """Choose one service for each host in a namespace: a Service, else the oldest ServiceEntry. Of all
+    namespaces, only one has the canonical service of a host.
     """
     by_host = defaultdict(list)
     for service in held.all(Service):

@@ -11,7 +11,7 @@ T = TypeVar("T", bound=KubeObject)
 
 
 class Held:
-    """All objects; `network` is that of the system namespace."""
+    """All objects of a cluster. `network` is the network of the system namespace."""
 
     def __init__(self, objects, system):
         self._objects = objects
@@ -26,7 +26,7 @@ class Held:
 
 
 def annotations(obj):
-    """Return the known annotations. Those of Services are separate."""
+    """Return the known annotations. A Service keeps them in a separate field."""
     return obj.metadata.known if isinstance(obj, Service) else obj.metadata.annotations
 
 
