@@ -94,7 +94,7 @@ async def restored(saved, east):
 
 
 async def test_a_gateway_of_the_first_derivation_is_waited_for(east):
-    """It has not synced, and nothing was saved of it (D13)."""
+    """The peer has not synced, and has no saved state (D13)."""
     east.committed(Commit(1, peers=((NAME, WEST),)))
     assert not east.unsynced()
     east.sources_synced()

@@ -145,7 +145,7 @@ async def test_links_in_memory_survive_a_restart(tmp_path):
     first.links.put(link(), proven=False)
     assert first.objects[KEY] is gateway, "the same again changes nothing"
     async with asyncio.timeout(30):
-        while first.links._table.dirty or not first.links._recorded:  # noqa: ASYNC110 (it has no event for it)
+        while first.links._table.dirty or not first.links._recorded:  # noqa: ASYNC110 (no event to await)
             await asyncio.sleep(0.01)
     recording.cancel()
     first.links._table.close()

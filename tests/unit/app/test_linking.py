@@ -1,4 +1,4 @@
-"""The links that peerd writes, and what it announces to other clusters."""
+"""The links that peerd writes, and its announcements to other clusters."""
 
 from types import SimpleNamespace
 
@@ -25,7 +25,7 @@ OWN = SpiffeId("cluster.local", "istio-system", "peerd")
 
 
 class Cluster:
-    """East, to which others announce *introduced*; 10.0.0.1 is a Pod of it."""
+    """Cluster east. Its peers announce the clusters in *introduced*. 10.0.0.1 is one of its Pods."""
 
     def __init__(self, *introduced, addresses=(ADDRESS,), allow=("*",), links=()):
         self.written = []
@@ -150,7 +150,7 @@ def test_of_two_automatic_links_to_a_cluster_the_one_that_works_stays():
 
 
 def test_a_link_that_another_replica_made_stays_even_if_only_that_one_hears_the_cluster():
-    """Otherwise one would delete it and the other create it, for ever."""
+    """Otherwise one replica would delete the link and the other would create it again, for ever."""
     cluster = Cluster()
     row = link("edge", PeerState.CONNECTING)
     never = msgspec.structs.replace(row, counts=msgspec.structs.replace(row.counts, last_heartbeat=0.0))

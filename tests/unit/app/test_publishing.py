@@ -38,7 +38,7 @@ COMMIT = Commit(1, network="east-net", federation=(("shop/web.shop.mesh.internal
 
 
 class Replica:
-    """One process: a source, and what publishes its status. It has one peer."""
+    """One process with one peer: a source, and the publisher of its status."""
 
     def __init__(self, server, seed):
         transport, random = server.transport(), Random(seed)
@@ -268,7 +268,7 @@ async def test_after_a_slow_start_no_peer_is_called_stale_before_it_was_dialled(
         await asyncio.sleep(60)
         rig.server.start()
         before = rig.writes()
-        while not again.publishing._settled:  # noqa: ASYNC110 (nothing tells)
+        while not again.publishing._settled:  # noqa: ASYNC110 (no event to await)
             await asyncio.sleep(0.1)
         await asyncio.sleep(4)
         again.change_peer(PeerState.LIVE)

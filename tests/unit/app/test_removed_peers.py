@@ -103,7 +103,7 @@ async def test_a_gateway_can_be_deleted_twice():
         for _ in range(2):
             stage.removed_peers([GONE])
             async with asyncio.timeout(10):
-                while stage.removed_peers._delayed:  # noqa: ASYNC110 (it tells nobody)
+                while stage.removed_peers._delayed:  # noqa: ASYNC110 (no event to await)
                     await asyncio.sleep(0)
             stage.removed_peers([gateway()])
     assert stage.calls == ["left", [GONE], [gateway()]] * 2

@@ -19,7 +19,7 @@ PEER = ObjectKey("istio-system", "peer-west")
 
 
 def rule(*objects, unsynced=True, unknown=False, present=(), cluster="east", domains=("mesh.internal",)):
-    """Return the rule while a peer is *unsynced*; it is *unknown* if nothing was restored of it.
+    """Return the rule while a peer is *unsynced*. The peer is *unknown* if none of its state was restored.
 
     Names that are *present* have changed, and all others were removed.
     """

@@ -1,4 +1,4 @@
-"""The log as each command finds it at its start, and the settings that `peerd serve` requires."""
+"""Fixtures: the initial logging setup of each command, and the settings that `peerd serve` requires."""
 
 import pytest
 

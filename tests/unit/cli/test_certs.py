@@ -102,7 +102,7 @@ def test_rotation_as_in_its_help_text(run):
 
 
 def test_a_step_that_cuts_somebody_off_is_refused_or_forced(run, tmp_path, monkeypatch):
-    """tests/integration/test_root_rotation.py asks real clusters."""
+    """Here the clusters are mocked. tests/integration/test_root_rotation.py uses real ones."""
 
     @asynccontextmanager
     async def open_clusters(*_):

@@ -70,7 +70,7 @@ def test_invalid_flag_is_named_with_fix(monkeypatch, tmp_path, changed, error):
     ids=lambda changed: "=".join(*changed.items()),
 )
 def test_an_empty_or_invalid_flag_is_refused(monkeypatch, tmp_path, changed):
-    """Before it requests a certificate or writes a file."""
+    """The refusal comes before the command requests a certificate or writes a file."""
     result = run(monkeypatch, tmp_path, **changed)
     assert (result.exit_code, list(tmp_path.iterdir())) == (2, [])
     assert f"--{next(iter(changed))}" in result.stderr

@@ -16,7 +16,7 @@ MAY_BE_EMPTY = {
 
 @pytest.mark.parametrize("setting", SETTINGS, ids=lambda setting: setting.name)
 def test_empty_text_is_refused_unless_it_means_the_default(base, setting):
-    """As from `--cluster-id "$UNSET"` in a shell. An empty PEERD_… variable counts as missing."""
+    """`--cluster-id "$UNSET"` in a shell gives such a value. An empty PEERD_… variable counts as unset."""
     given = {**base, setting.field: ""}
     if setting.name in MAY_BE_EMPTY:
         assert resolve(given, {}, None) == resolve(base, {}, None) or setting.kind == "list"

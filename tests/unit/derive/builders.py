@@ -50,6 +50,6 @@ def east(*objects, addresses=("198.51.100.20",), **metadata):
 
 
 def linked(importer, exporter, freshness=Freshness.FRESH):
-    """Import what *exporter* exports, and return *importer*."""
+    """Import the exports of *exporter*, and return *importer*."""
     importer.pull("west", exporter, freshness)
     return importer

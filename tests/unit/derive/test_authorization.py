@@ -1,4 +1,4 @@
-"""AuthorizationPolicies: what ztunnel receives, and which problems are reported."""
+"""AuthorizationPolicies: the rules that ztunnel receives, and the problems that are reported."""
 
 import msgspec
 import pytest
@@ -206,7 +206,7 @@ REQUEST_FIELDS = ("hosts", "notHosts", "methods", "notMethods", "paths", "notPat
 CALLER_FIELDS = ("remoteIpBlocks", "requestPrincipals", "trustDomains")
 HEADER = {"from": [{"source": {"namespaces": ["n"]}}], "when": [{"key": "request.headers[x]"}]}
 OF_PORT, OF_NAMESPACE = Match(destination_ports=(80,)), Match(namespaces=exact("n"))
-# Rules with a field that ztunnel does not know, and what is left of them.
+# Rules with a field that ztunnel does not know, and the parts of them that remain.
 BEYOND_LAYER_4 = [
     *[(each, {"to": [{"operation": {each: ["x"], "ports": ["80"]}}]}, OF_PORT) for each in REQUEST_FIELDS],
     *[

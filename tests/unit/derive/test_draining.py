@@ -1,4 +1,4 @@
-"""Clusters that are drained for maintenance: who still gets new connections (decision D47)."""
+"""Clusters that are drained for maintenance: which clusters still get new connections (decision D47)."""
 
 from fractions import Fraction
 
@@ -86,7 +86,7 @@ def test_draining_works_with_any_number_of_endpoints(pods_each, weight):
 
 
 def test_connections_move_to_clusters_that_are_not_drained():
-    """Drained clusters keep their part of the usual traffic. If all are drained, they share everything."""
+    """A drained cluster keeps the undrained part of its usual share. If all are drained, all get traffic."""
     mesh = Mesh(west=5, north=3, south=2)
     mesh.drain("west", "40")
     mesh.drain("north", "50")

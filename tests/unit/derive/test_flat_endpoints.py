@@ -69,7 +69,7 @@ def test_an_imported_endpoint_has_its_own_name_and_no_node():
     assert len(workload.uid.rpartition(".")[2]) == 12
     assert (workload.name, workload.node) == (workload.uid, "")
     assert (workload.cluster_id, workload.network) == ("west", "flat")
-    assert workload.locality.region == "eu"  # the Gateway's label fills what the peer does not say
+    assert workload.locality.region == "eu"  # the Gateway's label is used if the peer sends no region
 
 
 @pytest.mark.parametrize(
@@ -125,7 +125,7 @@ def test_endpoints_of_an_expired_peer_are_removed():
 
 @pytest.mark.parametrize(("created", "gateways"), [("2025-06-01T00:00:00Z", 0), ("2026-06-01T00:00:00Z", 1)])
 def test_a_peers_gateway_cannot_have_the_address_of_an_older_service_entry(created, gateways):
-    """A peer says where its gateway is. Its link is of 2026-01-01."""
+    """The peer announces its gateway's address. The link to the peer was created on 2026-01-01."""
     spec = {
         "hosts": ["api.example"],
         "addresses": ["10.96.9.1"],

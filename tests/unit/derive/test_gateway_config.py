@@ -1,4 +1,4 @@
-"""Gateways can call exactly what is exported."""
+"""Gateways can call all exported services, and no others."""
 
 import pytest
 
@@ -156,7 +156,7 @@ def waypoint_with_pods(*numbers, name="wp", address=""):
 
 @pytest.mark.parametrize("address", ["", "10.96.9.1"], ids=["by name", "by address"])
 def test_a_service_with_a_waypoint_is_only_reached_through_it(address):
-    """Its Pods replace those of the service (D30). The preferences of the service do not rank them."""
+    """The waypoint's Pods replace the service's (D30). The service's preferences do not rank them."""
     objects = [*waypoint_with_pods(7, 8, address=address), POD]
     cluster = west(*objects, labels=USES_WAYPOINT, trafficDistribution="PreferClose")
     assert endpoints(cluster) == {"": [(7, 1), (8, 1)]}
@@ -263,7 +263,7 @@ def test_weights_stay_in_proportion_within_what_envoy_accepts():
     ],
 )
 def test_the_distribution_of_the_service_says_what_is_near(distribution, prefers):
-    """Network and cluster are always those of the gateway (D26)."""
+    """Network and cluster are not among the preferences: all endpoints share the gateway's (D26)."""
     assert preference(distribution) == prefers
     assert west(POD, trafficDistribution=distribution).gateway_endpoints[EDS].prefers == prefers
 

@@ -193,7 +193,7 @@ def test_the_reason_why_a_peer_is_not_dialled_is_reported(changes, field, dialle
     ],
 )
 def test_a_gateway_can_describe_this_cluster_itself(labels, view, is_self):
-    """Its label says so, or otherwise the answer of the other side (D15)."""
+    """Either its label or the answer of the other side shows this (D15)."""
     assert peer(world(view, labels=labels)).self_peer is is_self
 
 

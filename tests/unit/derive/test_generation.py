@@ -44,7 +44,7 @@ def exporting(app="reviews", name="west"):
 
 
 def linked(*objects, to=None, **more):
-    """Return east, which has imported what west exports."""
+    """Return east, which has imported west's exports."""
     cluster = beside(*objects, **more)
     cluster.pull("west", to or exporting())
     return cluster
@@ -221,7 +221,7 @@ def test_a_service_without_selector_has_no_local_endpoints():
 
 
 def test_a_global_service_entry_keeps_its_own_endpoints():
-    """The global name has no endpoints of other clusters: the entry's own hosts would get them, too."""
+    """The global name gets no remote endpoints, because the entry's own hosts would get them too."""
     labels = {"app": "db", "networking.istio.io/tunnel": "http"}
     machine = manifest("WorkloadEntry", "vm", {"address": "10.1.0.9", "ports": {"http": 9090}}, labels=labels)
     own = [user_entry("db", "db.example.org"), pod("db-1", "db", "10.1.0.1"), machine]

@@ -107,7 +107,7 @@ def test_any_history_of_two_clusters_gives_what_a_fresh_start_gives(steps, fresh
     """`Cluster` checks ztunnel's rules after every step, and addresses never change.
 
     West is on its own network or on east's. Both join and leave a segment, whose domain and aliases change.
-    The fresh start also gets what was recorded.
+    The fresh start also gets the recorded state.
     """
     networks = {"east": "east", "west": network}
     east, west = Cluster("east", [system("east")]), Cluster("west", [system(network)])

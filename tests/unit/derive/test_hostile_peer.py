@@ -72,7 +72,7 @@ def _east():
             _entry("api", "api.acme.example", "10.96.9.1", endpoints=outside, subjectAltNames=[API]),
             remote_gateway("west", WEST, "198.51.100.20"),
             remote_gateway("north", FLAT, "198.51.100.30"),
-            # It names neither its network nor its cluster, which are learnt.
+            # This Gateway has no labels for network and cluster, so peerd learns both from the peer.
             _unlabelled(),
         ],
     )
@@ -179,7 +179,7 @@ def _resource(resource, name):
 
 
 def _imported(info, services, workloads):
-    """Return what the importer makes of them."""
+    """Return the changes that the importer makes from these messages."""
     changes = []
     importer = Importer(LocalCluster("east", "istio-system", "east", network=FLAT), changes.extend)
     remote = RemotePeer(EVIL, "", "", ("192.0.2.66",), 15012, "cluster.local", "istio-system", "peerd")
@@ -221,7 +221,7 @@ def _shared(cluster, owned):
 
 
 def _others(cluster, shared, before):
-    """Return what is sent about other names than the *shared* ones."""
+    """Return the resources that are sent for all names except the *shared* ones."""
     records = {}
     for name, record in cluster.addresses.items():
         if name in before and name not in shared:
@@ -233,7 +233,7 @@ def _others(cluster, shared, before):
 
 
 def _places(cluster, names):
-    """Return who is at each address; only *names* if they exist."""
+    """Return the owners of each address that at least one of *names* has."""
     owners = {}
     for name, record in cluster.addresses.items():
         addresses = (

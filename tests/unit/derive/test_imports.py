@@ -1,4 +1,4 @@
-"""Each reason for which something of a peer is refused (decision D23)."""
+"""Each reason for refusing an import from a peer (decision D23)."""
 
 import msgspec
 import pytest

@@ -1,4 +1,4 @@
-"""What this cluster tells its peers about itself: names, and the addresses of its gateways."""
+"""The PeerInfo that this cluster sends to its peers: names, and the addresses of its gateways."""
 
 import pytest
 

@@ -114,7 +114,7 @@ def test_a_policy_of_another_label_or_namespace_or_a_selector_in_the_root_does_n
 
 
 def test_in_the_root_namespace_an_empty_selector_means_that_namespace_and_not_the_mesh():
-    """Only a policy without a selector is mesh-wide (wire-contract §4.8). The owner is told."""
+    """Only a policy without a selector is mesh-wide (wire-contract §4.8). A problem is reported."""
     strict = mesh("STRICT", selector={})
     assert listed(strict) == ()
     assert listed(strict, namespace=ROOT) == listed(mesh("STRICT"), namespace=ROOT) == STATIC

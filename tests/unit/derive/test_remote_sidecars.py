@@ -26,7 +26,7 @@ def west(*objects, labels=GLOBAL):
 
 
 def east(peer, *objects, generate=Generate.SPLIT):
-    """A cluster that imports what *peer* exports."""
+    """A cluster that imports the exports of *peer*."""
     link = remote_gateway("peer-west", "west-net", "203.0.113.7")
     flags = IstiodChange(IstiodFlags(True))
     cluster = Cluster("east", [flags, system("east-net"), link, *objects], generate=generate)

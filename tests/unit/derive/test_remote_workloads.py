@@ -1,4 +1,4 @@
-"""Calculates remote endpoints: their shares and ports."""
+"""The shares and ports of remote endpoints."""
 
 from hypothesis import given
 from hypothesis import strategies as st

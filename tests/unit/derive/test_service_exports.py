@@ -1,4 +1,4 @@
-"""What a ServiceExport does (KEP-1645): a global service, one more name, and reports of problems."""
+"""The effects of a ServiceExport (KEP-1645): a global service, one more name, and reports of problems."""
 
 import msgspec
 import pytest
@@ -21,7 +21,7 @@ def cluster(name, *objects, **settings):
 
 
 def linked(*own, west, **settings):
-    """Return east with its *own* objects, which has imported what *west* exports."""
+    """Return east with its *own* objects and the imports from *west*."""
     east = cluster("east", LINK, *own, **settings)
     east.pull("west", cluster("west", *west))
     return east
@@ -70,7 +70,7 @@ def with_ports(created, **numbers):
 
 
 def test_the_name_has_the_ports_of_all_clusters_and_the_oldest_wins_a_conflict():
-    """The global name has only those of the oldest. The conflict is reported on the ServiceExport too."""
+    """The global name has only the oldest Service's ports. The ServiceExport reports the conflict too."""
     in_west = with_ports("2026-02-01T00:00:00Z", http=8080, admin=9000)
     east = linked(with_ports("2026-01-01T00:00:00Z", http=80), EXPORT, west=[in_west, EXPORT, REMOTE_POD])
     assert ports(east, NAME) == [80]
@@ -127,7 +127,7 @@ def test_settings_without_an_effect_are_reported():
 
 @pytest.mark.parametrize(("api_server", "first"), [("10.96.0.1", "240."), ("fd00:96::1", "fdf0:")])
 def test_each_cluster_with_the_namespace_has_a_service_import(api_server, first):
-    """Its address is that of the name, of the one family that every Pod has."""
+    """It has the name's address, in the one IP family that every Pod has."""
 
     def service_import():
         return east.generated.get("ServiceImport/shop/reviews")

@@ -79,7 +79,7 @@ async def envoy_of(directory):
 
 async def ended(pid):
     async with asyncio.timeout(60):
-        while _runs(pid):  # noqa: ASYNC110 (it is nobody's child any more)
+        while _runs(pid):  # noqa: ASYNC110 (an orphan cannot be awaited)
             await asyncio.sleep(0.02)
 
 

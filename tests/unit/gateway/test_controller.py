@@ -115,7 +115,7 @@ async def test_a_namespace_without_a_role_holds_up_no_other():
         rig.faults.without = {"edge"}
         await asyncio.sleep(20)
         assert rig.runs() == {"istio-system"}
-        rig.gateway("edge", there=False)  # it does not know what the earlier process left
+        rig.gateway("edge", there=False)  # this process does not know the earlier one's objects
         rig.faults.without = {"istio-system"}
         await asyncio.sleep(20)
         assert rig.runs() == {"istio-system"}

@@ -1,4 +1,4 @@
-"""What gateways receive, read with Envoy's own messages."""
+"""The resources that gateways receive, decoded with Envoy's own message types."""
 
 import re
 

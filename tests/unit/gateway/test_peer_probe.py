@@ -1,4 +1,4 @@
-"""Probes of peers' gateways: who answers, how often they are made, and their results."""
+"""Probes of peers' gateways: the identity that answers, the rate of probes, and their results."""
 
 import asyncio
 import random
@@ -72,7 +72,7 @@ class Rig:
             await self.clock.advance(1)
 
     async def until(self, condition, seconds):
-        """Continue until that is true."""
+        """Continue until the condition is true."""
         for _ in range(seconds):
             if condition():
                 return

@@ -20,7 +20,7 @@ GATEWAY = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", 
 
 
 class Process:
-    """What one peerd has issued, and how it remembers that."""
+    """The certificates that one peerd has issued, and its saved record of them."""
 
     def __init__(self, remember):
         self.holders = Holders()
@@ -41,7 +41,7 @@ async def test_the_longest_lifetime_is_saved_on_disk(tmp_path):
         assert process.lifetime() == expected
         process.holders.note(GATEWAY, "gateway", NOW, 30 * DAY)
         async with asyncio.timeout(30):
-            while process.holders.extended.is_set() or table.dirty:  # noqa: ASYNC110 (nobody tells)
+            while process.holders.extended.is_set() or table.dirty:  # noqa: ASYNC110 (no event)
                 await asyncio.sleep(0.01)
         await process.end()
         table.close()
@@ -62,7 +62,7 @@ async def test_a_full_disk_is_tried_again(tmp_path, monkeypatch):
     process = Process(partial(OnDisk, table=table))
     process.holders.note(GATEWAY, "gateway", NOW, 30 * DAY)
     async with asyncio.timeout(30):
-        while failures or table.dirty:  # noqa: ASYNC110 (nobody tells)
+        while failures or table.dirty:  # noqa: ASYNC110 (no event to await)
             await asyncio.sleep(0.01)
     await process.end()
     table.close()
@@ -73,7 +73,7 @@ def test_an_expired_certificate_does_not_extend_the_longest_lifetime():
     holders.note(GATEWAY, "gateway", NOW, 90 * DAY)
     old = holders.longest
     holders.note(GATEWAY, "gateway", NOW + 200 * DAY, 2 * DAY)
-    holders.extend(old)  # as the Lease still has it
+    holders.extend(old)  # the Lease still has the old value
     assert holders.lifetime(NOW + 201 * DAY) == 2 * DAY
 
 

@@ -1,4 +1,4 @@
-"""Machines outside Kubernetes: whose tokens are a machine's, and who gets a new one."""
+"""Machines outside Kubernetes: which tokens belong to a machine, and which callers get a new token."""
 
 import asyncio
 import json
@@ -54,7 +54,7 @@ def test_only_the_account_that_an_entry_names_is_a_machine(who, is_machine):
 
 
 def test_an_entry_counts_only_where_an_operator_allows_machines():
-    """Whoever may write WorkloadEntries cannot label the Namespace. The order does not matter."""
+    """A WorkloadEntry is not enough: its Namespace needs the operator's label. Either may come first."""
     machines = Machines()
     machines.apply([entry("vm-1", "legacy"), namespace()])
     assert not machines.has(caller())

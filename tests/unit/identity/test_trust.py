@@ -1,4 +1,4 @@
-"""What peers learn of a cluster's roots, and who still uses certificates issued before a change."""
+"""The roots that a cluster reports to peers, and whether certificates from before a change are in use."""
 
 import msgspec
 import pytest
@@ -25,7 +25,7 @@ def look(history, now, chain=UNDER_OLD, *roots, changed=NOW - DAY):
 
 
 def test_each_change_counts_from_the_moment_when_this_process_saw_it():
-    """What exists at the start counts from the last change of the files, which may have added any of it."""
+    """Roots that exist at the start date from the files' last change, which may have added any of them."""
     history = TrustHistory()
     first = look(history, NOW)
     assert [(each.key_sha256, each.since) for each in first.roots] == [(OLD_KEY, NOW - DAY)]

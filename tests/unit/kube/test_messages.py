@@ -17,7 +17,7 @@ from peerd.model.kube.meta import ObjectKey
 
 POD = {
     "kind": "Pod",
-    "message": 7,  # fields of a Status with any type, in other objects
+    "message": 7,  # other objects may have the fields of a Status, with any type
     "code": "x",
     "metadata": {
         "name": "web",

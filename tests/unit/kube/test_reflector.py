@@ -1,4 +1,4 @@
-"""Follows one kind through each fault, in virtual time: what the handler gets, and the requests."""
+"""Follows one kind through each fault, in virtual time. Tests check the handler's calls and the requests."""
 
 import asyncio
 import json

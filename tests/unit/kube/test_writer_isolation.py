@@ -1,4 +1,4 @@
-"""A failure for one object delays no others, and its owner is told."""
+"""A failure for one object delays no others, and is reported to the object's owner."""
 
 import asyncio
 from random import Random
@@ -43,7 +43,7 @@ class Api(FakeObjects):
 
 
 class Running:
-    """A writer in virtual time. Its permit always lasts `held` more seconds."""
+    """A writer in virtual time. Its right to write (the permit) always lasts `held` more seconds."""
 
     def __init__(self, api):
         self.api, self.held, self.notices = api, 7.0, []
@@ -71,7 +71,7 @@ class Running:
         """Return the seconds until a new object exists."""
         began = asyncio.get_running_loop().time()
         self.want(name, resource, order)
-        while self.api.get(resource.plural, "shop", name) is None:  # noqa: ASYNC110 (as a user looks)
+        while self.api.get(resource.plural, "shop", name) is None:  # noqa: ASYNC110 (polls as a user does)
             await asyncio.sleep(0.1)
         return asyncio.get_running_loop().time() - began
 

@@ -1,4 +1,4 @@
-"""What a Gateway's status keeps of an outdated link (decision D46)."""
+"""The record of an outdated link in a Gateway's status (decision D46)."""
 
 from peerd.model.federation import DataPlaneAddress, GatewayRecord
 from peerd.model.gateway_record import read_record, write_record

@@ -1,4 +1,4 @@
-"""The whole mesh from one cluster's snapshot: what others show, and what is unknown."""
+"""The whole mesh from one cluster's snapshot: the views that peers share, and the unknown parts."""
 
 import msgspec
 

@@ -1,4 +1,4 @@
-"""Who blocks a step of a root rotation, and how the page shows that."""
+"""Which clusters block a step of a root rotation, and how the page shows that."""
 
 import msgspec
 import pytest
@@ -141,7 +141,7 @@ def test_an_issuer_that_was_changed_too_early_is_not_called_fine():
     early = since(CHANGED, root=NEW)
     (first,) = stages([member("east", early)], NOW)[1].obstacles
     assert (first.urgency, "may not have the root 'CN=new' until" in first.text) == (Urgency.UNKNOWN, True)
-    # All roots of a cluster that was made today are as old as it is.
+    # A cluster that was created today has had all its roots from its start.
     fresh = since(since(CHANGED, root=NEW), root=OLD)
     assert [each.urgency for each in stages([member("east", fresh)], NOW)[1].obstacles] == [Urgency.WAITS]
 
@@ -177,7 +177,7 @@ def test_a_metric_names_who_refuses_others():
 
 
 def test_what_a_cluster_says_itself_counts_more_than_what_others_heard():
-    """A report from another cluster counts only if nobody hears the cluster itself now."""
+    """A second-hand report counts only if no peer is connected to the cluster itself."""
     lost = says("west", ONLY_OLD, PeerState.STALE, last_heartbeat=NOW - 500)
     page_of_east = mesh_page(shown(BOTH, lost, says("north", None)))
     by_cluster = {each.cluster: each for each in members([page_of_east])}

@@ -1,4 +1,4 @@
-"""Traffic between clusters, from what a real Prometheus 2.34 answered to our query.
+"""Traffic between clusters, from the answer of a real Prometheus 2.34 to our query.
 
 It had read metrics in the form of ztunnel's: connections that arrive, that fail at the gateway of a known and
 of an unknown cluster, that stay in the cluster and that leave the mesh.

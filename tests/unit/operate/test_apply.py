@@ -1,4 +1,4 @@
-"""Who owns an object, and what changed in it."""
+"""The owner of an object, and the changes to it."""
 
 import pytest
 

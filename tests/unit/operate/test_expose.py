@@ -30,7 +30,7 @@ def own(namespace, gateway_class="istio-eastwest"):
 
 
 def test_the_gateway_that_peerd_runs_is_found():
-    """It also finds one that peerd does not run, so that the operator is told."""
+    """It also finds a gateway that peerd does not run, so that it can warn the operator."""
     here = where(run=("istio-system",))
     stray, good = own("istio-eastwest"), own("istio-system")
     assert find_present([stray, good], here, "") is good

@@ -1,4 +1,4 @@
-"""`peerd install`: what a description means, and what kubectl and helm get."""
+"""`peerd install`: the meaning of a description, and the arguments for kubectl and helm."""
 
 import json
 import os
@@ -20,7 +20,7 @@ EAST = {
     "peerd": {"image": "example.com/peerd"},
 }
 ISTIO = yaml.safe_load((Path(__file__).parent / "istio_values.yaml").read_text())
-# Any chart of Istio has these, and any field may be below those.
+# Values that every Istio chart has, and prefixes under which any field is allowed.
 EVERYWHERE, OPEN = {"profile", "global.platform"}, ("meshConfig.", "env.", "resources.limits.")
 THEIRS = """
 apiVersion: operator.gloo.solo.io/v1

@@ -16,7 +16,7 @@ PORTS = (Port("http", 80, 8080),)
 
 
 class Operator:
-    """Adds and removes machines of a cluster; `words` is what the commands say."""
+    """Adds and removes machines of a cluster; `words` has the output of the commands."""
 
     def __init__(self, folder):
         self.server = kinds.cluster()

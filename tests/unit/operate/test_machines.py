@@ -33,7 +33,7 @@ def test_peerd_may_renew_the_token_of_this_account_only():
 
 
 def test_on_another_network_the_service_has_an_endpoint_of_its_own():
-    """Because Pods reach it directly, while it calls through gateways."""
+    """Pods reach the machine directly, although the machine itself calls through gateways."""
     near, far = machine_objects()["ServiceEntry"]["spec"], machine_objects("vm-net")["ServiceEntry"]["spec"]
     assert near["workloadSelector"] == {"labels": {"peerd.io/machine": "legacy"}}
     assert far["endpoints"] == [{"address": "203.0.113.5", "serviceAccount": "legacy"}]

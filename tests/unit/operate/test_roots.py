@@ -1,4 +1,4 @@
-"""Rotation of a root: whom `peerd certs rotate` asks, and what the check `roots` says of each cluster."""
+"""Rotation of a root: the clusters that `peerd certs rotate` asks, and the findings of the check `roots`."""
 
 from types import SimpleNamespace
 
@@ -40,7 +40,7 @@ def row(name, issuer=OLD, *, new="", changed=LONG_AGO, domain="cluster.local", h
 
 @pytest.fixture
 def ask(monkeypatch):
-    """Return who blocks a step, as the peerds of several contexts say. A missing page means no peerd."""
+    """Return the clusters that block a step, according to each context's peerd. No page means no peerd."""
 
     async def asked(step, pages, changed=(), key=OLD):
         async def find(cluster):
@@ -91,7 +91,7 @@ async def test_a_cluster_that_does_not_answer_blocks_the_step(ask, answer):
 
 
 def findings(*rows, **certificates):
-    """Return level and text of all that the check says in east, whose peerd shows *rows*."""
+    """Return level and text of each finding in east, whose peerd shows *rows*."""
     fields = overview("east")["certificates"] | certificates
     shows = replica("east", "west", overview=overview("east", certificates=fields), mesh=list(rows))
     (line,) = check(mesh(cluster("east", "west", replicas=(shows,))))

@@ -1,4 +1,4 @@
-"""What becomes of names when links are deleted."""
+"""The effect of deleted links on global names."""
 
 import pytest
 

@@ -105,7 +105,7 @@ async def test_a_peer_that_dials_us_is_dialled_back_at_once(monkeypatch):
     with capture_logs() as logs:
         dialling.dialer.configure([(KEY, REMOTE)])
         async with asyncio.timeout(30):
-            while not dialling.table.snapshot()[0].attempts:  # noqa: ASYNC110 (nothing tells)
+            while not dialling.table.snapshot()[0].attempts:  # noqa: ASYNC110 (no event to await)
                 await asyncio.sleep(0)
         server = await _west(dialling.network)
         dialling.dialer.retry_now("north")

@@ -1,4 +1,4 @@
-"""What peers learn of our services: when (D20), and in which of four views (D24)."""
+"""Our exports to peers: when they are sent (D20), and in which of four views (D24)."""
 
 from itertools import product
 
@@ -120,10 +120,10 @@ async def test_revisions_only_grow_for_a_peer_that_gets_another_view():
 
     exports.commit([("shop/web", service("web"))])
     assert revisions() == {1}
-    exports.commit([("shop/pay", service("pay", scope=FederationScope.SEGMENT))])  # two of them only
+    exports.commit([("shop/pay", service("pay", scope=FederationScope.SEGMENT))])  # in two views only
     assert revisions() == {2}
     pod = Workload(uid="west//Pod/shop/web-1", name="web-1", namespace="shop", addresses=(b"\x0a\0\0\1",))
-    exports.commit_workloads([(pod.uid, pod)], same_segment=True)  # one of them only
+    exports.commit_workloads([(pod.uid, pod)], same_segment=True)  # in one view only
     assert revisions() == {3}
     exports.commit([("shop/web", None)])
     assert revisions() == {4}

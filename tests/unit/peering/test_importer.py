@@ -1,4 +1,4 @@
-"""The imports of peers, and what derivation receives of them."""
+"""The imports from peers, and the changes that derivation receives for them."""
 
 import msgspec
 import pytest
@@ -55,7 +55,7 @@ class Recorded(ImportStorage):
 
 
 class World:
-    """An importer with one peer. `changes` has what derivation received since the last call."""
+    """An importer with one peer. `changes` has the changes that derivation received since the last call."""
 
     def __init__(self):
         self.seen = []

@@ -148,7 +148,7 @@ async def test_an_expired_peer_is_shown_at_once_and_withdrawn_in_steps(stage):
     assert stage.table.state(KEY) is PeerState.EXPIRED
     assert stage.importer.resource_count(KEY) > MANY - IMPORT_BATCH - 2
     stage.held_up.set()
-    while stage.importer.must_withdraw(KEY):  # noqa: ASYNC110 (it tells nobody)
+    while stage.importer.must_withdraw(KEY):  # noqa: ASYNC110 (no event to await)
         await asyncio.sleep(0)
     assert max(stage.turns) <= IMPORT_BATCH
     assert sum(stage.turns) + stage._gone == MANY

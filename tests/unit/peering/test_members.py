@@ -1,4 +1,4 @@
-"""Clusters tell each other whom they know, over real connections."""
+"""Clusters announce their known peers to each other, over real connections."""
 
 from random import Random
 
@@ -61,7 +61,7 @@ class Mesh:
             self.tellers[here].connected(ObjectKey("", str(there)))
 
     def settle(self):
-        """Link until nobody hears of another cluster."""
+        """Add links until no cluster learns of a new one."""
         while new := [
             (here, there)
             for here, linked in enumerate(self.links)
@@ -82,7 +82,7 @@ def test_two_large_meshes_that_join_by_their_last_clusters_become_one(monkeypatc
             mesh.connect(start, number)
             mesh.settle()
     assert {len(linked) for linked in mesh.links} == {half - 1}
-    mesh.connect(half - 1, 2 * half - 1)  # those that came last: nobody had to ask them
+    mesh.connect(half - 1, 2 * half - 1)  # the newest clusters, which no peer has had to ask yet
     mesh.settle()
     assert {len(linked) for linked in mesh.links} == {2 * half - 1}
 

@@ -59,7 +59,7 @@ def test_deleted_and_forgotten_things_are_gone(tmp_path):
 
 
 def test_an_interrupted_first_sync_is_distinguished_from_a_complete_one(tmp_path):
-    """Its imports may be incomplete, and do not count as everything (decision D13)."""
+    """After an interrupted sync, the saved imports are marked as incomplete (decision D13)."""
     path = tmp_path / "imports"
     journal = ImportJournal(path)
     for peer in (WEST, NORTH):

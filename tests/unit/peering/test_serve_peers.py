@@ -67,7 +67,7 @@ async def test_a_peer_beyond_the_limit_is_refused_with_a_reason_and_admitted_onc
     assert west.served() == ["first", "second"]
     await first.cancel()
     async with asyncio.timeout(30):
-        while west.served() != ["second"]:  # noqa: ASYNC110 (nobody tells)
+        while west.served() != ["second"]:  # noqa: ASYNC110 (no event to await)
             await asyncio.sleep(0)
     assert await (await west.dial("third")).receive()
 

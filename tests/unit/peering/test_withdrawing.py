@@ -20,7 +20,7 @@ NAMES = {f"shop/s{number}" for number in range(MANY)}
 
 
 class World:
-    """An importer with a journal and a synced peer with many services. `seen` has what it passed on."""
+    """An importer with a journal and a synced peer with many services. `seen` has the emitted changes."""
 
     def __init__(self, path):
         self.seen = []
@@ -100,7 +100,7 @@ async def test_linked_again_after_it_left_a_peer_begins_with_nothing(world):
 
 
 async def test_a_restart_while_a_peer_leaves_withdraws_the_rest(world, path):
-    """Without the Gateway, the rest is removed. With it, the rest does not count as everything (D13)."""
+    """Without the Gateway, the remaining imports are removed. With it, they count as incomplete (D13)."""
     world.importer.start_unlink(KEY)
     world.importer.withdraw(KEY, IMPORT_BATCH)
     left = world.held()

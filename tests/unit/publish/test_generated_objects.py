@@ -82,10 +82,10 @@ async def test_objects_of_peers_that_have_not_synced_stay():
 
 
 async def test_objects_that_restored_imports_do_not_explain_stay_until_their_peer_has_synced():
-    """Another replica may have written it in the meantime. Our own objects are deleted as usual (D13)."""
+    """Another replica may have written them in the meantime. Our own objects are deleted as usual (D13)."""
     first = await started(entry(), entry("ratings"), entry("details"), endpoints(NORTH))
     second = Process(first.api)
-    second.kept.update(puts(entry(), entry("details")))  # of the restored imports
+    second.kept.update(puts(entry(), entry("details")))  # derived from the restored imports
     second.kept.start(NOBODY, frozenset({WEST}))
     await second.settle()
     assert second.names() == ["autogen.shop.details", "autogen.shop.ratings", "autogen.shop.reviews"]

@@ -254,7 +254,7 @@ async def test_writes_per_second_are_limited():
 
 @virtual
 async def test_the_writer_is_behind_while_a_namespace_has_other_roots():
-    """Peers are told, because workloads that start now may get the old roots."""
+    """This is reported to peers, because workloads that start now may get the old roots."""
     permit = Permission()
     async with running("istio-system", "shop", permit=permit) as (_, maps):
         assert not maps.behind

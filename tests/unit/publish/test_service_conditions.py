@@ -1,4 +1,4 @@
-"""A global Service says who serves it, what is in conflict, and what others cannot reach."""
+"""The status of a global Service names the clusters that serve it, conflicts, and unreachable endpoints."""
 
 import msgspec
 import pytest

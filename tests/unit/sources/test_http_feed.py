@@ -1,4 +1,4 @@
-"""What an HTTP endpoint may answer, and what peerd says of other answers."""
+"""The valid answers of an HTTP endpoint, and peerd's messages for invalid ones."""
 
 import json
 

@@ -185,7 +185,7 @@ SCALARS = st.one_of(
 NAMES = st.sampled_from(
     """name namespace labels annotations uid metadata spec status items kind apiVersion ports port targetPort
     selector clusterIP clusterIPs podIP podIPs ip addresses value type listeners endpoints conditions hosts
-    containers rules from source data mesh creationTimestamp""".split()  # noqa: SIM905 (a page of quotes)
+    containers rules from source data mesh creationTimestamp""".split()  # noqa: SIM905 (shorter than a list)
 )
 TREES = st.recursive(
     SCALARS,

@@ -1,4 +1,4 @@
-"""TLS with small buffers: what it keeps, and handshakes that never end."""
+"""TLS with small buffers: the data that it keeps, and handshakes that never end."""
 
 import asyncio
 import contextlib
@@ -195,7 +195,7 @@ async def test_an_end_within_a_large_record_is_an_orderly_one(tls):
     client.transport.write(bytes(16 << 10))
     server.transport.data_received(to_server.take())
     client.transport.data_received(to_client.take())
-    server.transport.data_received(to_server.take())  # the client's own end
+    server.transport.data_received(to_server.take())  # the client's own close
     assert client.received == b"bye"
     assert not to_client.aborted
 

@@ -1,4 +1,4 @@
-"""The client's side of the protocol: what it reports to have."""
+"""The client's side of the protocol: the resources that it reports to have."""
 
 import pytest
 

@@ -311,7 +311,7 @@ def test_a_write_that_does_not_end_ends_the_stream():
     driver.publish(put("w"))
     driver.server.next(driver.clock.now)
     driver.clock.now += 30
-    driver.server.writing(driver.clock.now)  # it waited for its turn until now
+    driver.server.writing(driver.clock.now)  # the response waited for its turn until now
     driver.clock.now += 59
     driver.server.check(driver.clock.now)
     driver.clock.now += 2

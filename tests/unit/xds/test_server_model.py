@@ -43,7 +43,7 @@ class DeltaModel(RuleBasedStateMachine):
         self.rejected = set()
         self.failures = []
         self.server = None
-        self.steps_left = 0  # for this long the stream is not lost
+        self.steps_left = 0  # the stream is not lost during this many steps
 
     def new_store(self):
         self.interest = Interest()

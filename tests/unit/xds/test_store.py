@@ -22,7 +22,7 @@ def publish(store, *changes):
 
 
 def contents(frames):
-    """Return what a client has after these frames, and what was removed."""
+    """Return the resources that a client has after these frames, and the removed names."""
     held = {}
     removed = set()
     for each in frames:

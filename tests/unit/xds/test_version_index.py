@@ -1,4 +1,4 @@
-"""What a resuming client lacks: an index of versions, which is built in slices on demand."""
+"""An index of versions finds the resources that a resuming client lacks. It is built in slices on demand."""
 
 import pytest
 
@@ -69,8 +69,8 @@ def test_versions_that_are_no_map_entries_are_refused(entry):
 
 
 def test_a_client_without_any_current_version_gets_everything(store):
-    """Older ztunnels send empty versions, and share one first answer. One correct version is enough for a
-    difference.
+    """Older ztunnels send empty versions, and share one first answer. A client with at least one current
+    version gets only the difference.
     """
     collection = store.collection(ADDRESS)
     empty = [map_entry(name, "") for name in collection.names()]
