@@ -1,4 +1,4 @@
-"""ServiceImports as CoreDNS reads them, and what CoreDNS 1.14.7 answered when peerd had written them.
+"""Checks ServiceImports against the recorded answers of CoreDNS 1.14.7 for objects that peerd wrote.
 
 Its plug-in `kubernetes` had `multicluster clusterset.local`. It reads only the type, the IPs, and the names,
 numbers and protocols of ports.

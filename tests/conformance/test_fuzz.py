@@ -37,7 +37,7 @@ from tests.support.memory_transport import MemoryNetwork, MemoryServer
 
 COUNTED = 20_000
 PER_STREAM = 40  # requests to one machine before a new one is used
-TRACED = 50  # one of so many machines is watched for the branches that it takes
+TRACED = 50  # branches are traced in one of this many machines
 BOUND = 128 * 1024 * 1024  # growth of the process during the whole run
 SEED = 20_261_121
 
@@ -287,7 +287,7 @@ async def test_damaged_streams_do_not_affect_a_valid_one():
                 ads.commit([put(f"new-{turn}")])
                 assert await take() == [f"new-{turn}"]
         async with asyncio.timeout(30):
-            while len(ads.registry) > 1:  # noqa: ASYNC110 (nobody tells)
+            while len(ads.registry) > 1:  # noqa: ASYNC110 (no event to await)
                 await asyncio.sleep(0.01)
         assert len(ads.registry) == 1
         assert set(statuses) <= {"INVALID_ARGUMENT", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION"}

@@ -51,7 +51,7 @@ def service_as_istiod_has_it(name):
     if "subject_alt_names" in expected:
         expected["subject_alt_names"].sort()  # istiod's order differs from run to run
     if name == ONLY_WEST:
-        del expected["ip_families"]  # number of west's addresses
+        del expected["ip_families"]  # istiod takes them from west's addresses
     return expected
 
 

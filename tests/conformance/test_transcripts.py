@@ -173,7 +173,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
                 await replay(stream, ack, response.nonce)
                 take(response)
 
-            # One correct resource, and two that ztunnel refuses, which are added behind the validator.
+            # One correct resource, and two that ztunnel refuses. They bypass peerd's validator.
             bad = recorded[5]
             injected = [put(each.name, each.resource.value) for each in bad.resources]
             ads.commit([*injected, *(drop(gone) for gone in bad.removed_resources)])
@@ -269,7 +269,7 @@ async def test_on_demand_a_ztunnel_asks_for_what_it_needs():
         assert recorded_names(recorded[2]) - names(own) == names(response)
         service = next(each for each in response.resources if each.name == "nets/s.nets.svc.cluster.local")
         assert service.aliases == ("net1/10.96.15.1",)
-        # With istiod this request hangs. The name among the removals ends it (decision D12).
+        # With istiod this request hangs. peerd answers it by listing the name as removed (decision D12).
         assert response.removed == ("net1/10.96.15.1",)
         await replay(stream, ack, response.nonce)
 
@@ -335,5 +335,5 @@ async def test_istioctl_internal_debug_is_answered_where_it_is_allowed():
 
 
 def test_versions_of_opaque_test_resources_are_content_hashes():
-    """Test resources that were added behind the validator have versions of the same kind."""
+    """Test resources that bypass the validator have versions of the same kind."""
     assert resource("a", b"1").version == resource("b", b"1").version != resource("a", b"2").version

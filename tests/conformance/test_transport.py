@@ -443,7 +443,7 @@ async def test_rule_7_a_message_past_the_limit_ends_the_stream_with_resource_exh
     async with running(kit, echo) as (channel, _):
         other = await channel.open(METHOD)
         stream = await channel.open(METHOD)
-        with suppress(StreamClosed):  # both sides are one process, so it is here already
+        with suppress(StreamClosed):  # the refusal may arrive during the send, as both sides are one process
             await within(stream.send(b"x" * (LIMIT + 1)))
         assert (await within(status(stream))).code is StatusCode.RESOURCE_EXHAUSTED
         await other.send(b"fine")

@@ -56,7 +56,7 @@ NOT_ANSWERED = "does not answer: the gateway answers CONNECT"
     ("fault", "patience", "reason"),
     [
         ("nobody-answers", PATIENCE, f"east: reviews.books.mesh.internal {NOT_ANSWERED}"),
-        # The step before it waits for the next dial.
+        # This needs more time, because the step before the resync waits for the next dial.
         ("disable-resume", 60, "east: the resync moved"),
     ],
 )

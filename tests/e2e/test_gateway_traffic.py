@@ -184,7 +184,7 @@ async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_pat
 
     sni = "outbound_.80_._.legacy.shop.mesh.internal"
     async with asyncio.timeout(PATIENCE):
-        while not (reply := await call(sni)):  # noqa: ASYNC110 (nobody tells when Envoy is configured)
+        while not (reply := await call(sni)):  # noqa: ASYNC110 (no event shows that Envoy is configured)
             await asyncio.sleep(0.1)
     assert reply == "hello spiffe://cluster.local/ns/web/sa/front"
     for other in ("outbound_.81_._.legacy.shop.mesh.internal", "admin", "peerd-xds", "peerd-peers"):

@@ -1,4 +1,4 @@
-"""Clusters as README and docs/install.md install them, command by command, and what they do then.
+"""Installs clusters with the commands of README and docs/install.md, and tests their behaviour.
 
 Nothing is added to what the charts render: see tests/support/installed.
 """
@@ -24,7 +24,7 @@ from tests.support.kube_objects import SYSTEM, kube_object
 from tests.support.kubelet import Kubelet
 
 pytestmark = pytest.mark.timeout(600)
-ADDRESSES = {"east": "203.0.113.8", "west": "203.0.113.7"}  # README's east dials the latter
+ADDRESSES = {"east": "203.0.113.8", "west": "203.0.113.7"}  # in README, east dials west's address
 NAMES = {f"eastwest.{name}.example.com": address for name, address in ADDRESSES.items()}
 
 
@@ -76,7 +76,7 @@ def section(page, heading):
 
 
 README = re.split(r"^\*\*", section("README.md", "Install two clusters"), flags=re.MULTILINE)
-"""What it says of certificates, the control plane, links, and global services."""
+"""README's parts about certificates, the control plane, links, and global services."""
 
 
 def commands(text):
@@ -114,7 +114,7 @@ def problem_of(cluster, gateway):
 
 
 async def install_by_readme(servers, clusters, istio=None):
-    """Its commands in their order, in west with its own names. The certificates are in east's directory.
+    """Run README's commands in order, with west's own names in west. East's directory has the certificates.
 
     With *istio* each cluster gets an istiod first, and peerd runs next to it.
     """
@@ -145,13 +145,13 @@ async def install_by_readme(servers, clusters, istio=None):
 
 
 async def check(cluster, shell):
-    """What `peerd multicluster check` says once there are no errors."""
+    """Return the output of `peerd multicluster check` once it reports no errors."""
     async with Kubelet(cluster.api, PodPorts(cluster), node=NODE):
         return await asyncio.to_thread(shell.run, "peerd multicluster check --wait 3m")
 
 
 class PodPorts(dict[tuple[str, int], int]):
-    """Where a kubelet reaches the Pods of a cluster."""
+    """The addresses at which a kubelet reaches the Pods of a cluster."""
 
     def __init__(self, cluster):
         self._cluster = cluster
@@ -162,7 +162,7 @@ class PodPorts(dict[tuple[str, int], int]):
 
 async def answers(ends, host, expected):
     """Send requests until the right answer comes. A gateway may not yet know the Pod, and each replica of
-    peerd finds by itself that a gateway has moved.
+    peerd notices separately that a gateway has moved.
     """
     async with asyncio.timeout(60):
         while True:
@@ -365,7 +365,7 @@ def stand_in(chart):
 
 
 def ours(api):
-    """Kind and name of all that peerd or its charts made."""
+    """Return kind and name of all objects that peerd or its charts created."""
     names = set()
     for path, tree in api.admin.everything():
         if "/events/" in path:

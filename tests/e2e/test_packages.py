@@ -1,4 +1,4 @@
-"""What users install, on each Python of this machine: the wheel, and `make demo`."""
+"""Tests the wheel and `make demo` on each Python of this machine."""
 
 import json
 import os
@@ -35,7 +35,7 @@ def tracked():
 
 
 def built(kind, source, target):
-    """Return what the build backend makes of *source*."""
+    """Return the file that the build backend builds from *source*."""
     command = [sys.executable, "-c", _BUILD, f"build_{kind}", str(target)]
     done = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -65,7 +65,7 @@ def test_the_wheel_holds_every_file_of_the_package(wheel):
 
 @pytest.mark.parametrize("version", sorted(OTHERS))
 def test_the_wheel_starts(version, wheel, tmp_path):
-    """`peerd --version` works, and `peerd serve` becomes ready. Each line of its log is its own."""
+    """`peerd --version` works, and `peerd serve` becomes ready. Every log line is a JSON event."""
     peerd = installed(PYTHONS[version], version, [str(wheel)], tmp_path / "venv") / "peerd"
     assert says_its_version(peerd, tmp_path)
     (tmp_path / "manifests").mkdir()
@@ -122,7 +122,7 @@ def test_the_demo_keeps_its_clusters_on_the_newest_python(wheel, tmp_path):
 
 @pytest.mark.skipif(not os.environ.get(NEWEST), reason="a part of `make test-newest`: it fetches 100 MB")
 def test_make_demo_works_from_nothing(tmp_path):
-    """It says what it installs, and installs no tools for developers."""
+    """It prints the packages that it installs, and installs no development tools."""
     for name in tracked():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)

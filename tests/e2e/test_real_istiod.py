@@ -101,7 +101,7 @@ Call = Callable[[str], str]  # gives the answer of a Service of that name
 
 
 def table(mode):
-    """Return what docs/beside-istiod.md says of each caller and callee."""
+    """Return the expected result for each caller and callee, from docs/beside-istiod.md."""
     text = section("docs/beside-istiod.md", "Who reaches whom")
     lines = text.partition(f"\n| `{mode}` |")[2].partition("\n\n")[0].splitlines()
     head, _, *rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
@@ -131,7 +131,7 @@ def _definitions():
 
 
 def check(caller, call, expected):
-    """Check a row of the table: first what works, then what does not."""
+    """Check a row of the table: first the calls that work, then the calls that fail."""
     for works in (True, False):
         names = [
             name for kind, names in CALLEES.items() for name in names if (expected[kind] == "works") is works
@@ -206,7 +206,7 @@ def _call(mode, meshes, installed):
         return sidecar.get(f"http://{name}.shop.mesh.internal/")
 
     callers = {"ztunnel": by_name, "ingress": by_ingress, "sidecar": by_sidecar}
-    for caller in (*callers, "ztunnel"):  # it must still be so after a while
+    for caller in (*callers, "ztunnel"):  # the results must be the same after a while
         check(caller, callers[caller], documented[caller])
     reasons = {name: condition(there, name) for name in NAMES}
     reached = "InMesh" if mode == "split" else "Waypoint"
@@ -261,7 +261,7 @@ def _check_policies(there, west, front):
 
 
 def _check_tools(mesh, shell):
-    """Check that the real istioctl reads what peerd and ztunnel say."""
+    """Check that the real istioctl can read the answers of peerd and ztunnel."""
     service = mesh.cluster.api.admin.get(kube_object("Service", "peerd", "istio-system"))
     port = mesh.cluster.forward(service["spec"]["clusterIP"], 15012)
     where = f"--xds-address 127.0.0.1:{port} --authority peerd.istio-system.svc"

@@ -144,7 +144,7 @@ def test_expired_and_foreign_tokens_are_refused(site):
 
 
 def test_a_renewed_token_goes_on_without_a_dropped_connection(site, tmp_path):
-    """The first token expires, and ztunnel has to connect again: the new one counts, and calls go on."""
+    """The first token expires, and ztunnel must reconnect. It uses the new token, and calls continue."""
     legacy, other = site.machines["legacy"], site.machines["other"]
     site.token("other", "shop/other")
     site.token("legacy", "shop/legacy", 20)

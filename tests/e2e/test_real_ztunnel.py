@@ -92,7 +92,7 @@ async def test_a_drained_cluster_keeps_its_open_connections(two_api_servers, clu
         await answers("reviews in west")
         command = (sys.executable, "-c", _STAY, host, str(tmp_path))
         staying = asyncio.ensure_future(asyncio.to_thread(partial(front.run, *command, seconds=300)))
-        while not (tmp_path / "begun").exists():  # noqa: ASYNC110 (nothing else tells)
+        while not (tmp_path / "begun").exists():  # noqa: ASYNC110 (the file is the only signal)
             await asyncio.sleep(0.1)
         gateway = "gateways.gateway.networking.k8s.io istio-eastwest --namespace istio-system"
         there.run(f"kubectl annotate {gateway} solo.io/draining-weight=100")

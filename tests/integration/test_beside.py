@@ -1,6 +1,6 @@
-"""peerd next to an istiod, as processes on real API servers: what it writes, changes and deletes.
+"""peerd next to an istiod, as processes on real API servers: it writes, changes and deletes objects.
 
-tests/support/istiod_stand_in.py plays istiod. East runs with it, and west is a peer.
+tests/support/istiod_stand_in.py stands in for istiod. East runs with it, and west is a peer.
 """
 
 import asyncio
@@ -170,7 +170,7 @@ async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
 
 
 async def test_restart_without_state_deletes_nothing(clusters, tmp_path):
-    """East loses its state while west is away. Everything stays until west says otherwise (D13)."""
+    """East loses its state while west is down. All objects stay until west has synced again (D13)."""
     east, west = clusters
     replica = (await asyncio.gather(west.start("west-0"), east.start("east-0")))[1]
     before = await east.until_written({ENTRY, ENDPOINTS} if _has_shop(east) else AWAY)

@@ -39,7 +39,7 @@ class Written:
             [*((key, generated[key]) for key in changed), *((key, None) for key in sorted(gone))]
         )
         self._before = dict(generated)
-        while self._writer.pending:  # it checks later, because no watch reports its writes
+        while self._writer.pending:  # the writer rechecks later, because no watch reports its writes
             wait = await self._writer.work()
             if self._writer.pending:
                 assert wait is not None, self._writer.problems()

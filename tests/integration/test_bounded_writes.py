@@ -62,7 +62,7 @@ async def _pass(rig, link, seconds):
 
 
 async def test_scaling_causes_one_write_for_each_announcement(either_api):
-    """More endpoints are one write, after their number was steady."""
+    """An increase of endpoints causes one write, once their number is stable."""
     rig, west = Rig(either_api), west_with(5)
     link = await _linked(rig, west)
     before = len(rig.api.writes)
@@ -118,7 +118,7 @@ async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
 
 
 async def test_deleting_a_peer_deletes_only_its_objects(either_api):
-    """Its entries are deleted, and names that only it had. Shared names only lose its identities."""
+    """Its entries and the names that only it served are deleted. Shared names only lose its identities."""
     rig = Rig(either_api)
     shared, own = west_with(3), west_with(3, "west", "ratings")
     own.apply([service("reviews", GLOBAL), _pod("reviews", 1)])

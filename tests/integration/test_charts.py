@@ -103,7 +103,7 @@ def arguments(objects):
     assert command == "serve"
     given = (argument.removeprefix("--").split("=", 1) for argument in args)
     options = {name.replace("-", "_"): value for name, value in given}
-    # The Pod itself says where it runs, so this stays true if the Deployment moves.
+    # The Pod reads its own namespace, so the setting stays correct if the Deployment moves.
     (place,) = (each for each in container["env"] if each["name"] == "PEERD_SYSTEM_NAMESPACE")
     assert place["valueFrom"] == {"fieldRef": {"fieldPath": "metadata.namespace"}}
     return options | {"system_namespace": deployment["metadata"]["namespace"]}
@@ -156,7 +156,7 @@ def _closed(schema, path=()):
 
 @pytest.mark.parametrize("chart", ["peerd", "peering"])
 def test_an_unknown_value_is_refused_wherever_it_is_written(chart):
-    """This holds at the top, and in every group of values, except in objects of others."""
+    """This holds at the top and in every group of values, except inside Kubernetes and Istio objects."""
     places = list(_closed(json.loads((CHARTS / chart / "values.schema.json").read_text())))
     values: Any = {}
     for path in places:
@@ -191,7 +191,7 @@ def test_the_api_server_accepts_the_control_plane(charts_cluster, mode, revision
 
 
 def test_each_mode_renders_its_own_objects():
-    """Standalone has the names that tools expect of istiod. Next to an istiod, nothing has them (D35)."""
+    """Standalone uses the names that tools expect of istiod. Next to an istiod, no object uses them (D35)."""
     alone = by_name(template("peerd", PEERD, namespace=SYSTEM))
     beside = by_name(template("peerd", with_values({"mode": "beside"}), namespace=SYSTEM))
     assert alone["Service", "istiod"]["spec"]["ports"][0]["port"] == 15012

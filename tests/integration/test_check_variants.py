@@ -83,7 +83,7 @@ def link(here, other, hbone):
 
 
 def write_objects(cluster, hbone, root):
-    """What runs beside peerd, and the mesh configuration with the trust domains."""
+    """Create the objects of other programs, and the mesh configuration with the trust domains."""
     admin, is_hub = cluster.api.admin, cluster.name == "hub"
     mesh = {
         "trustDomain": DOMAINS[cluster.name],

@@ -113,7 +113,7 @@ def test_documented_kustomize_directories_exist(words):
 
 
 def test_the_image_is_tagged_as_the_chart_asks_for_it():
-    """Repository and tag are those of the chart."""
+    """The documented repository and tag match the chart's."""
     ((_, build),) = [each for each in ALL if each[1][0] == "docker"]
     repository, _, tag = build[build.index("--tag") + 1].rpartition(":")
     chart = yaml.safe_load((ROOT / "manifests/charts/peerd/Chart.yaml").read_text())

@@ -96,7 +96,7 @@ async def test_a_lookalike_trust_domain_is_refused(gateway):
         san = x509_builder.uri_san(name) if name else x509.DNSName("cluster.local")
         assert await answer(gateway, certified(gateway, san), CONNECT) == 0, name
         async with asyncio.timeout(60):
-            while gateway.log.read_text("utf-8").count("no_trust_bundle") < number:  # noqa: ASYNC110 (it tells nobody)
+            while gateway.log.read_text("utf-8").count("no_trust_bundle") < number:  # noqa: ASYNC110 (no event)
                 await asyncio.sleep(0.05)
     assert await answer(gateway, certified(gateway, x509_builder.uri_san(FRONT)), CONNECT) == 200
 
@@ -148,7 +148,7 @@ REQUESTS = (
 
 
 async def test_only_a_plain_connect_is_forwarded(gateway):
-    """They are extended CONNECT, broken HTTP/2, and random bytes. The log has only valid JSON."""
+    """The refused requests are extended CONNECT, broken HTTP/2 and random bytes. The log stays valid JSON."""
     for head, status in REQUESTS:
         before, new = len(entries(gateway)), []
         assert await answer(gateway, material(gateway.ca, FRONT), head) == status, head

@@ -169,7 +169,7 @@ async def test_unfinished_headers_time_out(tmp_path, monkeypatch):
     async with running(tmp_path) as gateway, connected(gateway) as http:
         await http.connect(
             NAME, {}
-        )  # the first frames of both sides are over, because nothing may come in between
+        )  # finish the opening frames first: no other frame may follow unfinished headers
         headers = http._state.encoder.encode([(":method", "CONNECT"), (":authority", NAME)])
         await raw(http, HeadersFrame(3, data=headers).serialize())
         await gateway.until_counted("envoy_http_downstream_rq_header_timeout")
@@ -254,7 +254,7 @@ async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
         async with connected(gateway) as http:
             tunnel = await http.connect(NAME, {})
             with contextlib.suppress(TimeoutError):
-                while True:  # until one takes too long: then nothing moves any more
+                while True:  # until a send times out, which shows that the sender is blocked
                     await asyncio.wait_for(tunnel.write(b"a" * 65_536), 3)
                     sent += 65_536
     finally:
@@ -263,7 +263,7 @@ async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
         for writer in accepted:
             writer.close()
         await asyncio.gather(*(each.wait_closed() for each in accepted), return_exceptions=True)
-    # The buffers of both connections in the kernel are extra.
+    # The kernel's buffers of both connections add to Envoy's.
     assert (
         1024 * 1024
         < sent

@@ -65,7 +65,7 @@ async def until_answered(west, host, port=80):
 
 
 async def test_a_waypoint_of_istiod_answers_and_a_new_alias_and_port_at_once(west):
-    """Its Pods are not captured. Without a reminder, Envoy would wait 15 s for new endpoints."""
+    """The waypoint's Pods are not captured. Unless peerd resends endpoints, Envoy waits 15 s for them."""
     answer = f"west {west.block}.20 hello"
     assert await until_answered(west, HOST) == answer
     west.write("segment", SEGMENT % '{pattern: "{service}.{namespace}.acme.example"}')

@@ -40,7 +40,7 @@ async def cluster(api_server, mesh):
 
 
 async def test_objects_are_created_for_a_gateway(cluster):
-    """They are those of the recorded file, as the API server returned them."""
+    """They match the recorded file, which has them as the API server returned them."""
     story = GatewayStory(cluster)
     await story.create(a_gateway("istio-eastwest"))
     expected = {each["kind"]: each for each in yaml.safe_load_all((GOLDEN / "defaults.yaml").read_text())}
@@ -52,7 +52,7 @@ async def test_objects_are_created_for_a_gateway(cluster):
 
 
 def missing(wanted, actual, at=""):
-    """Return what *actual* lacks of *wanted*. Additions of the API server do not matter."""
+    """Return the parts of *wanted* that *actual* lacks. Fields that the API server added are ignored."""
     if isinstance(wanted, dict):
         return [
             each

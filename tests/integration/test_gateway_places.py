@@ -55,7 +55,7 @@ class West(GatewayCluster):
         self.write("reviews", "---\n".join(objects))
 
     async def answers(self, replica, host=HOSTS[0]):
-        """Return who answers a dozen requests in a row."""
+        """Return the endpoints that answer a dozen requests in a row."""
         caller = Caller(replica.hbone, self.front, GATEWAY_IDENTITY, "east-net")
         try:
             replies = [await caller.request(host, REVIEWS, b"hello") for _ in range(12)]

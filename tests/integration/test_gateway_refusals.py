@@ -1,4 +1,4 @@
-"""What a gateway refuses, and the reasons in its log: TLS, no CONNECT, malformed, unknown."""
+"""The requests that a gateway refuses, and the reasons in its log: TLS, no CONNECT, malformed, unknown."""
 
 import asyncio
 import contextlib

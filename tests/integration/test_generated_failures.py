@@ -22,7 +22,7 @@ FINAL = {
     ("serviceentries", "shop", "autogen.shop.reviews"),
     ("workloadentries", "shop", endpoints().name),
 }
-REQUESTS = 15  # of the history without a failure: one read for each of five new objects, and the writes
+REQUESTS = 15  # in a history without failures: one read for each of five new objects, plus the writes
 WRITES = 10
 LOST = "its answer is lost"
 FAILURES = {
@@ -120,7 +120,7 @@ async def test_each_request_fails_once(either_api, at, failure):
 )
 @pytest.mark.parametrize("at", range(WRITES))
 async def test_process_dies_after_each_write(either_api, at, lost):
-    """With *lost*, it has not received the answer. A new process then brings everything in order."""
+    """With *lost*, the process dies before the answer. A new process then corrects all objects."""
     process = await start(either_api)
     written = 0
 

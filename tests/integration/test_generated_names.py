@@ -44,7 +44,7 @@ async def test_names_that_could_collide_stay_distinct(either_api):
         west.apply(
             [service(name, GLOBAL, namespace=where), pod(f"{name}-1", name, "10.9.0.1", namespace=where)]
         )
-    other = Cluster("west.shop", [system("other")])  # with `web`, this reads like west with `shop.web`
+    other = Cluster("west.shop", [system("other")])  # `west.shop`+`web` may collide with `west`+`shop.web`
     other.apply([service("web", GLOBAL), pod("web-1", "web", "10.9.0.2")])
     for name, cluster, network in (("west", west, "west"), ("other", other, "other")):
         Link(rig.east, cluster, name, network).announce(rig.now)

@@ -81,7 +81,7 @@ def image():
 
 
 def install(source, prefix, python):
-    """Do what the Dockerfile does, with the `python3` in the folder *python*."""
+    """Run the Dockerfile's steps with the `python3` in the folder *python*."""
     source.mkdir()
     for name in copied():
         copy(ROOT / name, source / name)
@@ -113,7 +113,7 @@ def as_nobody(command, **options):
 
 
 def test_the_image_runs_the_installed_peerd_as_user_nobody():
-    """User, entry point and paths of the Dockerfile are those that these tests use."""
+    """The Dockerfile has the same user, entry point and paths as these tests."""
     steps = instructions()
     assert ("USER", f"{NOBODY}:{NOBODY}") in steps
     assert ("COPY", "--from=build /opt/peerd /opt/peerd") in steps

@@ -1,4 +1,4 @@
-"""What `peerd install` gives to Helm, rendered by the charts.
+"""Renders the charts with the values that `peerd install` gives to Helm.
 
 Istio's own charts are rendered too if there is a checkout: `make test-istiod ISTIO=/path/to/checkout`.
 """
@@ -70,7 +70,7 @@ def test_ztunnels_find_peerd(mode, fields):
 @pytest.mark.skipif(not ISTIO, reason="a part of `make test-istiod`")
 @pytest.mark.parametrize(("mode", "fields"), SETUPS)
 def test_istios_charts_render_consistent_names_addresses_and_versions(mode, fields):
-    """What they make has the same names, addresses and versions everywhere."""
+    """The rendered objects have the same names, addresses and versions everywhere."""
     plan = planned(mode, fields)
     trees: dict[tuple[str, str], Any] = {}
     for release in plan.values():

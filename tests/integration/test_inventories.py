@@ -56,7 +56,7 @@ def install(target):
 
 
 async def test_a_consul_catalogue_and_a_directory_are_one_cluster(consul, tmp_path, monkeypatch):
-    """As `--source` on the page has it. Healthy instances serve their service, by its global name too."""
+    """`--source` is set as on the page. Healthy instances serve their service, also by its global name."""
     install(tmp_path / "packages")
     monkeypatch.syspath_prepend(tmp_path / "packages")
     (tmp_path / "site").mkdir()

@@ -120,7 +120,7 @@ async def test_every_namespace_gets_the_roots(api_server, transport):
 
     async def until_right(name):
         async with asyncio.timeout(60):
-            while await asyncio.to_thread(data, name) != ca.bundle.roots_text:  # noqa: ASYNC110 (asked, not told)
+            while await asyncio.to_thread(data, name) != ca.bundle.roots_text:  # noqa: ASYNC110 (polling)
                 await asyncio.sleep(0.02)
 
     source = KubernetesSource(transport, system_namespace=SYSTEM, random=Random(1))

@@ -10,7 +10,7 @@ NAME = "istio-remote-peer-{}"
 
 
 def own_gateway(cluster):
-    """Where other clusters enter, with the address that a load balancer gave it."""
+    """Return the cluster's east-west gateway, with the address that a load balancer gave it."""
     listener = {"name": "mesh", "port": 15008, "protocol": "HBONE"}
     gateway = kube_object(
         "Gateway",

@@ -1,4 +1,4 @@
-"""`redirect` of a machine's folder, in a network of its own: what Linux sends through ztunnel."""
+"""Runs a machine's `redirect` script in a network namespace, to see which traffic goes through ztunnel."""
 
 import os
 import subprocess
@@ -35,7 +35,7 @@ def networks():
 
 
 def test_only_connections_to_the_machine_itself_go_through_ztunnel(networks, tmp_path):
-    """Not those that it forwards, such as those of its containers to the same port elsewhere."""
+    """Forwarded connections do not, such as those from its containers to the same port on another host."""
     machine, neighbour = (["ip", "netns", "exec", name] for name in networks)
     scripts = Scripts(tmp_path, ports=(8080,))
     scripts.tool("curl", "exit 0")

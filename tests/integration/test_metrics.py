@@ -10,8 +10,8 @@ from tests.support.prometheus import Recording, board, check_alerts, check_data,
 
 GLOBAL = {"solo.io/service-scope": "global"}
 
-# What istiod's own dashboard shows and peerd has. Other panels are about istiod's containers, Go runtime and
-# webhooks, and about metrics of sidecars.
+# The metrics of istiod's own dashboard that peerd has too. Other panels are about istiod's containers, Go
+# runtime and webhooks, and about metrics of sidecars.
 ISTIOD = (
     'sum by (tag) (istio_build{component="pilot"})',
     "sum by (type) (irate(pilot_xds_pushes[$__rate_interval]))",
@@ -89,8 +89,8 @@ async def test_dashboards_have_data_and_alerts_fire(clusters, tmp_path):
 
 
 def test_traffic_between_clusters_is_shown_without_other_traffic(tmp_path):
-    """The metrics are like those of ztunnels: for traffic in a cluster, to another one, out of the mesh, and
-    to dead gateways of which one has a cluster for ztunnels.
+    """The metrics imitate ztunnel's: traffic inside a cluster, to another cluster, out of the mesh, and to
+    dead gateways. ztunnel knows the cluster of only one of these gateways.
     """
     recording = Recording()
     for number in range(4):

@@ -100,7 +100,7 @@ async def test_two_separate_clusters_become_a_pair(pair, tmp_path):
 
 
 async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
-    """It lists the names before it asks. These are exactly what a ztunnel then loses."""
+    """It lists the names before it asks for confirmation. A ztunnel then loses exactly these names."""
     east, west = pair
     files = [write_kubeconfig(tmp_path / f"{each.name}.yaml", {each.name: each.api}) for each in pair]
     config = ":".join(map(str, files))
@@ -203,7 +203,7 @@ async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
 
 
 async def test_gateway_behind_node_ports_is_linked_by_nodes_and_ports(pair, tmp_path):
-    """The file for the link has what peerd reports: addresses of Nodes, and the ports of the Service."""
+    """The link's file has the Node addresses and Service ports that peerd reports."""
     east, west = pair
     config = write_kubeconfig(tmp_path / "config", {"east": east.api, "west": west.api})
     words = ("multicluster", "expose", "--context=west", "--service-type=nodeport")
@@ -255,7 +255,7 @@ async def test_the_documented_rights_are_enough_and_all_needed(pair, tmp_path):
     requests = west.api.audit.requests("system:serviceaccount:istio-system:operator", mark)
     assert rbac.refused(requests) == []
     unused = {f"{each.verb} {each.resource}" for each in rbac.unused(rbac.grants_of([role]), requests)}
-    # The gateway's namespace exists. No name ends, so `unlink` does not ask whose ServiceEntries have it.
+    # The gateway's namespace exists. No global name disappears, so `unlink` lists no ServiceEntries.
     # Kubernetes 1.35 checks the right to forward ports without logging it.
     assert unused <= {
         "create namespaces",

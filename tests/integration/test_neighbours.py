@@ -75,7 +75,7 @@ async def test_on_one_network_each_pod_of_the_neighbour_is_an_endpoint(clusters)
 
 
 async def test_a_taken_over_name_outlives_its_service_and_a_restart_without_the_peer(clusters):
-    """The state directory has it (D23). Its address is not that of the deleted Service, and stays."""
+    """The state directory keeps the name (D23). Its address is stable, and differs from the Service's."""
     east, west = clusters
     east.write("reviews", TAKEOVER)
     client = await linked(east, west)

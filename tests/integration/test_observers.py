@@ -28,7 +28,7 @@ class Watched(Cluster):
         )
 
     async def page(self, path, flag="--http-addr"):
-        """Return what a port-forward gets: JSON of debug pages, else text."""
+        """Return a page as a port-forward gets it: JSON for debug pages, else text."""
         url = f"http://{self.bound[flag]}{path}"
         async with aiohttp.ClientSession() as session, session.get(url) as response:
             assert response.status == 200

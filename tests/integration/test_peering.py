@@ -105,7 +105,7 @@ async def test_a_peer_whose_sources_are_not_complete_is_never_in_sync(cluster):
     await east.start()
     await west.start(service("reviews"), synced=False)
     key = east.link(west)
-    # Heartbeats are answered, so the link is up. But resources are not, and the peer's name is not known yet.
+    # West answers heartbeats, so the link is up. It has sent no resources, so its name is still unknown.
     async with asyncio.timeout(30):
         while not any(peer.last_heartbeat for peer in west.service.inbound()):  # noqa: ASYNC110 (no event)
             await asyncio.sleep(0.01)
@@ -170,7 +170,7 @@ async def test_a_change_of_our_own_segment_is_told_to_peers_by_new_streams(pair)
 
 
 async def test_a_peer_cannot_see_another_segment_by_claiming_it(pair):
-    """The Hello has no proof, so what the cluster said on our own link wins (D25)."""
+    """A Hello is not verified, so the segment that the peer reported on our own link is used (D25)."""
     east, west, key = await linked(pair)
     secret = service("secret", scope=FederationScope.SEGMENT)
     west.service.commit([(secret.resource_name, secret)])
@@ -253,7 +253,7 @@ async def test_our_certificate_refused_by_the_peer_is_named_as_the_likely_cause(
 
 
 async def test_a_refusal_names_the_presented_identity(cluster):
-    """The log of the side that refused says what would be accepted."""
+    """The log of the refusing side names the identities that it would accept."""
     east = cluster("east")
     east.tls.material = east.authority.leaf("spiffe://cluster.local/ns/shop/sa/reviews")
     west = cluster("west")

@@ -14,7 +14,7 @@ from tests.support.helm.made import by_name, dry_run
 PEERING = yaml.safe_load((CHARTS / "peering" / "values.yaml").read_text())
 SYSTEM = "istio-system"
 
-# For every value one that is not its default, and what must be given with it.
+# A non-default setting for each value of the chart, and the other values that it requires.
 EASTWEST = {"create": True, "cluster": "east", "network": "east-net"}
 OTHER_EASTWEST: dict[str, Any] = {
     "name": "edge",

@@ -112,7 +112,7 @@ async def test_a_black_hole_is_noticed_by_heartbeats_and_the_peer_grows_stale(li
 
 
 async def test_a_half_open_connection_is_noticed_by_heartbeats(link):
-    """The server is gone, but its end did not arrive here."""
+    """The server is gone, but the close of its connection never reached the client."""
     link.proxy.faults = Faults(black_hole=True, half_open=True)
     target = link.west.address
     await link.west.hang_up()
@@ -171,7 +171,7 @@ async def test_a_process_that_is_paused_longer_than_the_heartbeat_recovers(link)
     """West's process stops as with SIGSTOP. It does not answer, and later answers everything."""
     link.proxy.faults.black_hole = True
     await link.until(PeerState.STALE)
-    link.proxy.faults.black_hole = False  # it continues: old connections send again, too late
+    link.proxy.faults.black_hole = False  # west resumes: its old connections send again, too late
     await healed(link)
 
 

@@ -79,7 +79,7 @@ async def test_endpoints_are_removed_when_their_peer_leaves_the_network(pair):
 
 
 async def test_a_peer_cannot_see_endpoints_of_another_network_by_claiming_it(pair):
-    """The Hello has no proof, so what the cluster said on our own link wins."""
+    """A Hello is not verified, so the network that the peer reported on our own link is used."""
     east, west, key = pair
     west.locations.put(ObjectKey("istio-system", "peer-east"), renamed(east.info, network="far away"))
     await east.until(lambda: not east.workloads[key], "the running stream ended")
@@ -171,7 +171,7 @@ async def test_the_first_peer_on_the_network_waits_until_all_is_encoded_and_miss
     await west.start(service("reviews", 2))
     await east.start()
     key = east.link(west)
-    while west.service._exports._encoding is None:  # noqa: ASYNC110 (no event tells that it began)
+    while west.service._exports._encoding is None:  # noqa: ASYNC110 (no event marks the start)
         await asyncio.sleep(0)
     assert not west.service._exports._encoding.done()
     changed = pod(2999, canonical_name="changed meanwhile")

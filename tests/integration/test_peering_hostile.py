@@ -167,7 +167,7 @@ async def test_what_a_peer_sends_after_its_end_is_dropped_and_the_end_is_no_erro
 
 
 async def test_a_service_with_a_huge_name_is_refused_and_the_rest_is_taken():
-    """The peer hears why, in a short text. test_validation.py has everything that a peer may not say."""
+    """The peer gets the reason in a short text. test_validation.py tests all invalid messages of peers."""
     huge = service("x" * 100_000)
     behave = exporting(service("good"), huge)
     async with east_with_healthy_peer() as (root, east, west), hostile(root, behave) as (address, streams):
@@ -207,7 +207,7 @@ async def test_more_resources_than_the_quota_are_refused_and_what_was_there_stay
     ids=["of-another-cluster", "huge-name", "service"],
 )
 async def test_a_pod_that_a_peer_may_not_claim_is_refused_by_name_and_the_rest_is_taken(bad, words):
-    """On our own network (D31). test_validation.py has everything that a peer may not say of a Pod."""
+    """The peer is on our own network (D31). test_validation.py tests all invalid Pods of peers."""
 
     async def behave(peer):
         await peer.introduce(FLAT)
@@ -318,6 +318,6 @@ async def test_a_flood_of_changes_waits_in_its_own_stream():
         start, first = loop.time(), sent
         for _ in range(5):
             await healthy(east, west)
-        # 2,000 changes a second are 20 messages, and the burst and the windows are extra.
+        # 2,000 changes a second are 20 messages. The extra 100 allow for the burst and flow-control windows.
         assert sent - first <= 20 * (loop.time() - start) + 100
         east.dialer.configure([(key, None)])

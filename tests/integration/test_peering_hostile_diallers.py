@@ -135,7 +135,7 @@ async def test_a_dialler_that_flaps_leaves_nothing_behind(clusters):
         await asyncio.gather(*(flap(number) for number in range(10)))
     await healthy(east, west)
     async with asyncio.timeout(60):
-        while [peer.cluster for peer in west.service.inbound()] != ["east"]:  # noqa: ASYNC110 (nobody tells)
+        while [peer.cluster for peer in west.service.inbound()] != ["east"]:  # noqa: ASYNC110 (no event)
             await asyncio.sleep(0.01)
     key = east.gateway(west).key
     assert east.row(key).attempts == 0, "the honest one never lost its stream"

@@ -1,4 +1,4 @@
-"""What a reconnect without changes costs: to the same replica, another one, or a restarted one.
+"""The cost of a reconnect without changes: to the same replica, another one, or a restarted one.
 
 It takes at most 1 KiB of gRPC messages in each direction, whatever the number of services.
 """
@@ -8,7 +8,7 @@ from peerd.peering.core.session import PeerState
 from tests.support.mesh_certs import Authority
 from tests.support.peering import PeeringCluster, renamed, service
 
-MOST = 1024 - 64  # with a reserve for later additions
+MOST = 1024 - 64  # with a margin for later additions
 SERVICES = 10_000
 EAST, WEST = "e" * 63, "w" * 63  # the longest names, of which each is sent more than once
 

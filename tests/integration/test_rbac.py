@@ -17,7 +17,7 @@ from tests.support.kube_cluster import KubeCluster, namespace
 from tests.support.kube_objects import kube_object
 
 GLOBAL = {"solo.io/service-scope": "global"}
-# The mode `beside` leaves this when it is switched off.
+# An object that is left over after the mode `beside` was switched off.
 LEFT_OVER = kube_object(
     "WorkloadEntry",
     "autogen.west.shop.old.0123abcd",

@@ -33,7 +33,7 @@ async def east(api_server, mesh):
 
 
 async def test_all_replicas_serve_what_one_recorded(east):
-    """Two clients get equal addresses, those in the status. This also holds for a user's ServiceEntry."""
+    """Both clients get the addresses from the status. This also holds for a user's ServiceEntry."""
     clients = await _two_clients(east)
     served = await _served(east, clients, NAME)
     assert served == _recorded(generated(east.api)[ENTRY], "reviews.shop.mesh.internal")

@@ -80,7 +80,7 @@ class Mesh:
         await self.connected()
 
     async def connected(self):
-        """Wait until all clusters hear each other."""
+        """Wait until all clusters are connected to each other."""
         for name, cluster in self.clusters.items():
             for other in self.clusters.keys() - {name}:
                 await cluster.until_peer(other, lambda row: row.status.state is PeerState.LIVE)
@@ -105,9 +105,9 @@ class Mesh:
         return done.stdout
 
     async def knows(self, what=lambda _trusts: True):
-        """Wait until east and west have heard how long certificates are in use, and *what* is true."""
+        """Wait until east and west know how long certificates are in use, and *what* is true."""
         async with asyncio.timeout(60):
-            while not all(self._knows(name, what) for name in ("east", "west")):  # noqa: ASYNC110 (nobody tells)
+            while not all(self._knows(name, what) for name in ("east", "west")):  # noqa: ASYNC110 (no event)
                 await asyncio.sleep(0.1)
 
     def _knows(self, name, what):
@@ -130,7 +130,7 @@ class Mesh:
         await self.knows()
 
     async def another_day_begins(self):
-        """Let certificates that are in use now count again."""
+        """Set `lifetime` back to a day, so that the present certificates count as in use."""
         self.lifetime = DAY
         await self.knows()
 
@@ -173,14 +173,14 @@ def api_servers(clusters):
 
 
 async def test_a_new_root_cuts_nobody_off(three):
-    """A step is refused while somebody would be cut off, with the name of who lacks what."""
+    """A step is refused while it would cut a cluster off. The message names each cluster and its problem."""
     north, workloads = three.clusters["north"], three.workloads
     old_issuer = north.peerd.federation.info.trust.issuer
     async with traffic(workloads):
         await three.run(ADD.rpartition("upload\n")[0])  # the files are changed, the Secrets not yet
         await three.knows(
             lambda trusts: len(trusts["north"].roots) == 2
-        )  # its peerd reads the files themselves
+        )  # north's peerd reads the files directly
         output = await three.run(SIGN, code=1)
         assert "east: does not trust the root" in output
         assert "west: does not trust the root" in output

@@ -1,4 +1,4 @@
-"""`peerd serve`: its messages for bad input, and as a process what it serves, and its end."""
+"""`peerd serve`: its messages for bad input, its answers as a running process, and its shutdown."""
 
 import asyncio
 import gc
@@ -77,13 +77,13 @@ def refused(cluster, **changed):
     flags = dict(flag.split("=", 1) for flag in cluster.arguments())
     flags |= {f"--{name.replace('_', '-')}": value for name, value in changed.items()}
     words = ["serve", *(f"{name}={value}" for name, value in flags.items())]
-    end = threading.Timer(60, os.kill, (os.getpid(), signal.SIGTERM))  # if it serves
+    end = threading.Timer(60, os.kill, (os.getpid(), signal.SIGTERM))  # in case peerd starts to serve
     end.start()
     try:
         result = CliRunner().invoke(main, words)
     finally:
         end.cancel()
-        gc.enable()  # peerd does so when it is ready
+        gc.enable()  # peerd enables the collector only once it is ready
     assert result.exit_code == 2, result.output
     lines = [line for line in result.stderr.splitlines() if line.startswith("peerd: error: ")]
     assert len(lines) == 1, result.stderr
@@ -96,7 +96,7 @@ def refused(cluster, **changed):
 def test_a_port_in_use_is_named_with_its_flag(cluster, flag):
     """This holds for every listener, also for those that are first used much later."""
     with socket.socket() as taken:
-        # Its own port, because one that the system chooses now may already belong to another flag.
+        # Use this flag's own port. A port that the system chooses now may belong to another flag.
         taken.bind(("127.0.0.1", cluster.ports[flag.removeprefix("insecure-").removesuffix("-addr")]))
         taken.listen()
         value = f"127.0.0.1:{taken.getsockname()[1]}"
@@ -141,7 +141,7 @@ def test_a_state_directory_serves_one_process(started):
 
 
 def test_a_corrupt_state_directory_stops_the_start(cluster):
-    """Nothing that peerd promised to keep is thrown away silently."""
+    """peerd never silently discards state that it promised to keep."""
     (cluster.root / "state").mkdir()
     (cluster.root / "state" / "lineage").write_text("garbage")
     assert "lineage: holds 'garbage', which is not a UUID; restore it" in refused(cluster)
@@ -261,7 +261,7 @@ async def test_debug_is_refused_without_a_token(cluster, monkeypatch):
 
 
 async def test_every_debug_view_answers_an_operator(cluster, ztunnel, certificates):
-    """They are those in docs/operations.md."""
+    """docs/operations.md lists the views."""
     await cluster.start()
     await cluster.until_ready(60)
     await ztunnel.connect(60)

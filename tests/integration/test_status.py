@@ -1,6 +1,6 @@
-"""What peerd writes about objects on a real API server, and what it leaves alone.
+"""The status that peerd writes on a real API server, and the parts that it leaves unchanged.
 
-test_two_kubernetes_clusters.py tests what people see of a linked peer.
+test_two_kubernetes_clusters.py tests the status of a linked peer.
 """
 
 import asyncio

@@ -151,7 +151,7 @@ async def test_a_shared_service_and_its_status_survive_a_killed_writer_or_peer(p
     wanted = {("Normal", f"Peer{each}") for each in ("Connected", "Synced", "GatewayReached")}
     await east.until(lambda: wanted <= set(pair.events(pair.gateway)), 10, "Events about the Gateway")
 
-    # Both clusters have one Service, which is global only in east so far. Only west has the other.
+    # Both clusters have `reviews`, which is global only in east so far. Only west has `ratings`.
     ours = east.service("reviews", "10.1", 1, labels=GLOBAL)
     await pair.until_known(REVIEWS, remote=0)
     theirs = west.service("reviews", "10.1", 2)
@@ -175,7 +175,7 @@ async def test_a_shared_service_and_its_status_survive_a_killed_writer_or_peer(p
 
     await west.until(written, 30, "conditions of a global Service")
 
-    # Without labels, one name ends, and the other one loses west's part.
+    # Without the labels, `ratings` disappears, and `reviews` loses west's endpoints.
     west.api.admin.patch(theirs, UNLABEL)
     west.api.admin.patch(ratings, UNLABEL)
     await pair.until_unknown(RATINGS)
@@ -223,7 +223,7 @@ async def a_writer_is_replaced(pair):
     killed = time.monotonic()
     pair.east.forward(dead, survivor)
     await pair.east.reconnect(pair.watchers[dead.name])
-    # A new namespace gets the roots, which shows who writes.
+    # A new namespace gets the roots, which shows that the other replica now writes.
     pair.east.api.admin.create(kube_object("Namespace", "later"))
     roots = kube_object("ConfigMap", "istio-ca-root-cert", "later")
     await pair.east.until(

@@ -1,4 +1,4 @@
-"""Two whole peerds, linked over mutual TLS: what a ztunnel of one knows of services of the other."""
+"""Two whole peerds, linked over mutual TLS: a ztunnel of one cluster gets the services of the other."""
 
 import asyncio
 from ipaddress import ip_address, ip_network

@@ -16,7 +16,7 @@ from tests.support.operated import peerd
 
 LABELS = {GENERATED_LABEL: GENERATED_VALUE}
 KEPT = ("istio-ca-secret", "istio-ca-root-cert", "istio-ca-crl")
-"""What an uninstall without --purge leaves, beside CRDs."""
+"""The objects that remain after an uninstall without --purge, apart from CRDs."""
 OUTSIDE = {
     "hosts": ["api.example.com"],
     "ports": [{"number": 443, "name": "tls", "protocol": "TLS"}],
@@ -36,7 +36,7 @@ def control_plane(name, replicas):
 
 
 def everything(server):
-    """All objects but Events, without what every write changes."""
+    """Return all objects except Events, without the fields that every write changes."""
     by_path = {}
     for path, tree in server.admin.everything():
         if tree.get("kind") == "Event" or "/events/" in path or "/leases/apiserver-" in path:
@@ -83,7 +83,7 @@ def apply_status(admin, tree, status, manager):
 
 
 def peerd_writes(server):
-    """What peerd leaves in a cluster; with the CA's Secret and a root."""
+    """The objects that peerd creates in a cluster, including the CA's Secret and a root."""
     admin = server.admin
     for name in ("autogen.shop.cart", "autogen.shop.gone"):
         admin.apply(entry(name, labels=LABELS), manager=FIELD_MANAGER)

@@ -83,7 +83,7 @@ class Cluster:
 
 async def until(holds):
     async with asyncio.timeout(60):
-        while not holds():  # noqa: ASYNC110 (parts of a whole peerd, which tell nobody)
+        while not holds():  # noqa: ASYNC110 (these parts of peerd have no event to await)
             await asyncio.sleep(0)
 
 

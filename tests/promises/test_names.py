@@ -1,4 +1,4 @@
-"""Names that users rely on: what release 0.1.0 offered still works (`released.json` lists it)."""
+"""The names that users rely on still work as in release 0.1.0. `released.json` lists them."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""What release 0.1.0 stored or showed still opens: its state directory, generated objects and debug pages."""
+"""The state directory, generated objects and debug pages of release 0.1.0 are still compatible."""
 
 import json
 import shutil

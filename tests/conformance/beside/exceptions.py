@@ -1,4 +1,4 @@
-"""Where istiod serves something else than a standalone peerd would, by scenario, with the reason.
+"""The differences between istiod and a standalone peerd, by scenario, with their reasons.
 
 Two differences exist everywhere and are not listed: istiod has its own addresses (D28), and it has other
 words for the traffic distribution (D26).
@@ -8,7 +8,7 @@ from peerd.model.record import Record
 
 
 class Differs(Record, frozen=True):
-    """Differences in the comparison of tests/support/beside.py, with their reason, and in questions.
+    """Expected differences, with their reason: in the comparison of tests/support/beside.py, and in answers.
 
     A difference is `<host>: <field>` or `ways`.
     """

@@ -1,4 +1,4 @@
-"""What peerd writes next to an istiod, and what istiod makes of it, compared with a standalone peerd.
+"""Compares istiod's output for peerd's generated objects with the output of a standalone peerd.
 
 The scenarios are those of tests/conformance/scenarios; istiod is the model of tests/support/istiod_model.
 """
@@ -73,7 +73,7 @@ def test_istiod_serves_what_standalone_peerd_would(name):
 
 
 def refused(beside):
-    """Return what the webhook of istiod would say about each object that it refuses."""
+    """Return the message of istiod's webhook for each object that it refuses."""
     trees = [item for cluster in beside.clusters.values() for item in manifests(cluster.generated).items()]
     return {key: reasons for key, tree in trees if (reasons := refusals(key.partition("/")[0], tree))}
 
@@ -125,7 +125,7 @@ def test_no_ordinary_service_gains_an_endpoint(name, read):
         assert refused(beside) == {}, step["step"]
         for cluster, played in beside.clusters.items():
             if not played.generated:
-                continue  # istiod reads what it would read without peerd
+                continue  # without generated objects, peerd cannot affect istiod
             objects = beside.objects(cluster)
             for running in (DEFAULTS, Flags(services_select_entries=True, multi_network=True), Flags()):
                 without = _ordinary(beside.received(cluster, running, without=True), objects)

@@ -78,7 +78,7 @@ def listeners(block):
 
 
 def names(cluster):
-    """Return what can be called through a cluster's gateways."""
+    """Return the names that can be called through a cluster's gateways."""
     clusters = {(CLUSTER, name): encode_cluster(each) for name, each in cluster.gateway_clusters.items()}
     return clusters | {
         (ENDPOINT, name): encode_endpoints(each) for name, each in cluster.gateway_endpoints.items()

@@ -1,7 +1,7 @@
 """Derivation returns the same as a real istiod, for every recorded case.
 
-`derive/<case>/input.yaml` has the objects as an API server returned them, `expected.json` what istiod sent.
-All fields are compared, and the version of each address.
+`derive/<case>/input.yaml` has the objects as an API server returned them, `expected.json` has istiod's
+answer. All fields are compared, and the version of each address.
 """
 
 import pytest

@@ -1,7 +1,7 @@
 """Every recorded case again, through a real API server and the Kubernetes source.
 
-The objects are created in their old order (tests/support/golden_cluster.py). The result is that of the
-directory source, except that the address of a Gateway only counts in its status.
+The objects are created in their original order (tests/support/golden_cluster.py). The result must equal the
+directory source's, with one difference: a Gateway's address is read only from its status, not from its spec.
 """
 
 import asyncio

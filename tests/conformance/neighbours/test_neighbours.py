@@ -1,4 +1,4 @@
-"""Recordings of a real istiod next to peerd: what it sent to its proxies for peerd's objects.
+"""Recordings of the configuration that a real istiod sent to its proxies for peerd's objects.
 
 Each mode of peerd has a folder. `east.yaml` and `west.yaml` are the objects of two clusters that peerd reads.
 `entries.yaml` is what peerd wrote into east, `endpoints.json` what istiod then sent to east's Envoys, and in

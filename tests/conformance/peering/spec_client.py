@@ -272,7 +272,7 @@ class Connection:
 
 @dataclass
 class Holding:
-    """What the client has of one type."""
+    """The client's resources of one type."""
 
     versions: dict[str, str] = field(default_factory=dict)
     payloads: dict[str, bytes] = field(default_factory=dict)
@@ -366,7 +366,7 @@ class SpecClient:
         assert digest({**holding.versions, **refused}) == theirs, "§4"
         self.order.append(type_url)
         if type_url == PEER_INFO:
-            # What it has came from the lineage that was known before, and the offers say so.
+            # Ask before the lineage is updated: the offers must name the lineage of the resources held.
             for other in ALL_TYPES[1:]:
                 self._ask(other)
             self.lineage = string(fields(self.held[PEER_INFO].payloads["self"]), 4)

@@ -205,7 +205,7 @@ def _key(manifest: Tree) -> tuple[str, str, str]:
 
 
 def _complete(manifest: Tree) -> Tree:
-    """Add what an API server requires and peerd does not read."""
+    """Add the fields that an API server requires but peerd does not read."""
     manifest = copy.deepcopy(manifest)
     if manifest["kind"] == "Pod":
         for container in manifest["spec"]["containers"]:

@@ -25,7 +25,7 @@ _CALM = 700.0  # until everything must be correct; a watch that stays silent is 
 
 
 class _Truth:
-    """What was really deleted, and which values existed."""
+    """The objects that were really deleted, and the values that existed."""
 
     def __init__(self):
         self.gone = Counter()
@@ -59,7 +59,7 @@ class _History:
         self._random = random
         self._server = server
         self._truth = truth
-        self._settled = 0.0  # until then, some may not have noticed that the cluster was restored
+        self._settled = 0.0  # until this time, a source may not have noticed the restore
         self._backup = None
         self.backup()
         self.done = set()
@@ -96,7 +96,7 @@ class _History:
     def backup(self):
         """Make a backup, and then many writes of other objects, as in a real cluster.
 
-        So no version is soon used a second time, which nobody could notice.
+        These writes keep a resource version from being reused soon, which no client could detect.
         """
         if self._now() >= self._settled:
             self._backup = self._server.storage.snapshot()

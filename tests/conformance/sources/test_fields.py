@@ -1,4 +1,4 @@
-"""The fields that peerd knows are those of a real API server."""
+"""The fields that peerd knows match those of a real API server."""
 
 import importlib.util
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What every source of objects must do (peerd/sources/base.py), for every kind of cluster."""
+"""The contract of sources (peerd/sources/base.py), tested with every kind of cluster."""
 
 import pytest
 
