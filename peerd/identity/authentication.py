@@ -103,7 +103,7 @@ def by_token(
 ) -> Step:
     """Authenticate by the bearer token of a Kubernetes service account.
 
-    Metadata `clusterid` may be missing or one of *clusters* (our id and its aliases), because tokens of other
+    Metadata `clusterid` may be missing or one of *clusters*, because tokens of other
     clusters cannot be verified here. The identity is the account in *trust_domain*.
     """
 

@@ -205,7 +205,7 @@ def never_announces_what_waits(patch):
 
 
 @breaks(MONOTONIC, LIVENESS)
-def forgets_one_service(patch):
+def forgets_ports(patch):
     """The patched importer keeps only the first port of a service whose generation is odd."""
 
     def odd(decode, payload):
