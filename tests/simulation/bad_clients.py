@@ -187,6 +187,6 @@ async def visit(client, replica, random, host):
         return False
     if status is not client.status or (status is None and not acted):
         expected, actual = ("no end" if code is None else code.name for code in (client.status, status))
-        problem = f"{client.name}: {replica.name} must end its stream with {expected}, and it was {actual}"
+        problem = f"{client.name}: expected {expected} from {replica.name}, but got {actual}"
         raise Violation(REFUSAL, problem)
     return True

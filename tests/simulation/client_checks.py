@@ -21,7 +21,7 @@ class ClientChecks(Checks):
         held = client.versions(ADDRESS)
         if client.connected_since < 0 and held and not client.on_demand:
             again = [each.name for each in response.resources if held.get(each.name) == each.version]
-            self.check(NOTHING_TWICE, not again, f"{client.name} resumed, and was sent what it had: {again}")
+            self.check(NOTHING_TWICE, not again, f"{client.name} got known versions after a resume: {again}")
         if not self.armed:
             return
         for name in response.removed:
@@ -45,7 +45,7 @@ class ClientChecks(Checks):
             if isinstance(record, Workload)
             and (unknown := set(record.authorization_policies) - client.policies.keys())
         }
-        self.check(POLICIES_FIRST, not missing, f"{client.name} has workloads without policies: {missing}")
+        self.check(POLICIES_FIRST, not missing, f"{client.name} lacks policies of its workloads: {missing}")
 
     def _removed(self, client, name):
         key = self._key(client, name)
@@ -56,7 +56,7 @@ class ClientChecks(Checks):
             # The client moved to a replica that does not know that Pod yet.
             or (key[0] == "pod" and not self.replicas[client.at].knows("Pod", key[-1]))
         )
-        self.check(NO_PHANTOM_DELETE, fine, f"{client.name} was told that {name} is gone, and it is not")
+        self.check(NO_PHANTOM_DELETE, fine, f"{client.name} got a removal of {name}, which still exists")
 
     def _changed(self, client, name):
         record = client.addresses.get(name)
@@ -65,7 +65,7 @@ class ClientChecks(Checks):
         fine = self.truth.touched_since(client.cluster, record.name, self.quiet_at) or self._given_up(
             client, ("global", client.cluster, record.name)
         )
-        self.check(RESTART, fine, f"{client.name} was told a new {name}, and nobody changed it")
+        self.check(RESTART, fine, f"{client.name} got an update of {name}, which did not change")
 
     # -- what is not promised ----------------------------------------------------------------------------
 

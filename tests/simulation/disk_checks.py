@@ -67,7 +67,7 @@ class DiskChecks(Checks):
         records, now = self._records[replica.name], replica.loop.time()
         for (group, name), (at, value) in records.items():
             if at <= replica.written_until:
-                problem = f"{replica.name} forgot what it was told of {group} {now - at:.0f} s ago: {name!r}"
+                problem = f"{replica.name} lost record {name!r} of {group}, written {now - at:.0f} s ago"
                 self.check(KEPT, groups.get(group, {}).get(name) == value, problem)
         before = dict(records)
         records.clear()
@@ -91,7 +91,7 @@ class DiskChecks(Checks):
             for place in record.addresses if isinstance(record, Service) else ():
                 if len(place.address) == 4 and ip_address(place.address) in POOLS[GLOBAL_POOL].ipv4:
                     same = known.setdefault(record.hostname, place.address) == place.address
-                    problem = f"{replica.name} gives {record.hostname} another address than before"
+                    problem = f"{replica.name} changed the address of {record.hostname}"
                     self.check(KEPT, same, problem)
 
     def _addresses_read(self, replica, peerd):
@@ -101,7 +101,7 @@ class DiskChecks(Checks):
             if replica.set_back and host not in allocations:
                 continue  # before the clock was set back, the freed address was old enough to be dropped
             kept = host in allocations and allocations[host].ipv4 == address
-            self.check(KEPT, kept, f"{replica.name} has told the address of {host}, and forgot it")
+            self.check(KEPT, kept, f"{replica.name} lost the address of {host} after sending it to clients")
 
     # -- reports of trouble ------------------------------------------------------------------------------
 
@@ -116,7 +116,7 @@ class DiskChecks(Checks):
             return False
         before, self._logged[replica.name, event] = self._logged.get((replica.name, event)), now
         news = before is None or any(disk.flushed.get(file, -1.0) > before for file in files)
-        problem = f"{replica.name} logs {event} again, and nothing could be written meanwhile"
+        problem = f"{replica.name} logged {event} twice without a successful write in between"
         self.check(KEPT, news, problem)
         self.history.note(replica.name, event)
         return True
@@ -135,4 +135,4 @@ class DiskChecks(Checks):
                 # A table's flush may have failed even if its write did not.
                 again = file == "imports" and logged < disk.flushed.get(file, -1.0) < failed
                 fine = logged >= replica.started and not again
-                self.check(KEPT, fine, f"{replica.name} does not log that it could not write its {file}")
+                self.check(KEPT, fine, f"{replica.name} did not log that it could not write its {file}")

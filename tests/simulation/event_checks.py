@@ -81,7 +81,7 @@ class EventChecks(Checks):
         place = replica.name, key
         if event in _AGES:
             age = importer.freshness(key)
-            problem = f"{replica.name}: {key} {event.value}, and its imports are {age.value}"
+            problem = f"{replica.name} reported '{event.value}' for {key}, but its imports are {age.value}"
             self.check(STATUS, age is _AGES[event], problem)
         elif event is PeerEvent.REFUSED and "became another cluster" in error:
             self._synced_as.pop(place, None)
@@ -89,12 +89,12 @@ class EventChecks(Checks):
             info = importer.counts(key).info
             peer = info.cluster, info.network, info.trust_domain, info.lineage
             before, self._synced_as[place] = self._synced_as.get(place), peer
-            problem = f"{replica.name} goes on with {key} as before, and it is another cluster"
+            problem = f"{replica.name} did not notice that {key} now leads to another cluster"
             self.check(ORIGIN, before in {None, peer}, problem)
 
     def _shows(self, replica, key, event, state):
         expected = self._expected.setdefault((replica.name, key), ExpectedState()).take(event)
-        problem = f"{replica.name} shows {key} as {state.value} after {event.value}; it is {expected.value}"
+        problem = f"{replica.name} shows {key} as {state.value}, not {expected.value}, after {event.value}"
         self.check(STATUS, state is expected, problem)
 
     def _aged(self, replica, importer, changes):
@@ -110,7 +110,7 @@ class EventChecks(Checks):
             if age is not before:
                 silent = replica.clock.time() - importer._peers[change.peer].last_heartbeat
                 fine = age is not Freshness.STALE or not 0 <= silent < STALE_AFTER - SLACK
-                problem = f"{replica.name} trusts {change.peer} less, {silent:.0f} s after a sign of life"
+                problem = f"{replica.name} marked {change.peer} stale only {silent:.0f} s after a heartbeat"
                 self.check(BOUNDED_STALENESS, fine, problem)
 
     def look(self, now):
@@ -129,7 +129,7 @@ class EventChecks(Checks):
                     raise Violation(STATUS, problem)
                 ahead = importer._peers[key].last_heartbeat > replica.clock.time() + 1
                 if self._lasts(replica, key, "ahead", ahead and age is Freshness.FRESH, now):
-                    problem = f"{replica.name} trusts {key} for a sign of life from the future"
+                    problem = f"{replica.name} treats {key} as fresh, but its heartbeat is in the future"
                     raise Violation(BOUNDED_STALENESS, problem)
 
     def _lasts(self, replica, key, what, holds, now):

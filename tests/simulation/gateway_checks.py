@@ -22,7 +22,7 @@ class GatewayChecks(Checks):
             for name in response.removed:
                 if name in gateway.clusters:
                     fine = not self.armed or self._touched(gateway, name)
-                    self.check(NO_PHANTOM_DELETE, fine, f"{gateway.name} was told that {name} is gone")
+                    self.check(NO_PHANTOM_DELETE, fine, f"{gateway.name} got a wrong removal of {name}")
         elif response.type_url == ENDPOINT:
             for each in response.resources:
                 self._endpoints(gateway, each.name, addresses(each.payload))
@@ -34,16 +34,16 @@ class GatewayChecks(Checks):
         problem = f"{gateway.name} lets others call {authority}, which is not exported"
         self.check(ORIGIN, exported or touched, problem)
         if self.armed and authority in gateway.held[CLUSTER] and not touched:
-            raise Violation(RESTART, f"{gateway.name} was told a new {authority}, and nobody changed it")
+            raise Violation(RESTART, f"{gateway.name} got an update of {authority}, which did not change")
 
     def _endpoints(self, gateway, name, targets):
         """Check the addresses that answer for a port of a Service."""
         service, pods = name.rpartition("/")[2].partition(":")[0], self.truth.pods
         foreign = [each for each in targets if not pods.get((gateway.cluster, each), "").startswith(service)]
-        self.check(ORIGIN, not foreign, f"{gateway.name} sends calls of {name} to {sorted(foreign)}")
+        self.check(ORIGIN, not foreign, f"{gateway.name} routes {name} to wrong Pods: {sorted(foreign)}")
         lost = gateway.endpoints.get(name, frozenset()) - targets
         fine = not lost or not self.armed or self._touched(gateway, f"{service}.shop")
-        problem = f"{gateway.name} was told that {sorted(lost)} of {name} are gone"
+        problem = f"{gateway.name} lost endpoints {sorted(lost)} of {name}, which did not change"
         self.check(NO_PHANTOM_DELETE, fine, problem)
 
     def _touched(self, gateway, host):
@@ -65,5 +65,5 @@ class GatewayChecks(Checks):
                 if gateway.cluster == cluster and self.undisturbed(gateway, since):
                     called = any(address in addresses for addresses in gateway.endpoints.values())
                     self.check(
-                        ISOLATION, not called, f"{gateway.name} calls {address} {_BOUND} s after its end"
+                        ISOLATION, not called, f"{gateway.name} routes to deleted {address} after {_BOUND} s"
                     )

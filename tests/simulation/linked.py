@@ -135,7 +135,7 @@ class Mesh:
                 live = _live(replica)
                 self.history.checks[MEMBERSHIP] += len(live)
                 if believed := live & self.invented:
-                    raise Violation(MEMBERSHIP, f"{replica.cluster.name} takes a liar for {sorted(believed)}")
+                    raise Violation(MEMBERSHIP, f"{replica.cluster.name} accepted fake {sorted(believed)}")
             if self.failure is not None:
                 raise self.failure
 
@@ -157,7 +157,7 @@ class Mesh:
             # Links that people wrote stay, wherever they lead.
             if names - {cluster.name} - live or linked - names:
                 wrong.append(f"{cluster.name} links to {sorted(linked)}, and is connected to {sorted(live)}")
-        wrong += [f"{each.name} keeps links" for each in self.others if _automatic(each.replicas[0])]
+        wrong += [f"{each.name} still has links" for each in self.others if _automatic(each.replicas[0])]
         return wrong
 
 

@@ -152,12 +152,12 @@ class PeerChecks(Checks):
             self._withdrawn(replica, peer, "import", change.name.partition("/")[2])
             return
         foreign = [each for each in service.identities if not each.endswith(f"-{peer}")]
-        self.check(ORIGIN, not foreign, f"{replica.name} has as {peer}'s {change.name}: {foreign}")
+        self.check(ORIGIN, not foreign, f"{replica.name}: {peer}'s {change.name} has foreign ids {foreign}")
         generation, before = (
             max((port.number for port in service.ports), default=0),
             self._generation.get(key, 0),
         )
-        problem = f"{replica.name} went back from {before} to {generation} of {peer}'s {change.name}"
+        problem = f"{replica.name}: {peer}'s {change.name} went back from generation {before} to {generation}"
         self.check(MONOTONIC, generation >= before, problem)
         self._generation[key] = generation
 
@@ -168,7 +168,7 @@ class PeerChecks(Checks):
             self._withdrawn(replica, peer, "flat", change.uid.rpartition("/")[2])
             return
         fine = change.uid.startswith(f"{peer}//Pod/shop/") and change.workload.cluster_id == peer
-        self.check(ORIGIN, fine, f"{replica.name} has as {peer}'s: {change.uid}")
+        self.check(ORIGIN, fine, f"{replica.name} imported {change.uid} from {peer}, which does not own it")
 
     def _withdrawn(self, replica, peer, kind, name):
         _, since = self._infos.get((replica.name, peer), (None, 0.0))
@@ -179,7 +179,7 @@ class PeerChecks(Checks):
             # has changed its network or segment since.
             or (replica.peerd is None and since > replica.written_until)
         )
-        problem = f"{replica.name} gave up {name} of {peer}, which still exports it"
+        problem = f"{replica.name} removed its import of {name}, but {peer} still exports it"
         self.check(NO_PHANTOM_DELETE, fine, problem)
 
     def _synced(self, replica, peer, held):
@@ -188,18 +188,18 @@ class PeerChecks(Checks):
         opened, services = self._opened.get(way, 0.0), held.get(FEDERATED_SERVICE, {})
         exporters = [each for each in self.replicas.values() if each.cluster.name == peer]
         fine = _was_sent(self._exported_services, exporters, services, opened)
-        self.check(COMPLETE, fine, f"{replica.name} says it has all of {peer}, and has {services}")
+        self.check(COMPLETE, fine, f"{replica.name} finished syncing {peer} with wrong services: {services}")
         here, there, pods = replica.cluster, exporters[0].cluster, frozenset(held.get(ADDRESS, ()))
         # Only clusters on a common network exchange their Pods, and not those of an old version.
         none = here.network != there.network or there.older
         none = none or self.truth.absent_since(self.quiet_at, "link", here.name, peer)
         if (pods or not none) and not _was_sent(self._exported_pods, exporters, pods, opened):
             raise Violation(
-                COMPLETE, f"{replica.name} says it has all of {peer}, and of its Pods {sorted(pods)}"
+                COMPLETE, f"{replica.name} finished syncing {peer} with wrong Pods: {sorted(pods)}"
             )
         # Skip this after a pause: the byte count then includes later messages.
         if held and held == self._offered.get(way) and replica.disturbed_at <= opened:
-            problem = f"{replica.name} and {peer} exchanged {self._bytes[way]} bytes, and nothing had changed"
+            problem = f"{replica.name} and {peer} exchanged {self._bytes[way]} bytes, but nothing had changed"
             self.check(NOTHING_TWICE, max(self._bytes[way]) <= _RESUME_BYTES, problem)
 
     def _was_recognised(self, replica, peer, info):
@@ -236,10 +236,10 @@ class PeerChecks(Checks):
             refused = dict(federation._importer.counts(key).refused)
             for name, lie in liar.names.items():
                 if not any(name[:80] in each and lie.reason in refused[each] for each in refused):
-                    problem = f"{viewer.name} took from {peer}: {lie.title} ({name[:80]}); refused: {refused}"
+                    problem = f"{viewer.name} accepted {peer}'s {name[:80]} ({lie.title}); refused: {refused}"
                     raise Violation(REFUSAL, problem)
         elif not liar.lie.harmless and ended < liar.first_at:
-            raise Violation(REFUSAL, f"{viewer.name} goes on with {peer}, which lied: {liar.lie.title}")
+            raise Violation(REFUSAL, f"{viewer.name} kept its stream to {peer} after a lie: {liar.lie.title}")
         return True
 
     def _aged(self, replica, peer, freshness):
@@ -256,7 +256,7 @@ class PeerChecks(Checks):
         else:
             age = replica.clock.time() - alive_at
         expire = self.truth.expiry.get((viewer, peer), 0)
-        problem = f"{replica.name} let {peer} expire after {age:.0f} of {expire} s"
+        problem = f"{replica.name} let {peer} expire after {age:.0f} s, but its expiry is {expire} s"
         self.check(BOUNDED_STALENESS, expire and age >= expire - JOURNAL_LAG, problem)
         self.truth.expired.add(expired)
         self.truth.touch_peer(viewer, peer, now)
@@ -304,7 +304,7 @@ class PeerChecks(Checks):
         if slash:
             key = viewer, epoch, response.type_url
             before, self._revisions[key] = self._revisions.get(key, 0), int(revision)
-            problem = f"{viewer} was told revision {revision} after {before} by {peer}"
+            problem = f"{viewer} got revision {revision} from {peer} after revision {before}"
             self.check(MONOTONIC, int(revision) >= before, problem)
 
     # -- time passes -------------------------------------------------------------------------------------
@@ -337,7 +337,7 @@ class PeerChecks(Checks):
         # paused may open a new one before it checks its age. One that has lost its disk cannot know the age.
         due = max(alive_at + expire, replica.disturbed_at) + STALE_AFTER + SLACK
         if expire and now > due and freshness is not Freshness.EXPIRED and importer.has_heartbeat(key):
-            raise Violation(BOUNDED_STALENESS, f"{replica.name} keeps {peer}, silent for {silent:.0f} s")
+            raise Violation(BOUNDED_STALENESS, f"{replica.name}: {peer} is not expired after {silent:.0f} s")
 
 
 def _was_sent(exported, exporters, imported, since):

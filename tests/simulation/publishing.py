@@ -227,9 +227,9 @@ class Rig:
         holder = "" if lease is None else lease["spec"]["holderIdentity"]
         own = None if replica.built is None else replica.built._own_cluster.publishing
         if own is not None and own.lease.identity != holder and self.loop.time() > self.unsettled:
-            self._violation(f"{replica.name} wrote {path}, {holder} may")
+            self._violation(f"{replica.name} wrote {path}, but the lease holder is {holder}")
         if "(stale)" in answer.body.decode(errors="replace"):
-            self._violation(f"{path} calls a cluster stale that is not")
+            self._violation(f"{path} wrongly reports a cluster as stale")
         if method != "DELETE":
             return
         kind, _, name = path.rpartition("/")
@@ -239,7 +239,7 @@ class Rig:
         if not kind.endswith("/shop/serviceentries") or service == name:
             self._violation(f"{path} was deleted")
         elif self.loop.time() - unwanted > LATEST:
-            self._violation(f"{path} was deleted, and {service} is wanted")
+            self._violation(f"{path} was deleted although {service} is still wanted")
 
     def _prepare(self, replica, peerd):
         """Check each revision that clients receive."""
@@ -250,7 +250,7 @@ class Rig:
             before = collection.get(host(KEPT))
             revision = commit(changes)
             if before is not None and collection.get(host(KEPT)) is None:
-                self._violation(f"{replica.name} took {KEPT} away")
+                self._violation(f"{replica.name} stopped serving {KEPT}")
             return revision
 
         peerd.store.commit = watched

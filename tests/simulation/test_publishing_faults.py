@@ -180,7 +180,7 @@ async def _history(seed, root, ca):
         _check_objects(rig)
         before = rig.writes.copy()
         await asyncio.sleep(_QUIET)
-        assert rig.writes - before == {}, "written again, though nothing changed"
+        assert rig.writes - before == {}, "objects were written again although nothing changed"
         _check_writes(rig)
         assert rig.violations == []
         return {fault for each in rig.chaoses for fault in each.done}, changes.done
@@ -197,7 +197,7 @@ def _check_objects(rig):
     }
     assert all(recorded.values()), recorded
     everything = [address for each in recorded.values() for address in each]
-    assert len(set(everything)) == len(everything), "an address twice"
+    assert len(set(everything)) == len(everything), "an address was allocated twice"
     for replica in rig.replicas:
         served = {
             name: sorted(ip_text(each.address) for each in service.addresses)

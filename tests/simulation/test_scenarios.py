@@ -15,7 +15,7 @@ def ca(tmp_path_factory):
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.name)
 def test_all_guarantees_hold_in_each_scenario(scenario, tmp_path, ca):
     history = play(scenario, tmp_path, ca)
-    assert history.checks, "and somebody looked"
+    assert history.checks, "no guarantee was checked"
 
 
 def test_every_scenario_has_a_name_of_its_own():

@@ -300,7 +300,7 @@ def test_each_broken_peerd_breaks_the_expected_guarantee(change, guarantees, sce
     ca = make_ca(tmp_path)
     change(monkeypatch)
     failure = next(filter(None, _failures(scene, tmp_path, ca)), None)
-    assert failure is not None, "nobody noticed anything"
+    assert failure is not None, "no check noticed the broken peerd"
     assert getattr(failure, "guarantee", repr(failure)) in guarantees, failure
 
 

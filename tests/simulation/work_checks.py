@@ -42,7 +42,7 @@ class WorkChecks(Checks):
 
     def quiet(self):
         """Check that woken streams notice at once that there is nothing to send."""
-        self._check([hits(each) for each in _FAR] == self._hits, "a limit is counted that nothing came near")
+        self._check([hits(each) for each in _FAR] == self._hits, "a limit counted an unexpected hit")
         looked = []
         passes, frames = Subscription.passes, DeltaServer._frames
 
@@ -67,7 +67,7 @@ class WorkChecks(Checks):
                     for _ in range(2):
                         looked.clear()
                         response = stream.machine.next(replica.loop.time())
-                    problem = f"{replica.name} looks through {len(looked)} subscriptions of a stream at rest"
+                    problem = f"{replica.name} searched {len(looked)} subscriptions of an idle stream"
                     self._check(response is None and not looked, problem)
 
     # -- what ztunnels and peers are sent ----------------------------------------------------------------
@@ -77,7 +77,7 @@ class WorkChecks(Checks):
         held = client.versions(response.type_url)
         if client.connected_since < 0:
             if not held and not client.on_demand:
-                problem = f"{client.name} has nothing, and an answer was made for it alone: {response.nonce}"
+                problem = f"{client.name} has no resources but missed the shared response: {response.nonce}"
                 self._check(_SHARED.search(response.nonce), problem)
             return
         problem = f"{client.name} was sent an empty response {response.nonce}"
@@ -87,14 +87,14 @@ class WorkChecks(Checks):
             wanted = {name for name in again if client.asked[name]}  # it may have arrived in the meantime
             client.asked.subtract(wanted)
             again -= wanted
-            self._check(not again, f"{client.name} was sent again what it has: {sorted(again)}")
+            self._check(not again, f"{client.name} got unchanged resources again: {sorted(again)}")
 
     def delivered(self, parcel, response):
         """Check a response from one peerd to another."""
         gone = self._removed.setdefault((parcel.target, parcel.source, response.type_url), set())
         gone.difference_update(each.name for each in response.resources)
         again = gone.intersection(response.removed)
-        self._check(not again, f"{parcel.source} told {parcel.target} twice that {sorted(again)} are gone")
+        self._check(not again, f"{parcel.source} sent {parcel.target} these removals twice: {sorted(again)}")
         gone.update(response.removed)
 
     # -- what a peerd does within itself -----------------------------------------------------------------
@@ -113,7 +113,7 @@ class WorkChecks(Checks):
                 way = connections.dialer._remotes[key], hello.segment, hello.network
                 before, dialled[key] = dialled.get(key), way
                 if event is PeerEvent.CHANGED:
-                    problem = f"{replica.name} dials {key} anew, and nothing was edited"
+                    problem = f"{replica.name} dialled {key} again although nothing was edited"
                     guard(self._check, before != way, problem)
             if event is PeerEvent.OPENED:
                 forget(replica.name, self._removed)
@@ -140,7 +140,7 @@ class WorkChecks(Checks):
             if isinstance(change, PeerChange):
                 place = replica.name, change.peer
                 before, self._views[place] = self._views.get(place, _NOTHING), change.view
-                problem = f"{replica.name} tells derivation again what it knows of {change.peer}"
+                problem = f"{replica.name} passed an unchanged view of {change.peer} to derivation"
                 self._check(before is None or before != change.view, problem)
 
     def _wrote(self, replica, group, name, value):
@@ -150,10 +150,10 @@ class WorkChecks(Checks):
             at = msgspec.msgpack.decode(value, type=float) if value is not None else 0.0
             before, self._written[key] = self._written.get(key), at
             early = isinstance(before, float) and 0 <= at - before < _HEARTBEATS_APART
-            self._check(not early, f"{replica.name} writes another heartbeat of {group} after so little")
+            self._check(not early, f"{replica.name} saved another heartbeat of {group} too soon")
             return
         before, self._written[key] = self._written.get(key, _NOTHING), value
-        self._check(before != value, f"{replica.name} writes {key[1:]} again, as it is already")
+        self._check(before != value, f"{replica.name} wrote {key[1:]} again with the same value")
 
     def _watch_names(self, replica, interest, guard):
         publish = interest.publish
@@ -168,7 +168,7 @@ class WorkChecks(Checks):
 
             anybody = len(interest)
             publish(type_url, walking())
-            problem = f"{replica.name} walks through changes of single names, and nobody follows any"
+            problem = f"{replica.name} scanned changes although no stream subscribes to single names"
             guard(self._check, anybody or not walked, problem)
 
         interest.publish = see_publish

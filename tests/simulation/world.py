@@ -276,4 +276,4 @@ def _compare(what, expected, actual):
     missing = sorted(expected.keys() - actual.keys())
     extra = sorted(actual.keys() - expected.keys())
     differing = sorted(name for name in expected.keys() & actual.keys() if expected[name] != actual[name])
-    return [f"{what} wrong: lacks {missing}, has too much {extra}, differs in {differing}"]
+    return [f"{what} wrong resources: missing {missing}, extra {extra}, different {differing}"]

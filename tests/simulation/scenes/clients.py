@@ -20,32 +20,32 @@ _SOON = 3.0  # seconds; peerd delays a response for at most 1 s to keep the orde
 _LOOKS = 20.0  # the server checks open streams within this time, including a margin
 
 
-@scenario("policies alone", "who asks for no workloads is told which policies are gone all the same")
+@scenario("policies alone", "a client that subscribes only to policies still receives their removals")
 async def _(world):
     for name in ("web", "pay"):
         world.put_policy("east", name)
     probe = Probe(world, world.replicas["east"], "policies-alone")
     await probe.ask(AUTHORIZATION)
     await world.pass_time(_SOON)
-    must(LIVENESS, len(probe.responses) == 1, "a client of policies alone was not answered")
+    must(LIVENESS, len(probe.responses) == 1, "a client that subscribes only to policies got no response")
     for number, name in enumerate(("web", "pay"), 1):
         world.delete_policy("east", name)
         await world.pass_time(_SOON)
         gone = [each for response in probe.responses for each in response.removed]
-        must(LIVENESS, len(gone) == number, f"a client of policies alone was told of {gone} only")
+        must(LIVENESS, len(gone) == number, f"expected {number} policy removals, but the client got {gone}")
     await probe.close()
 
 
-@scenario("workloads alone", "who asks for no policies is not kept waiting for them for ever")
+@scenario("workloads alone", "a client that subscribes only to workloads does not wait for policies")
 async def _(world):
     probe = Probe(world, world.replicas["east"], "workloads-alone")
     await probe.ask(ADDRESS)
     await world.pass_time(_SOON)
-    must(LIVENESS, probe.responses, "a client of workloads alone was not answered")
+    must(LIVENESS, probe.responses, "a client that subscribes only to workloads got no response")
     await probe.close()
 
 
-@scenario("stale answers", "answer nothing: not what is outstanding, and no refusal is made of them")
+@scenario("stale answers", "peerd ignores an ACK or NACK with an unknown nonce")
 async def _(world):
     world.put_policy("east", "web")
     probe = Probe(world, world.replicas["east"], "stale-answers", answers=False)
@@ -58,19 +58,19 @@ async def _(world):
     await world.pass_time(1)
     for type_url in (AUTHORIZATION, ADDRESS):
         status = probe.status(type_url)
-        must(STATUS, status.outstanding == 1, f"{status.outstanding} of {type_url} outstanding, unanswered")
-        must(STATUS, not status.error, f"a refusal of nothing is shown: {status.error}")
-        must(STATUS, not status.acked, f"an ACK of nothing is shown: {status.acked}")
+        must(STATUS, status.outstanding == 1, f"{status.outstanding} ACKs are due for {type_url}, not 1")
+        must(STATUS, not status.error, f"a NACK with an unknown nonce was recorded: {status.error}")
+        must(STATUS, not status.acked, f"an ACK with an unknown nonce was recorded: {status.acked}")
     world.scale("east", "web", 5)
     await world.pass_time(_SOON)
-    must(LIMITS, len(probe.of(ADDRESS)) == 1, "workloads were sent though the last ones are not answered")
+    must(LIMITS, len(probe.of(ADDRESS)) == 1, "more workloads were sent before the client sent an ACK")
     await world.pass_time(ACK_OVERDUE_S.value + _LOOKS)
     aborted = probe.ended is not None and probe.ended.code is StatusCode.ABORTED
-    must(REFUSAL, aborted, f"the stream of who answers nothing ended with {probe.ended!r}")
+    must(REFUSAL, aborted, f"a stream without ACKs must end with ABORTED; its end: {probe.ended!r}")
     await probe.close()
 
 
-@scenario("one answer of two", "is for what it names, and for what came before, not for what came after")
+@scenario("one answer of two", "an ACK covers its own response and earlier ones, but not later ones")
 async def _(world):
     probe = Probe(world, world.replicas["east"], "one-of-two", answers=False)
     await probe.ask(AUTHORIZATION)
@@ -81,16 +81,16 @@ async def _(world):
     await world.pass_time(1)
     policies = probe.of(AUTHORIZATION)
     assert len(policies) == 4, policies
-    must(STATUS, probe.status(AUTHORIZATION).outstanding == 4, "policies do not wait for answers")
+    must(STATUS, probe.status(AUTHORIZATION).outstanding == 4, "all 4 responses must await an ACK")
     for answered, left in ((1, 2), (3, 0)):
         await probe.ask(AUTHORIZATION, nonce=policies[answered].nonce)
         await world.pass_time(1)
         count = probe.status(AUTHORIZATION).outstanding
-        must(STATUS, count == left, f"{count} outstanding after the answer to {answered + 1} of 4")
+        must(STATUS, count == left, f"{count} responses await an ACK after the ACK of number {answered + 1}")
     await probe.close()
 
 
-@scenario("a refusal", "is shown by name and reason, until its resource changed and that was taken")
+@scenario("a refusal", "the status shows a NACK's resource and reason until a new version is accepted")
 async def _(world):
     world.put_policy("east", "web")
     probe = Probe(world, world.replicas["east"], "refuses", answers=False)
@@ -101,17 +101,17 @@ async def _(world):
     await probe.ask(AUTHORIZATION, nonce=first.nonce, error=f"{name}: too strict; really")
     await world.pass_time(1)
     shown = probe.status(AUTHORIZATION).rejections
-    must(STATUS, shown == ((name, "too strict; really"),), f"of a refusal of {name} is shown {shown}")
+    must(STATUS, shown == ((name, "too strict; really"),), f"the NACK of {name} is shown as {shown}")
     world.put_policy("east", "pay")
     await world.pass_time(1)
     await probe.ask(AUTHORIZATION, nonce=probe.of(AUTHORIZATION)[-1].nonce)
     await world.pass_time(1)
     shown = probe.status(AUTHORIZATION).rejections
-    must(STATUS, shown, "a refusal is forgotten before anything changed")
+    must(STATUS, shown, "a NACK was forgotten although the rejected resource did not change")
     await probe.close()
 
 
-@scenario("who does not read", "is given up after a minute, and nobody else waits for it")
+@scenario("who does not read", "a client that does not read is dropped after a minute and delays no others")
 async def _(world):
     east = world.replicas["east"]
     probe = Probe(world, east, "reads-nothing", reads=False)
@@ -122,11 +122,11 @@ async def _(world):
     machine = probe.machine
     await world.pass_time(WRITE_DEADLINE_S.value + _LOOKS)
     kept = any(each.machine is machine for each in east.peerd.ads._streams)
-    must(LIMITS, not kept, f"a client that has read nothing for {WRITE_DEADLINE_S.value} s is kept")
+    must(LIMITS, not kept, f"a client is still connected after {WRITE_DEADLINE_S.value} s without reading")
     await probe.close()
 
 
-@scenario("asked for versions", "a peer is sent nothing more until it has named them")
+@scenario("asked for versions", "a peer that is asked for its versions gets nothing more until it sends them")
 async def _(world):
     probe = Probe(world, world.replicas["east"], "owes-versions", peer=True)
     await probe.ask(PEER_INFO, subscribe=("*",))
@@ -138,31 +138,31 @@ async def _(world):
     world.scale("east", "cart", 1)
     await world.pass_time(_SOON)
     more = probe.of(FEDERATED_SERVICE) != asked
-    must(REFUSAL, not more, "a peer that was asked for its versions was sent more")
+    must(REFUSAL, not more, "a peer got another response before it sent its versions")
     await probe.close()
 
 
-@scenario("a type of tomorrow", "is answered once, with nothing, however often it is asked for")
+@scenario("a type of tomorrow", "repeated requests for an unknown type get only one empty response")
 async def _(world):
     probe = Probe(world, world.replicas["east"], "of-tomorrow")
     for _ in range(3):
         await probe.ask("type.googleapis.com/of.tomorrow")
         await world.pass_time(1)
     count = len(probe.responses)
-    must(REFUSAL, count == 1, f"a type nobody knows was answered {count} times")
+    must(REFUSAL, count == 1, f"requests for an unknown type got {count} responses instead of 1")
     await probe.close()
 
 
-@scenario("bad clients", "each must be told what it did wrong, and nobody else may notice")
+@scenario("bad clients", "each bad client gets the expected status, and other clients are not affected")
 async def _(world):
     for number, client in enumerate(BAD_CLIENTS):
         host = Host(world.fabric, f"stranger-{number}")
         judged = await visit(client, world.replicas["east"], Random(number), host)
-        must(REFUSAL, judged, f"{client.name} could not be judged")
+        must(REFUSAL, judged, f"{client.name} could not be checked: the replica was disturbed")
         await world.pass_time(1)
 
 
-@scenario("lies", "each must be noticed, and all is well once they are over")
+@scenario("lies", "peerd notices each lie of a peer, and recovers when the lies stop")
 async def _(world):
     east, west = world.replicas["east"], world.replicas["west"]
     for number, lies in enumerate((*TOGETHER, *((lie,) for lie in LIES if not lie.reason))):
@@ -171,17 +171,17 @@ async def _(world):
             lies[0].title,
             world.loop.time(),
         )
-        await until(world, lambda liar=liar: liar.arrived_once, 90, f"{title} arrives", step=0.1)
+        await until(world, lambda liar=liar: liar.arrived_once, 90, f"this lie arrives: {title}", step=0.1)
         await world.pass_time(3.0)
         judged = world.validators.peers.noticed(east, "west", liar)
-        must(REFUSAL, judged, f"{title} could not be judged, from {began:.0f} on")
+        must(REFUSAL, judged, f"the lie from {began:.0f} s could not be checked: {title}")
         stop_lying(world, liar, west, east)
         live = lambda: east.peer_state("west") is PeerState.LIVE  # noqa: E731
-        await until(world, live, 120, f"well after {title}")
+        await until(world, live, 120, f"west is live again after this lie: {title}")
         await world.pass_time(5)
 
 
-@scenario("policies", "that come, change and go while ztunnels are away are neither lost nor kept")
+@scenario("policies", "ztunnels receive the policy changes that happened while they were disconnected")
 async def _(world):
     east = world.replicas["east"]
     for name in ("web", "pay"):

@@ -7,7 +7,7 @@ from tests.simulation.truth import GLOBAL
 _CART = "shop/cart.shop.mesh.internal"
 
 
-@scenario("a disk that takes its time", "every change waited for the address of a new name")
+@scenario("a disk that takes its time", "all changes waited until the address of a new name was on disk")
 async def slow_disk(world):
     east = world.replicas["east"]
     east.disk.slow = 30.0
@@ -15,12 +15,12 @@ async def slow_disk(world):
     await world.pass_time(2)
     world.scale("east", "web", 4)  # its ztunnel must know this within 2 s
     await world.pass_time(10)
-    assert not has(world, "zt-east", _CART), "an address is told once it is on disk"
-    await until(world, lambda: has(world, "zt-east", _CART), 60, "it is")
+    assert not has(world, "zt-east", _CART), "an address must not be sent before it is on disk"
+    await until(world, lambda: has(world, "zt-east", _CART), 60, "the ztunnel gets the new name")
     east.disk.mend()
 
 
-@scenario("a full disk", "each change logged that no address could be recorded")
+@scenario("a full disk", "the error about unsaved addresses was logged again at every change")
 async def full_disk(world):
     east = world.replicas["east"]
     east.disk.trouble(full=True)
@@ -30,15 +30,15 @@ async def full_disk(world):
         world.scale("west", "web", count)
         await world.pass_time(5)
     logged = [line for line in world.history.lines if any(event in line for event in EVENTS.values())]
-    assert len(logged) == 2, "imports and addresses are logged once each"
+    assert len(logged) == 2, "one error is logged for imports and one for addresses"
     assert not has(world, "zt-east", _CART)
     await _restart(world, east)
     await world.pass_time(5)
     east.disk.mend()
-    await until(world, lambda: has(world, "zt-east", _CART), 20, "there is room again")
+    await until(world, lambda: has(world, "zt-east", _CART), 20, "the ztunnel gets the new name")
 
 
-@scenario("power is lost", "an address was told that was not on disk")
+@scenario("power is lost", "clients received an address that was not yet on disk")
 async def power_is_lost(world):
     for number in range(8):
         await _new_name(world, number)
@@ -46,7 +46,7 @@ async def power_is_lost(world):
         await world.pass_time(45)  # by then its ztunnel has noticed
 
 
-@scenario("every second write fails", "a failed flush was not done again")
+@scenario("every second write fails", "a failed flush was not retried")
 async def failing_disk(world):
     east = world.replicas["east"]
     for number in range(6):
@@ -60,7 +60,7 @@ async def failing_disk(world):
 async def _new_name(world, number):
     world.put_service("east", f"new{number}", GLOBAL)
     name = f"shop/new{number}.shop.mesh.internal"
-    await until(world, lambda: has(world, "zt-east", name), 120, "a new name")
+    await until(world, lambda: has(world, "zt-east", name), 120, "the ztunnel gets the new name")
 
 
 async def _restart(world, replica, *, silently=False):

@@ -74,7 +74,7 @@ async def _live(world):
 # -- ztunnels --------------------------------------------------------------------------------------------
 
 
-@scenario("too many names", "end a stream that follows single names, and none that has the wildcard")
+@scenario("too many names", "the limit on names ends an on-demand stream, but not a wildcard stream")
 async def _(world):
     east = world.replicas["east"]
     names = [f"shop/{number}.shop.svc.cluster.local" for number in range(9)]
@@ -86,13 +86,13 @@ async def _(world):
             await wildcard.ask(ADDRESS, subscribe=part)
         await world.pass_time(_SOON)
         refused = single.ended is not None and single.ended.code is StatusCode.RESOURCE_EXHAUSTED
-        must(LIMITS, refused, f"the stream of who follows too many names ended with {single.ended!r}")
-        must(LIMITS, wildcard.ended is None, f"names under the wildcard end a stream: {wildcard.ended}")
+        must(LIMITS, refused, f"expected RESOURCE_EXHAUSTED for too many names, got {single.ended!r}")
+        must(LIMITS, wildcard.ended is None, f"the limit on names ended a wildcard stream: {wildcard.ended}")
     await single.close()
     await wildcard.close()
 
 
-@scenario("too many refusals", "of one client are not kept, and those that are stay shown")
+@scenario("too many refusals", "peerd keeps a client's first rejections and drops those over the limit")
 async def _(world):
     probe = Probe(world, world.replicas["east"], "refuses-much", answers=False)
     with smaller(limits.REJECTIONS_PER_STREAM, 2):
@@ -104,11 +104,11 @@ async def _(world):
         await probe.ask(ADDRESS, nonce=first.nonce, error="; ".join(f"{name}: no" for name in names))
         await world.pass_time(1)
         kept = [name for name, _ in probe.status(ADDRESS).rejections]
-        must(LIMITS, kept == names[:2], f"of {names} are kept, at most two, {kept}")
+        must(LIMITS, kept == names[:2], f"expected the first two rejections of {names}, got {kept}")
     await probe.close()
 
 
-@scenario("behind the change log", "who does not answer comes back with its versions, and lacks nothing")
+@scenario("behind the change log", "a client that falls behind resumes with its versions and misses nothing")
 async def _(world):
     east = world.replicas["east"]
     for name in ("web", "pay"):
@@ -137,15 +137,15 @@ async def _(world):
         await change()
         mend(world, "zt-east", "east")
         await world.pass_time(20)
-        must(LIMITS, limits.hits(limits.CHANGE_LOG_NAMES) > behind, "a client behind the change log goes on")
+        must(LIMITS, limits.hits(limits.CHANGE_LOG_NAMES) > behind, "the log's limit was never reached")
         await world.quiesce()
     await world.restart_client(ztunnel(world, "zt-east"))
     await world.pass_time(10)  # a client that has nothing needs no log
     answered = ztunnel(world, "zt-east").connected_since >= 0
-    must(LIMITS, answered, "a client that has nothing is behind the change log")
+    must(LIMITS, answered, "a new client without resources got no response")
 
 
-@scenario("published in slices", "what comes meanwhile is another revision, and neither is lost")
+@scenario("published in slices", "a change during publishing goes into the next revision, and none is lost")
 async def _(world):
     ads = world.replicas["east"].peerd.ads
     with mock.patch.object(window, "_AT_ONCE", 0), mock.patch.object(collection, "_SLICE", 1):
@@ -162,7 +162,7 @@ async def _(world):
 # -- peers -----------------------------------------------------------------------------------------------
 
 
-@scenario("too much of a peer", "is refused by name, in words; what it had stays, and all comes once it may")
+@scenario("too much of a peer", "resources over a peer's quota are refused with a reason; the link stays")
 async def _(world):
     east = world.replicas["east"]
     held = east.peerd.federation._importer._peers[gateway_key("west")].imports
@@ -175,30 +175,30 @@ async def _(world):
             await world.pass_time(_SOON)
             reason = dict(imports(east, "west").refused).get("shop/cart", "it is not refused")
             must(LIMITS, reason.startswith("over quota: more than"), f"{limit.name}: {reason}")
-            must(LIMITS, _is_live(world), f"{limit.name} ends a connection")
+            must(LIMITS, _is_live(world), f"reaching {limit.name} ended the connection")
         world.delete_service("west", "cart")
         await world.pass_time(_SOON)
 
 
-@scenario("too much refused", "in one sync ends the connection; in a live stream it is nothing")
+@scenario("too much refused", "too many refused bytes end the connection in a sync, but not once it is live")
 async def _(world):
     east, west = world.replicas["east"], world.replicas["west"]
     with smaller(limits.PEER_REFUSED_BYTES, 300):
         liar = start_lying(world, TOGETHER[0], west, east, Random(1))
-        await until(world, lambda: liar.arrived_once, 60, "it lies")
+        await until(world, lambda: liar.arrived_once, 60, "the lie arrives")
         await world.pass_time(_SOON)
-        must(LIMITS, _is_live(world), f"refusals end a live stream: {last_error(east, 'west')}")
+        must(LIMITS, _is_live(world), f"refusals ended a live stream: {last_error(east, 'west')}")
         stop_lying(world, liar, west, east)
         await _live(world)
         with smaller(limits.PEER_RESOURCES, 1), smaller(limits.PEER_REFUSED_BYTES, 100):
             await restart_without_disk(east)
             await world.pass_time(20)
             error = last_error(east, "west")
-            must(LIMITS, "that is over the limit" in error, f"a sync that was refused whole: {error}")
+            must(LIMITS, "that is over the limit" in error, f"wrong error for a refused sync: {error}")
     await _live(world)
 
 
-@scenario("too many changes", "of a peer are taken as fast as they may be, and all of them in the end")
+@scenario("too many changes", "a peer's changes are rate-limited, but all of them are imported in the end")
 async def _(world):
     east = world.replicas["east"]
     with smaller(limits.PEER_CHANGES, 1):
@@ -211,7 +211,7 @@ async def _(world):
             await world.pass_time(0.2)
         await world.pass_time(20)
         came = imports(east, "west").services - before
-        must(LIMITS, came == len(names), f"of {len(names)} changes {came} came")
+        must(LIMITS, came == len(names), f"only {came} of {len(names)} changes were imported")
         for name in names:
             world.delete_service("west", name)
         drop(world, "east", "west")
@@ -219,7 +219,7 @@ async def _(world):
     world.validators.work.begin()
 
 
-@scenario("too many versions", "are not named to a peer: it is asked for everything instead")
+@scenario("too many versions", "if the list of versions is too large, peerd asks the peer for a full sync")
 async def _(world):
     named, sent = [], world.fabric.sent
 
@@ -237,10 +237,10 @@ async def _(world):
         mend(world, "west", "east")
         await _live(world)
         world.fabric.sent = sent
-    must(LIMITS, named and max(named) <= 1, f"so many versions were named, in place of none: {named}")
+    must(LIMITS, named and max(named) <= 1, f"requests still listed versions; their counts: {named}")
 
 
-@scenario("a sum that is wrong once", "of one that begins with nothing: the connection ends at once")
+@scenario("a sum that is wrong once", "a wrong digest in the first full sync ends the connection at once")
 async def _(world):
     east, info = world.replicas["east"], world.replicas["west"].peerd.federation.info
     (wrong,) = (each for each in LIES if each.title == "a sum that is wrong")
@@ -252,10 +252,10 @@ async def _(world):
     east.lose_disk()
     liar = world.fabric.tampered["west", "east"] = Liar((Lie("once", wrong.type_url, once),), info)
     await east.start()
-    await until(world, lambda: liar.arrived_once, 60, "it lies")
+    await until(world, lambda: liar.arrived_once, 60, "the lie arrives")
     await world.pass_time(1)
     ended = world.validators.peers.ended_at.get(("east", "west"), 0.0) >= liar.last_at
-    must(REFUSAL, ended, "what does not add up, and was all there is, does not end the connection")
+    must(REFUSAL, ended, "a wrong digest in a full sync did not end the connection")
     del world.fabric.tampered["west", "east"]
 
 
@@ -285,18 +285,18 @@ async def _half_gone(world):
     importer = east.peerd.federation._importer
     assert importer.resource_count(west) > 3
     world.unlink("east", "west")
-    await until(world, lambda: importer.resource_count(west) == 3, 10, "a part of it is taken back")
-    must(STATUS, east.peer_state("west") is None, "a peer that leaves is shown")
+    await until(world, lambda: importer.resource_count(west) == 3, 10, "some imports are withdrawn")
+    must(STATUS, east.peer_state("west") is None, "an unlinked peer is still in the peer table")
 
 
-@scenario("unlinked in turns", "one part after the other goes, and the Gateway last")
+@scenario("unlinked in turns", "the imports are withdrawn in batches, and the Gateway is removed last")
 async def _(world):
     with _one_by_one(world.replicas["east"]):
         await _half_gone(world)
         await world.pass_time(10)
 
 
-@scenario("linked again in the middle", "the new link begins when nothing of the old one is left")
+@scenario("linked again in the middle", "the new link starts only after all old imports are withdrawn")
 async def _(world):
     east = world.replicas["east"]
     with _one_by_one(east):
@@ -304,12 +304,12 @@ async def _(world):
         world.link("east", "west", EXPIRY)
         world.scale("west", "web", 3)
         await world.pass_time(1)
-        must(STATUS, east.peer_state("west") is None, "it is dialled while it leaves")
+        must(STATUS, east.peer_state("west") is None, "the new link started before the old one was gone")
         await world.pass_time(10)
     await _live(world)
 
 
-@scenario("crashed in the middle", "of an unlinking: the rest is gone before anybody is served")
+@scenario("crashed in the middle", "after a crash during an unlink, the remaining imports are never served")
 async def _(world):
     east = world.replicas["east"]
     with _one_by_one(east):
@@ -317,7 +317,7 @@ async def _(world):
         await world.pass_time(LAG)
         await east.crash()
     await east.start()
-    must(LIVENESS, not any("west" in each for each in east.versions()[ADDRESS]), "some of it is served")
+    must(LIVENESS, not any("west" in each for each in east.versions()[ADDRESS]), "old imports are served")
 
 
 # -- flat networks ---------------------------------------------------------------------------------------
@@ -333,7 +333,7 @@ def _set_networks(world, networks):
         world.reroute(name)
 
 
-@scenario("lies on a flat network", "workloads are taken one by one, and each lie about one is refused")
+@scenario("lies on a flat network", "peerd checks each imported workload and refuses the invalid ones")
 async def _(world):
     east, west = world.replicas["east"], world.replicas["west"]
     for name in world.clusters:
@@ -345,13 +345,13 @@ async def _(world):
     await world.pass_time(10)
     await _live(world)
     liar = start_lying(world, FLAT_LIES, west, east, Random(1))
-    await until(world, lambda: liar.arrived_once, 60, "it lies")
+    await until(world, lambda: liar.arrived_once, 60, "the lie arrives")
     await world.pass_time(_SOON)
     refused = dict(imports(east, "west").refused)
     for name, lie in liar.names.items():
         reasons = [reason for each, reason in refused.items() if name[:80] in each]
-        must(REFUSAL, any(lie.reason in each for each in reasons), f"taken: {lie.title}; {reasons}")
-    must(REFUSAL, _is_live(world), f"a lie ends the connection: {last_error(east, 'west')}")
+        must(REFUSAL, any(lie.reason in each for each in reasons), f"not refused: {lie.title}; {reasons}")
+    must(REFUSAL, _is_live(world), f"a lie ended the connection: {last_error(east, 'west')}")
     stop_lying(world, liar, west, east)
     _set_networks(world, networks)
     await world.pass_time(10)

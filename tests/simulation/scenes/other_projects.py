@@ -15,22 +15,22 @@ async def _arrives(world, within, what):
     await until(world, lambda: has(world, "zt-east", "autogen.west.shop.cart"), within, what)
 
 
-@scenario("Consul #22868", "a peering stayed ACTIVE without heartbeats; its catalogue was stale for good")
+@scenario("Consul #22868", "a peering stayed ACTIVE without heartbeats; its catalogue stayed stale for ever")
 async def _(world):
     cut(world, "west", "east")
     east = world.replicas["east"]
-    await until(world, lambda: east.peer_state("west") is not PeerState.LIVE, 50, "the silence shows")
+    await until(world, lambda: east.peer_state("west") is not PeerState.LIVE, 50, "west is no longer live")
     _new_service(world)
     await world.pass_time(30)
     mend(world, "west", "east")
-    await _arrives(world, 90, "it comes back by itself")
+    await _arrives(world, 90, "the link recovers and the new service arrives")
 
 
 @scenario("Consul #15052", "peering worked on the leader only; others answered with errors", east=2, west=1)
 async def _(world):
     await world.replicas["east"].crash()
     _new_service(world)
-    await _arrives(world, 60, "the other replica peers")
+    await _arrives(world, 60, "the other replica imports the new service")
     await world.replicas["east"].start()
 
 
@@ -45,7 +45,7 @@ async def _(world):
     await world.replicas["b"].start()
 
 
-@scenario("Kuma #10463", "one resource that was rejected stopped its whole type until somebody restarted it")
+@scenario("Kuma #10463", "one rejected resource blocked all resources of its type until a restart")
 async def _(world):
     importer = world.replicas["east"].peerd.federation._importer
     real, refused = importer.put, []
@@ -59,8 +59,8 @@ async def _(world):
     importer.put = picky
     world.next_generation("west", "web")
     _new_service(world)
-    await _arrives(world, 60, "the others go on")
-    assert refused, "and one was refused"
+    await _arrives(world, 60, "the other services are still imported")
+    assert refused, "the test must refuse one resource"
     importer.put = real
     world.next_generation("west", "web")
 
@@ -69,9 +69,9 @@ async def _(world):
 async def _(world):
     data_stream(world, "east", "west").lose()  # only on west's side: heartbeats continue
     await world.pass_time(5)
-    assert world.replicas["east"].peer_state("west") is PeerState.LIVE, "nobody can know yet"
+    assert world.replicas["east"].peer_state("west") is PeerState.LIVE, "east cannot notice the loss yet"
     _new_service(world)
-    await _arrives(world, 120, "it is noticed")
+    await _arrives(world, 120, "east notices the lost stream and imports the new service")
 
 
 @scenario(
@@ -81,9 +81,9 @@ async def _(world):
     (connection,) = dialled(world, "east", "west")
     connection.vanish("west")  # east does not notice the loss
     await world.pass_time(5)
-    assert world.replicas["east"].peer_state("west") is PeerState.LIVE, "nobody can know yet"
+    assert world.replicas["east"].peer_state("west") is PeerState.LIVE, "east cannot notice the loss yet"
     _new_service(world)
-    await _arrives(world, 120, "the newest stream wins")
+    await _arrives(world, 120, "a new stream replaces the dead one and brings the new service")
 
 
 @scenario("Cilium #23823", "a restarting agent dropped the backends of global services for a moment")
@@ -93,26 +93,26 @@ async def _(world):
     await east.stop()
     await east.start()
     await world.pass_time(20)
-    assert east.peer_state("west") is not PeerState.LIVE, "its peer could not be asked"
+    assert east.peer_state("west") is not PeerState.LIVE, "east cannot reach west"
     assert has(world, "zt-east", "autogen.west.shop.web")
     mend(world, "east", "west")
 
 
-@scenario("Cilium #45441", "backends that went while an agent was down stayed for ever after its restart")
+@scenario("Cilium #45441", "backends deleted while an agent was down stayed for ever after its restart")
 async def _(world):
     await world.replicas["east"].stop()
     world.delete_service("west", "web")
     world.scale("west", "pay", 0)
     await world.replicas["east"].start()
-    await until(world, lambda: not has(world, "zt-east", "autogen.west"), 60, "they go")
+    await until(world, lambda: not has(world, "zt-east", "autogen.west"), 60, "the endpoints are removed")
 
 
-@scenario("Cilium #37333", "what was known of a cluster that is gone stayed for ever")
+@scenario("Cilium #37333", "the data of a removed cluster stayed for ever")
 async def _(world):
     await world.replicas["west"].crash(silently=True)
     await world.pass_time(EXPIRY - 5)
-    assert has(world, "zt-east", "autogen.west.shop.web"), "but not before its time"
-    await until(world, lambda: not has(world, "zt-east", "autogen.west"), 60, "it expires")
+    assert has(world, "zt-east", "autogen.west.shop.web"), "imports must stay until the peer expires"
+    await until(world, lambda: not has(world, "zt-east", "autogen.west"), 60, "the imports expire")
     await world.replicas["west"].start()
 
 
@@ -133,14 +133,14 @@ async def _(world):
     assert 0 < sum(sizes) < 20_000, "a summary does not grow with the Pods"
 
 
-@scenario("Linkerd #11480", "proxies went on to use endpoints that were gone")
+@scenario("Linkerd #11480", "proxies kept using deleted endpoints")
 async def _(world):
     east = world.replicas["east"]
     await east.crash(silently=True)  # the ztunnel does not notice that its stream is dead
     world.scale("west", "web", 0)
     await east.start()
-    assert world.fabric.of("zt-east"), "it believes in its connection"
-    await until(world, lambda: not has(world, "zt-east", "autogen.west.shop.web"), 120, "it learns that")
+    assert world.fabric.of("zt-east"), "the ztunnel's dead connection must still be open"
+    await until(world, lambda: not has(world, "zt-east", "autogen.west.shop.web"), 120, "the removal arrives")
 
 
 @scenario("Linkerd #10635", "the gateway's load balancer got another address; mirrors led to the old one")
@@ -149,9 +149,9 @@ async def _(world):
     world.move("west")
     world.scale("west", "web", 5)
     await world.pass_time(20)
-    assert east.peer_state("west") is not PeerState.LIVE, "nobody answers at the old one"
+    assert east.peer_state("west") is not PeerState.LIVE, "the old address must be unreachable"
     world.reroute("west")
-    await until(world, lambda: east.peer_state("west") is PeerState.LIVE, 90, "it is found")
+    await until(world, lambda: east.peer_state("west") is PeerState.LIVE, 90, "west is live again")
 
 
 @scenario(
@@ -170,7 +170,7 @@ async def _(world):
     await world.pass_time(30)
     assert a.peer_state("b") is PeerState.LIVE
     assert a.peer_state("c") is not PeerState.LIVE
-    assert has(world, "zt-a", "autogen.c.shop.web"), "nobody said that it is gone"
+    assert has(world, "zt-a", "autogen.c.shop.web"), "the endpoint must stay until c has answered"
     mend(world, "c", "a")
 
 
@@ -197,12 +197,12 @@ def _replaced(world):
     world.scale("west", "web", 2)
 
 
-_STALE = "it stayed, because it went while the agent was down"
+_STALE = "an object that was removed while the agent was down stayed after its restart"
 _while_down("a service is deleted", _STALE, lambda world: world.delete_service("east", "web"))
 _while_down("an export is deleted", _STALE, lambda world: world.delete_service("west", "web"))
 _while_down("an export is taken back", _STALE, lambda world: world.put_service("west", "web", LOCAL))
 _while_down("an export gets another name", _STALE, _renamed)
-_while_down("ports change", "the old ones stayed", lambda world: world.next_generation("west", "web"))
+_while_down("ports change", "the old ports stayed", lambda world: world.next_generation("west", "web"))
 _while_down("endpoints go", _STALE, lambda world: world.scale("west", "web", 0))
-_while_down("endpoints are replaced", "both old and new were served", _replaced)
+_while_down("endpoints are replaced", "old and new endpoints were both served", _replaced)
 _while_down("a cluster leaves", _STALE, lambda world: world.unlink("east", "west"))

@@ -30,21 +30,21 @@ def _share_network(world, *names):
         world.reroute(name)
 
 
-@scenario("the first of two speaks", "what lacked the second was sent as any other change", a=1, b=1, c=1)
+@scenario("the first of two speaks", "services were sent without the second peer's data", a=1, b=1, c=1)
 async def _(world):
     a = world.replicas["a"]
     cut(world, "a", "c")
     await restart_without_disk(a)
-    await until(world, lambda: a.peer_state("b") is PeerState.LIVE, 60, "the first has spoken")
+    await until(world, lambda: a.peer_state("b") is PeerState.LIVE, 60, "the first peer is live")
     await world.pass_time(20)
-    assert a.peer_state("c") is not PeerState.LIVE, "and the second has not"
+    assert a.peer_state("c") is not PeerState.LIVE, "the second peer must still be unreachable"
     snapshot = a.peerd.snapshot()
     assert snapshot.withheld > 0
-    assert snapshot.withheld_for == ("istio-system/peer-c",), "log and metric name it (decision D13)"
+    assert snapshot.withheld_for == ("istio-system/peer-c",), "log and metric name c (decision D13)"
     mend(world, "a", "c")
 
 
-@scenario("ours goes, theirs may be", "a global name went with our Service, though a peer had one", a=1, b=1)
+@scenario("ours goes, theirs may be", "a global name was removed although a peer still exported it", a=1, b=1)
 async def _(world):
     a = world.replicas["a"]
     cut(world, "a", "b")
@@ -57,17 +57,17 @@ async def _(world):
     mend(world, "a", "b")
 
 
-@scenario("a first sync is cut short", "what a crash left of it was taken for all there was", a=1, b=1)
+@scenario("a first sync is cut short", "after a crash, a partial sync was treated as complete", a=1, b=1)
 async def _(world):
     a = world.replicas["a"]
     await restart_without_disk(a)
-    await until(world, lambda: imports(a, "b").info is not None, 20, "PeerInfo comes", step=0.001)
+    await until(world, lambda: imports(a, "b").info is not None, 20, "the PeerInfo arrives", step=0.001)
     cut(world, "b", "a")  # the PeerInfo has arrived, but the services have not
     await world.pass_time(10)  # long enough to save the PeerInfo
     assert a.peer_state("b") is PeerState.SYNCING
     await a.crash()
     await a.start()
-    assert imports(a, "b").info is not None, "the crash left something of it"
+    assert imports(a, "b").info is not None, "the PeerInfo must survive the crash"
     assert not imports(a, "b").services
     await world.pass_time(10)
     mend(world, "b", "a")
@@ -75,7 +75,7 @@ async def _(world):
 
 @scenario(
     "members that came meanwhile",
-    "a ztunnel on demand that resumed was not sent what its services had got",
+    "after a resume, an on-demand ztunnel did not get the new endpoints of its services",
     on_demand=("east",),
 )
 async def _(world):
@@ -92,13 +92,13 @@ async def _(world):
     def members():
         return {name for name in east.versions()[ADDRESS] if name.startswith("autogen.west.shop.web")}
 
-    await until(world, lambda: members() - before, 60, "the service has got another member")
-    assert not any(has(world, "zo-east", name) for name in members()), "while nobody asked"
+    await until(world, lambda: members() - before, 60, "the service has a new endpoint")
+    assert not any(has(world, "zo-east", name) for name in members()), "the ztunnel is still disconnected"
     mend(world, "east", "zo-east")
-    await until(world, lambda: all(has(world, "zo-east", name) for name in members()), 30, "it is sent")
+    await until(world, lambda: all(has(world, "zo-east", name) for name in members()), 30, "zo-east has it")
 
 
-@scenario("two replicas", "they opened streams as one, and displaced each other for ever", east=2, west=2)
+@scenario("two replicas", "their streams counted as one and kept replacing each other", east=2, west=2)
 async def _(world):
     world.scale("west", "web", 5)
     await world.pass_time(60)
@@ -106,20 +106,18 @@ async def _(world):
         assert replica.peer_state("west") is PeerState.LIVE
 
 
-@scenario("somebody else answers", "at a peer's address, and that kept the peer's imports fresh")
+@scenario("somebody else answers", "answers from another cluster at a peer's address kept its imports fresh")
 async def _(world):
     east = world.replicas["east"]
     world.put_service("west", "cart", GLOBAL)
     await world.quiesce()
     world.mirror("east", "west", says_so=False)
-    await until(world, lambda: east.peer_state("west") is PeerState.SELF, 60, "it is itself")
+    await until(world, lambda: east.peer_state("west") is PeerState.SELF, 60, "the link leads to east itself")
     await world.pass_time(100)  # the validators check that nothing stays fresh
     world.unmirror("east")
 
 
-@scenario(
-    "an expiry in the middle of a sync", "what was offered was gone, and the peer stayed empty for good"
-)
+@scenario("an expiry in the middle of a sync", "imports expired during a resume and were never sent again")
 async def expiry_in_a_sync(world):
     east = world.replicas["east"]
     alive_at = await until_heard(world, "east", "west")
@@ -128,15 +126,15 @@ async def expiry_in_a_sync(world):
     drop(world, "east", "west")
     mend(world, "west", "east")
     syncing = lambda: east.peer_state("west") is PeerState.SYNCING  # noqa: E731
-    await until(world, syncing, 20, "it is dialled again", step=0.001)
+    await until(world, syncing, 20, "east dials west again", step=0.001)
     cut(world, "west", "east")  # west has received the request, and its answer is delayed
     assert world.loop.time() < alive_at + EXPIRY, "the sync begins before the expiry"
     await world.pass_time(alive_at + EXPIRY + 5 - world.loop.time())
-    assert syncing(), "and is not over after it"
+    assert syncing(), "the sync must still be running after the expiry"
     mend(world, "west", "east")
 
 
-@scenario("answers that waited", "in the socket of a paused process counted as fresh signs of life")
+@scenario("answers that waited", "old answers in the socket of a paused process counted as new heartbeats")
 async def answers_that_waited(world):
     east, peers = world.replicas["east"], world.validators.peers
     before = peers.asked("east", "west")
@@ -144,8 +142,8 @@ async def answers_that_waited(world):
     asked = world.loop.time()
     world.loop.pause(east.process)
     await world.pass_time(1)
-    assert peers.answered("east", "west") > asked, "the answer is there"
-    assert peers.last_alive("east", "west") <= asked, "and nobody reads it"
+    assert peers.answered("east", "west") > asked, "the answer must have reached east's host"
+    assert peers.last_alive("east", "west") <= asked, "the paused process must not have read the answer"
     cut(world, "west", "east")
     cut(world, "east", "west")
     await world.pass_time(43)
@@ -156,24 +154,23 @@ async def answers_that_waited(world):
     mend(world, "east", "west")
 
 
-@scenario("somebody listens again", "and a peer that had expired became merely stale")
+@scenario("somebody listens again", "a new connection alone changed an expired peer back to stale")
 async def somebody_listens_again(world):
     east = world.replicas["east"]
     cut(world, "west", "east")
     await world.pass_time(EXPIRY + 60)
     mend(world, "west", "east")
     assert east.peer_state("west") is PeerState.EXPIRED
-    await until(world, lambda: dialled(world, "east", "west"), 90, "it is reached", step=0.001)
+    await until(world, lambda: dialled(world, "east", "west"), 90, "east connects to west", step=0.001)
     cut(world, "west", "east")
     await world.pass_time(40)
-    assert east.peer_state("west") is PeerState.SYNCING, "and answers nothing"
+    assert east.peer_state("west") is PeerState.SYNCING, "west is connected but must not have answered"
     mend(world, "west", "east")
 
 
 @scenario(
     "a replica that wakes up",
-    "the validator's mistake: a ztunnel that moves to it is told of nothing that it has not seen yet (seed"
-    " 654145)",
+    "a validator's bug: a replica that lags behind may remove Pods that it has not seen yet (seed 654145)",
     east=1,
     west=2,
 )
@@ -190,12 +187,12 @@ async def _(world):
     await world.pass_time(5)
     world.loop.resume(second.process)
     second.disturbed_at = world.loop.time()
-    await until(world, lambda: not has(world, "zt-west", pod), 5, "it has what the other knows", step=0.001)
-    await until(world, lambda: has(world, "zt-west", pod), 2, "and soon the rest", step=0.001)
+    await until(world, lambda: not has(world, "zt-west", pod), 5, "the Pod is removed", step=0.001)
+    await until(world, lambda: has(world, "zt-west", pod), 2, "the Pod is back", step=0.001)
     await first.start()
 
 
-@scenario("domains of others", "their global names were taken for nobody's once the disk was lost", a=1, b=1)
+@scenario("domains of others", "after a disk loss, other segments' global names were removed", a=1, b=1)
 async def _(world):
     a = world.replicas["a"]
     world.join("a", "green")
@@ -204,13 +201,11 @@ async def _(world):
     await restart_without_disk(a)
     await world.pass_time(15)
     assert a.peer_state("b") is not PeerState.LIVE
-    assert has(world, "zt-a", _WEB), "nobody said that it is gone"
+    assert has(world, "zt-a", _WEB), "the name must not be removed"
     mend(world, "a", "b")
 
 
-@scenario(
-    "what a neighbour tells", "the ports of its endpoints followed what others had told it", a=1, b=1, c=1
-)
+@scenario("what a neighbour tells", "the ports that a peer exported depended on its imports", a=1, b=1, c=1)
 async def ports_of_neighbours(world):
     world.unlink("c", "a")  # c imports `web` only from b, but b also imports it from a
     _share_network(world, "b", "c")
@@ -218,7 +213,7 @@ async def ports_of_neighbours(world):
     assert has(world, "zt-c", "autogenflat.b.shop.web")
 
 
-@scenario("an old neighbour", "who did not know Workloads was never in sync", a=1, b=1)
+@scenario("an old neighbour", "an older peer that does not know Workloads never finished its sync", a=1, b=1)
 async def old_neighbour(world):
     chaos, a = Chaos(world), world.replicas["a"]
     _share_network(world, "a", "b")
@@ -227,12 +222,12 @@ async def old_neighbour(world):
     for old in (True, False):
         await change_version(chaos, world.clusters["b"], 0.5)
         await chaos.heal()
-        await until(world, lambda: a.peer_state("b") is PeerState.LIVE, 90, "it has spoken")
+        await until(world, lambda: a.peer_state("b") is PeerState.LIVE, 90, "b is live")
         await world.quiesce()
-        assert has(world, "zt-a", "autogenflat.b.shop.web") is not old, "what it does not know is gone"
+        assert has(world, "zt-a", "autogenflat.b.shop.web") is not old, "only a new peerd exports its Pods"
 
 
-@scenario("another view", "a peer that left the network was told revisions of this epoch again", a=1, b=1)
+@scenario("another view", "a peer that left the network got older revisions of the same epoch", a=1, b=1)
 async def another_view(world):
     _share_network(world, "a", "b")
     await world.quiesce()
@@ -261,7 +256,7 @@ async def _(world):
     await a.crash()
     mend(world, "a", "b")
     await a.start()
-    await until(world, lambda: a.peer_state("b") is PeerState.LIVE, 60, "the peer has spoken")
+    await until(world, lambda: a.peer_state("b") is PeerState.LIVE, 60, "b is live")
     await world.pass_time(20)
-    assert has(world, "zt-a", "shop/cart.shop.mesh.internal"), "nobody said that it is gone"
+    assert has(world, "zt-a", "shop/cart.shop.mesh.internal"), "the name must not be removed"
     a.disk.mend()

@@ -79,17 +79,17 @@ def _edit(world):
     world.reroute("west")
 
 
-@scenario("silent, and edited", "a Gateway that is edited says nothing of how old the peer's imports are")
+@scenario("silent, and edited", "editing the Gateway of a silent peer does not change the peer's state")
 async def _(world):
     for state in _SILENT:
         await _silent(world, state)
         _edit(world)
         await world.pass_time(3)
-        must(STATUS, world.replicas["east"].peer_state("west") is state, f"{state} by an edit alone")
+        must(STATUS, world.replicas["east"].peer_state("west") is state, f"an edit changed the state {state}")
         await _again(world)
 
 
-@scenario("silent, and itself", "a Gateway that comes to lead to its own cluster shows that at once")
+@scenario("silent, and itself", "if an edit points a Gateway at its own cluster, the state shows it at once")
 async def _(world):
     for state in _SILENT:
         await _silent(world, state)
@@ -99,7 +99,7 @@ async def _(world):
         await _again(world)
 
 
-@scenario("silent, and somebody else", "who answers at last with a wrong identity is refused")
+@scenario("silent, and somebody else", "a silent peer that comes back with a wrong identity is refused")
 async def _(world):
     for state in _SILENT:
         await _silent(world, state)
@@ -110,7 +110,7 @@ async def _(world):
         await _shows(world, PeerState.LIVE)
 
 
-@scenario("refused, and then", "lost, expired, edited: the refusal is what people see until it is mended")
+@scenario("refused, and then", "a peer stays refused after expiry or silence, until its Gateway is edited")
 async def _(world):
     east, west = world.replicas["east"], world.clusters["west"]
 
@@ -121,19 +121,19 @@ async def _(world):
     drop(world, "east", "west")
     await _shows(world, PeerState.REFUSED)
     await world.pass_time(EXPIRY + 30)
-    must(STATUS, refused(), "a refusal does not show once the imports expired")
+    must(STATUS, refused(), "the peer is no longer shown as refused after its imports expired")
     cut(world, "west", "east")
     await world.pass_time(80)
-    must(STATUS, refused(), "a refusal is forgotten where nobody answers")
+    must(STATUS, refused(), "the peer is no longer shown as refused after it became silent")
     _edit(world)
     await world.pass_time(3)
-    must(STATUS, not refused(), "an edit leaves the refusal standing")
+    must(STATUS, not refused(), "the peer is still shown as refused after its Gateway was edited")
     west.show(IDENTITY)
     mend(world, "west", "east")
     await _shows(world, PeerState.LIVE)
 
 
-@scenario("syncing, and then", "lost, refused, edited, itself, before anything was said")
+@scenario("syncing, and then", "a link recovers from a loss, refusal, edit or self-link during a sync")
 async def _(world):
     for happens, mended in (
         (lambda: drop(world, "east", "west"), lambda: None),
@@ -153,7 +153,7 @@ async def _(world):
         await _shows(world, PeerState.LIVE)
 
 
-@scenario("a day passes at once", "a clock that is set forward withdraws what was fresh a moment ago")
+@scenario("a day passes at once", "fresh imports expire when the clock is set far forward")
 async def _(world):
     east = world.replicas["east"]
     world.link("east", "west", 3600)
@@ -163,12 +163,12 @@ async def _(world):
     assert east.peer_state("west") is PeerState.CONNECTING
     east.set_clock(7200.0)
     await world.pass_time(3)
-    must(STATUS, east.peer_state("west") is PeerState.EXPIRED, "an expired peer does not show")
+    must(STATUS, east.peer_state("west") is PeerState.EXPIRED, "the peer is not shown as expired")
     east.set_clock(0.0)
     await _again(world)
 
 
-@scenario("an hour too early", "a clock that is set back makes nothing fresh: its age is unknown")
+@scenario("an hour too early", "after the clock is set back, imports have an unknown age and count as stale")
 async def an_hour_too_early(world):
     east = world.replicas["east"]
     world.link("east", "west", _NEVER)
@@ -178,7 +178,7 @@ async def an_hour_too_early(world):
     east.set_clock(-3600.0)
     await world.pass_time(8)
     age = east.peerd.federation._importer.freshness(gateway_key("west"))
-    must(BOUNDED_STALENESS, age is Freshness.STALE, f"a sign of life from the future counts as {age.value}")
+    must(BOUNDED_STALENESS, age is Freshness.STALE, f"a heartbeat from the future counts as {age.value}")
     east.set_clock(0.0)
     await _again(world)
 
@@ -186,7 +186,7 @@ async def an_hour_too_early(world):
 # -- addresses, certificates, windows --------------------------------------------------------------------
 
 
-@scenario("the first address is dead", "the next one of the Gateway is dialled in the same round")
+@scenario("the first address is dead", "peerd dials the Gateway's next address in the same round")
 async def _(world):
     gateway = objects.remote_gateway(
         gateway_key("west").name,
@@ -203,7 +203,7 @@ async def _(world):
     world.reroute("west")
 
 
-@scenario("a name that nobody knows", "is told of in words, and dialled again once it is known")
+@scenario("a name that nobody knows", "the status shows a DNS failure, and the link recovers after a fix")
 async def _(world):
     east = world.replicas["east"]
     dialer = east.peerd.federation._connections.dialer
@@ -216,24 +216,24 @@ async def _(world):
     _edit(world)
     await world.pass_time(5)
     error = last_error(east, "west")
-    must(STATUS, "cannot be resolved" in error, f"it says {error!r}")
+    must(STATUS, "cannot be resolved" in error, f"unexpected error in the status: {error!r}")
     dialer._resolve = resolve
     _edit(world)
 
 
-@scenario("no certificate", "who shows none is refused, and told of in words")
+@scenario("no certificate", "a peer without a certificate is refused, and the status gives the reason")
 async def _(world):
     server = world.fabric.servers[f"west:{PEER_PORT}"]
     certificate, server.certificate = server.certificate, None
     drop(world, "east", "west")
     await _shows(world, PeerState.REFUSED)
     error = last_error(world.replicas["east"], "west")
-    must(STATUS, "showed no certificate" in error, f"it says {error!r}")
+    must(STATUS, "showed no certificate" in error, f"unexpected error in the status: {error!r}")
     server.certificate = certificate
     await _shows(world, PeerState.LIVE)
 
 
-@scenario("a peer that does not read", "is given up after 45 s of silence all the same")
+@scenario("a peer that does not read", "peerd drops a peer after 45 s of silence, even if sending is blocked")
 async def _(world):
     west, link = world.replicas["west"], world.fabric.link("east", "west")
     window, link.window = link.window, 0
@@ -247,7 +247,7 @@ async def _(world):
 # -- processes and disks ---------------------------------------------------------------------------------
 
 
-@scenario("recreated in a moment", "another cluster under the same name is refused once, by what it is")
+@scenario("recreated in a moment", "a new cluster with the old name is refused once, because of its lineage")
 async def recreated_in_a_moment(world):
     west = world.replicas["west"]
     await west.crash()
@@ -274,7 +274,7 @@ def _replace(response, frame):
     response.resources.extend(DeltaDiscoveryResponse.FromString(frame).resources)
 
 
-@scenario("lies at the first meeting", "a peer of which nothing is known is held against its Gateway")
+@scenario("lies at the first meeting", "peerd checks the first PeerInfo of a peer against the peer's Gateway")
 async def _(world):
     east, west = world.replicas["east"], world.clusters["west"]
     info = world.replicas["west"].peerd.federation.info
@@ -291,25 +291,25 @@ async def _(world):
         liar = world.fabric.tampered["west", "east"] = Liar((lie,), info)
         begun = len(world.history.lines)
         await east.start()
-        await until(world, lambda liar=liar: liar.arrived_once, 60, "it lies")
+        await until(world, lambda liar=liar: liar.arrived_once, 60, "the lie arrives")
         await world.pass_time(1)
         refused = any("peer-west is refused" in line for line in world.history.lines[begun:])
-        must(REFUSAL, refused, f"at a first meeting a peer is believed: {lie.title}")
+        must(REFUSAL, refused, f"a lie on the first connection was not refused: {lie.title}")
         del world.fabric.tampered["west", "east"]
         world.reroute("west")
         await _shows(world, PeerState.LIVE)
 
 
-@scenario("unlinked, and linked again", "what was imported goes at once, and comes back whole")
+@scenario("unlinked, and linked again", "unlinking removes all imports at once; a new link brings them back")
 async def _(world):
     world.unlink("east", "west")
     await world.pass_time(3)
-    must(STATUS, world.replicas["east"].peer_state("west") is None, "a peer is shown that has no Gateway")
-    must(LIVENESS, not has(world, "zt-east", "autogen.west"), "imports outlive their Gateway")
+    must(STATUS, world.replicas["east"].peer_state("west") is None, "an unlinked peer is still shown")
+    must(LIVENESS, not has(world, "zt-east", "autogen.west"), "imports remain after the unlink")
     world.link("east", "west", EXPIRY)
 
 
-@scenario("edited while it was down", "what was kept of another network's cluster is not believed")
+@scenario("edited while it was down", "saved imports are dropped if the Gateway now names another network")
 async def _(world):
     await world.replicas["east"].stop()
     world.relabel("west")
@@ -317,18 +317,18 @@ async def _(world):
     await world.replicas["east"].start()
 
 
-@scenario("another expiry", "is no reason to dial anew: what a link depends on is what ends it")
+@scenario("another expiry", "changing the expiry of a link does not end its connection")
 async def _(world):
     before = dialled(world, "east", "west")
     for expiry in (_NEVER, EXPIRY):
         world.link("east", "west", expiry)
         await world.pass_time(5)
     same = before == dialled(world, "east", "west")
-    must(NO_WORK, same, "a stream to a peer was ended for an edit that does not concern it")
+    must(NO_WORK, same, "changing the expiry ended a stream to the peer")
 
 
 @scenario(
-    "kept from who asked for it", "a name that goes while a peer may have it", a=1, b=1, on_demand=("a",)
+    "kept from who asked for it", "removals are also withheld in on-demand mode", a=1, b=1, on_demand=("a",)
 )
 async def _(world):
     cut(world, "a", "b")
@@ -336,24 +336,24 @@ async def _(world):
     await world.pass_time(15)
     world.put_service("a", "web", LOCAL)
     await world.pass_time(10)  # the validators also check that no empty response is sent
-    must(NO_PHANTOM_DELETE, has(world, "zo-a", "shop/web.shop.mesh.internal"), "a name went too soon")
+    must(NO_PHANTOM_DELETE, has(world, "zo-a", "shop/web.shop.mesh.internal"), "a name was removed early")
     mend(world, "a", "b")
 
 
 # -- the cluster's own gateway ---------------------------------------------------------------------------
 
 
-@scenario("a gateway of its own", "that a cluster gets is told to its peers, and ends no stream")
+@scenario("a gateway of its own", "adding an east-west gateway to a cluster ends no stream to its peers")
 async def _(world):
     before = dialled(world, "east", "west")
     world.clusters["east"].apply(objects.eastwest_gateway("192.0.2.250"))
     await world.pass_time(10)
     same = before == dialled(world, "east", "west")
-    must(LIVENESS, same, "streams to peers were ended for what does not concern them")
+    must(LIVENESS, same, "adding a gateway ended streams to peers")
     world.clusters["east"].apply(objects.gone("Gateway", "istio-system", "eastwest"))
 
 
-@scenario("a gateway that moved", "its peers find it at the new address, also after a restart")
+@scenario("a gateway that moved", "peers find a moved gateway at its new address, also after a restart")
 async def _(world):
     """Create the Service of west's gateway again. Connections stay, and nobody edits the links."""
     west, viewer = world.clusters["west"], world.replicas["east"]
@@ -370,12 +370,12 @@ async def _(world):
     old = west.address
     west.apply(gateway())
     await world.pass_time(20)
-    must(NO_WORK, not outdated(), "a link that is right is said to be outdated")
+    must(NO_WORK, not outdated(), "a correct link is reported as outdated")
     west.move(world.new_address("west"))
     west.apply(gateway())
     world.truth.rerouted("east", "west", world.loop.time())
     await until(world, lambda: entered(west.address) and not entered(old), 10, "the new address is used")
-    must(STATUS, old in outdated() and west.address in outdated(), "nobody says that the link is outdated")
+    must(STATUS, old in outdated() and west.address in outdated(), "the link is not reported as outdated")
     await world.pass_time(10)  # long enough for the state to reach the disk
     await viewer.crash()
     await viewer.start()
@@ -383,5 +383,5 @@ async def _(world):
     await _shows(world, PeerState.LIVE)
     world.reroute("west")
     await until(world, lambda: not outdated(), 5, "a corrected link is no longer outdated")
-    must(LIVENESS, entered(west.address), "a corrected link leads elsewhere")
+    must(LIVENESS, entered(west.address), "after the link was corrected, the new address is not used")
     west.apply(objects.gone("Gateway", "istio-system", "eastwest"))
