@@ -177,7 +177,7 @@ async def test_envoys_protos_read_syncz_as_a_csds_client_config():
         config = csds_pb2.ClientConfig.FromString(answer.resources[0].value)
         assert config.node.id == "z.istio-system"
         statuses = {each.type_url: each.config_status for each in config.generic_xds_configs}
-        assert statuses == {ADDRESS: 3, AUTHORIZATION: 3}, "sent and not ACKed is STALE"
+        assert statuses == {ADDRESS: 3, AUTHORIZATION: 3}, "a response without an ACK is shown as STALE"
         await client.close()
 
 

@@ -207,7 +207,7 @@ def test_damaged_requests_cause_no_unexpected_exception():
     print(f"\n{counted} messages past framing on {machines} streams, {dict(outcomes)}")
     print(f"{len(branches.taken)} branches of peerd/xds/core: {dict(sorted(files.items()))}")
     assert grown < BOUND
-    assert outcomes["ok"] > COUNTED / 4, "most requests should get far"
+    assert outcomes["ok"] > COUNTED / 4, "over a quarter of the requests must be accepted"
     assert {"MalformedMessageError", "BehindError", "LimitExceededError"} & outcomes.keys()
     # Both kinds of subscription, resumes and NACKs were reached.
     assert {

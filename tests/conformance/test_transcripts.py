@@ -150,7 +150,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
             payloads = {each.name: each.resource.value for each in recorded[1].resources}
             for each in policies.resources:
                 assert each.payload == payloads[each.name]
-                assert each.version, "istiod gives policies none and sends them all again at every reconnect"
+                assert each.version, "unlike istiod, peerd versions policies, so a reconnect skips them"
             payloads = {each.name: each.resource.value for each in recorded[0].resources}
             versions = {each.name: each.version for each in recorded[0].resources}
             same = [each.name for each in addresses.resources if each.payload == payloads.get(each.name)]
@@ -207,7 +207,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
             policies, addresses = await connected(stream, address, authorization, held)
             assert names(addresses) == recorded_names(server_messages(name, 2)[0])
             assert list(addresses.removed) == list(server_messages(name, 2)[0].removed_resources)
-            assert not policies.resources, "istiod sends all eleven again"
+            assert not policies.resources, "unlike istiod, peerd does not send the policies again"
             await replay(stream, ack_address, addresses.nonce)
             await replay(stream, ack_authorization, policies.nonce)
             take(addresses)

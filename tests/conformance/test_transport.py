@@ -171,7 +171,7 @@ async def test_rule_2_a_half_close_is_none_and_the_other_way_stays_open(kit):
     async def handler(stream):
         assert await stream.receive() == b"last"
         assert await stream.receive() is None
-        assert await stream.receive() is None, "and stays so"
+        assert await stream.receive() is None, "the stream stays closed"
         await stream.send(b"after")
 
     async with opened(kit, handler) as stream:
@@ -198,7 +198,7 @@ async def test_rule_2_the_far_end_s_status_arrives_after_what_it_sent(kit, code)
         closed = await within(status(stream))
         assert (closed.code, closed.message) == (code, text)
         again = await within(status(stream))
-        assert again.code == code, "and stays so"
+        assert again.code == code, "the stream stays closed"
 
 
 async def test_rule_2_a_handler_learns_that_its_client_cancelled(kit):
@@ -252,7 +252,7 @@ async def test_a_handler_that_fails_ends_its_stream_with_internal_and_no_other(k
         await bad.send(b"fail")
         closed = await within(status(bad))
         assert closed.code is StatusCode.INTERNAL
-        assert "secret" not in closed.message, "what went wrong here is not the far end's business"
+        assert "secret" not in closed.message, "the far end must not see details of an internal error"
         await good.send(b"go on")
         assert await within(good.receive()) == b"fine"
     assert "secret detail" in caplog.text

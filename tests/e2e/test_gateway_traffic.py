@@ -301,7 +301,7 @@ async def test_one_of_two_replicas_drains_under_load_and_no_request_fails(cluste
         before = load.done
         code = await replicas[0].stop()
         await load.until(before + 50)
-        assert load.failed == [], "draining costs no request"
+        assert load.failed == [], "no request may fail during a drain"
         # Then a Pod is killed. Only requests that it was answering may fail.
         victim = west.receivers[f"{west.block}.12"]
         await victim.stop()

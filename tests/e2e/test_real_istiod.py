@@ -232,7 +232,7 @@ def _call(mode, meshes, installed):
 def _until(look, what):
     end = time.monotonic() + 90
     while not look():
-        assert time.monotonic() < end, f"not so: {what}"
+        assert time.monotonic() < end, f"timed out waiting for: {what}"
         time.sleep(0.3)
 
 

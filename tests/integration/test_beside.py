@@ -105,7 +105,7 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
     assert entry["hosts"] == ["reviews.shop.mesh.internal"]
     assert entry["workloadSelector"] == {"labels": {"app": "reviews"}}
     assert entry["subjectAltNames"] == ["spiffe://cluster.local/ns/shop/sa/reviews"]
-    assert "addresses" not in entry, "addresses are istiod's to give (D28)"
+    assert "addresses" not in entry, "only istiod allocates addresses (D28)"
     assert "status" not in written[ENTRY]
     (endpoints,) = (tree["spec"] for key, tree in written.items() if short(key) == ENDPOINTS)
     assert (endpoints["network"], endpoints["weight"]) == ("west-net", 3)
@@ -124,7 +124,7 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
     assert east.api.admin.get(theirs) is not None
     assert await replica.debug("peers") is not None  # by TokenReview, also with istiod
     await east.until(lambda: _accepted(east, OUR_CLASS) == "True", 30, "our class accepted")
-    assert _accepted(east, THEIR_CLASS) == "Unknown", "istiod's class is istiod's to accept (D33)"
+    assert _accepted(east, THEIR_CLASS) == "Unknown", "only istiod may accept its own class (D33)"
     requests = east.api.audit.requests(rbac.USER, mark)
     assert rbac.refused(requests) == []
     # test_rbac.py tests the common rights, and servers that cannot stream lists.
@@ -141,7 +141,7 @@ async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
     _, replica = await asyncio.gather(west.start("west-0"), east.start("east-0"))
     written = await east.until_written(AWAY)
     for tree in written.values():
-        assert "app" not in tree["metadata"]["labels"], "no label that a Service selects (D41)"
+        assert "app" not in tree["metadata"]["labels"], "no Service may select the entry (D41)"
         assert "app" not in tree["spec"].get("workloadSelector", {}).get("labels", {})
     problems = await replica.debug("diagnostics")
     assert SELECT in str(problems)
@@ -182,7 +182,7 @@ async def test_restart_without_state_deletes_nothing(clusters, tmp_path):
     after = east.written()
     assert {key: tree["metadata"]["resourceVersion"] for key, tree in after.items()} == {
         key: tree["metadata"]["resourceVersion"] for key, tree in before.items()
-    }, "not one write"
+    }, "the restart must not write any object"
     reviews = _service("reviews")
     west.api.admin.patch(reviews, {"metadata": {"labels": {"solo.io/service-scope": None}}})
     await west.start("west-0")

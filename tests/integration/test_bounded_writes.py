@@ -93,7 +93,7 @@ async def test_peer_that_flaps_fast_costs_a_handful_of_writes(either_api):
     bound = OBJECT_WRITES.value + (rig.now - began) / 10
     assert 0 < len(rig.api.writes) - before <= bound
     await rig.work(30)
-    assert set(rig.weights().values()) == {20}, "in the end it is as it is"
+    assert set(rig.weights().values()) == {20}, "the final weights must be correct"
 
 
 async def test_peer_that_flaps_slowly_costs_two_writes_each_time(either_api):

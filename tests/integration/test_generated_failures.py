@@ -66,7 +66,7 @@ async def start(api, *generated):
 def check(api):
     """Check that exactly the objects exist that were wanted last."""
     there = api.objects
-    assert set(there) == FINAL, "no orphan, nothing missing"
+    assert set(there) == FINAL, "exactly the wanted objects must exist"
     assert there["workloadentries", "shop", endpoints().name]["spec"]["weight"] == 5
     assert "subjectAltNames" not in there["serviceentries", "shop", "autogen.shop.reviews"]["spec"]
 

@@ -72,7 +72,7 @@ def test_a_release_goes_through_all_modes_and_leaves_nothing(api_server, release
     first, arguments = _objects(api_server).keys(), _arguments(api_server)
     releases.upgrade({"mode": "both"}, "--reuse-values")
     releases.upgrade({"mode": "beside", "replicas": 1}, "--reset-then-reuse-values")
-    assert {"--mode=beside", "--cluster-id=east"} <= set(_arguments(api_server)), "what was given counts"
+    assert {"--mode=beside", "--cluster-id=east"} <= set(_arguments(api_server)), "the given values apply"
     releases.upgrade({"revision": "canary", "mode": "standalone"}, "--reuse-values")
     assert "--revision=canary" in _arguments(api_server, "peerd-canary")
     releases.run("rollback", "peerd", "1")

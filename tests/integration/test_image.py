@@ -158,10 +158,10 @@ def test_peerd_serves_from_a_read_only_tree(image, volume):
             if match := re.search(r'"http_addr": ?"([^"]+)"', line):
                 address = match[1]
                 break
-        assert address, "it ended before it listened"
+        assert address, "peerd exited before it listened"
         end = time.monotonic() + _PATIENCE
         while _status(f"http://{address}/ready") != 200:
-            assert time.monotonic() < end, "not ready"
+            assert time.monotonic() < end, "peerd did not become ready in time"
             time.sleep(0.1)
     finally:
         process.terminate()

@@ -80,7 +80,7 @@ def test_istios_charts_render_consistent_names_addresses_and_versions(mode, fiel
     assert tuple(ztunnel["args"]) == ambient.ARGUMENTS
     variables = {each["name"]: each["value"] for each in ztunnel["env"] if "value" in each}
     address = plan["ztunnel"].values["xdsAddress"]
-    assert variables == ambient.environment("east", "east-net", address), "or tests with ztunnel prove less"
+    assert variables == ambient.environment("east", "east-net", address), "tests must match the chart"
     settings = trees["ConfigMap", "istio-cni-config"]["data"]
     assert (settings["AMBIENT_ENABLED"], settings["AMBIENT_DNS_CAPTURE"]) == ("true", "true")
     workloads = [each for (kind, _), each in trees.items() if kind in {"DaemonSet", "Deployment"}]

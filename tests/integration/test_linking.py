@@ -76,8 +76,8 @@ async def test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves(cluster
     ]
     stored = west.api.admin.get(card)
     assert stored is not None
-    assert stored["metadata"]["generation"] == 1, "nobody changed the link that people wrote"
-    assert remote(west, NAME.format("east")) is None, "and it needs no second one"
+    assert stored["metadata"]["generation"] == 1, "the user's link must stay unchanged"
+    assert remote(west, NAME.format("east")) is None, "west must not create a second link"
 
     await west.replicas["west-0"].stop()
     west.replicas["west-0"]._flags = ("--linking=manual",)

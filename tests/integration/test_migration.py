@@ -124,8 +124,8 @@ async def test_from_standalone_to_beside_and_back(clusters):
     await east.mode("beside")  # 2: all ztunnels have moved
     await east.until_istiod_tells(HOST, EAST, WEST)
     written = await east.until_written(ENTRY, ENDPOINTS)
-    assert written[ENTRY]["metadata"]["uid"] == uid, "the very same object"
-    assert east.addresses() == vips, "which istiod reads from its status"
+    assert written[ENTRY]["metadata"]["uid"] == uid, "the entry must not be created again"
+    assert east.addresses() == vips, "istiod reads the same addresses from the entry's status"
 
     await east.mode("both")  # and back
     again = await east.client(east.replicas["east-0"])
@@ -153,8 +153,8 @@ async def test_from_remote_secrets(clusters):
         "WorkloadEntry/istio-system/autogen.west.shop.reviews",
     )
     after = east.seen_through_istiod()
-    assert {host: after[host] for host in before} == before, "what callers use now is as it was"
-    assert after[HOST] == [], "the global name is not to be used yet"
+    assert {host: after[host] for host in before} == before, "the names in use must not change"
+    assert after[HOST] == [], "the global name has no endpoints yet"
 
     east.istiod.flags({**RIGHT, MULTI_NETWORK: "false"})  # 2: the flags, and the secrets go
     await asyncio.sleep(2)

@@ -125,7 +125,7 @@ async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
     ]
     await run("link", "--from=east", "--to=west")
     (link,) = [tree for tree in gateways(east) if tree["spec"]["gatewayClassName"] == "istio-remote"]
-    assert link["metadata"]["annotations"]["solo.io/draining-weight"] == "75", "link leaves it alone"
+    assert link["metadata"]["annotations"]["solo.io/draining-weight"] == "75", "`link` keeps the weight"
 
     before = set(client.services)
     lines = await run("unlink", "--cluster=west", "--contexts=east", code=1, text="n\n")

@@ -51,6 +51,6 @@ async def test_syncz_names_each_peer_that_is_served_and_what_it_has_of_each_type
         assert configs.keys() == {"FSDS", "SGDS", ADDRESS}
         for config in configs.values():
             assert config["config_status"] == "SYNCED"
-            assert config.keys() == proxy["generic_xds_configs"][0].keys(), "the fields of a ztunnel's row"
+            assert config.keys() == proxy["generic_xds_configs"][0].keys(), "peers have a ztunnel's fields"
         await east.stop()
         await west.stop()

@@ -400,7 +400,7 @@ async def test_heartbeats_alone_keep_a_peer_live(cluster):
     received = 0
     while received < west.service.inbound()[0].sent_bytes:
         received += len(await stream.receive() or b"")
-    assert received > 1 << 20, "more than a window"
+    assert received > 1 << 20, "the data must exceed one flow-control window"
     await clock.advance(rules.stale_after + 1)
     west.service.commit([("shop/s0", None)])  # anything that wakes the session
     with pytest.raises(StreamClosed, match="no heartbeat for"):
@@ -429,7 +429,7 @@ async def test_imports_survive_a_restart_and_are_there_before_any_peer_answers(r
     assert ImportChange(key, "shop/reviews", service("reviews", 3)) in restored
     await again.start()
     assert again.link(west) == key
-    assert again.imports[key] == {"shop/reviews": service("reviews", 3)}, "before the first answer"
+    assert again.imports[key] == {"shop/reviews": service("reviews", 3)}, "restored before west answers"
     assert again.importer.unsynced() == (key,)
     again.importer.withdraw_unlinked()
     await again.until(lambda: again.row(key).status.state is PeerState.LIVE)
@@ -469,7 +469,7 @@ async def test_few_imports_of_a_large_peer_wait_for_derivation_at_a_time(cluster
     west.service.commit([(f"shop/{name}", None) for name in names])
     await east.until(lambda: not east.imports[key])
     assert len(handed_on) >= 2 * (1000 // IMPORT_BATCH)
-    assert max(handed_on) <= IMPORT_BATCH + 4, "and what is known of the peer itself"
+    assert max(handed_on) <= IMPORT_BATCH + 4, "the 4 extra changes describe the peer itself"
 
 
 async def test_large_messages_wait_for_each_other_but_small_ones_do_not(cluster, monkeypatch):

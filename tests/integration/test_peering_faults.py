@@ -107,7 +107,7 @@ async def test_a_black_hole_is_noticed_by_heartbeats_and_the_peer_grows_stale(li
     await link.east.until(lambda: "no heartbeat for" in link.error)
     await link.until(PeerState.STALE)
     assert link.freshness is Freshness.STALE
-    assert len(link.east.imports[link.key]) == 100, "stale is kept"
+    assert len(link.east.imports[link.key]) == 100, "the imports of a stale peer stay"
     await healed(link)
 
 

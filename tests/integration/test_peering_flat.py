@@ -154,7 +154,7 @@ async def test_endpoints_survive_a_restart_and_a_sync_sweeps_those_that_went_mea
     assert ImportedWorkloadChange(key, pod(2).uid, pod(2)) in restored
     await again.start()
     again.link(west)
-    assert set(again.workloads[key]) == {pod(1).uid, pod(2).uid}, "before the first answer"
+    assert set(again.workloads[key]) == {pod(1).uid, pod(2).uid}, "restored before west answers"
     await again.until(lambda: set(again.workloads[key]) == {pod(1).uid})
     again.dialer.configure([(key, None)])
     assert again.workloads[key] == {}

@@ -107,7 +107,7 @@ async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbe
     beat = 0
     while not ended.done():
         beat += 1
-        assert beat < 20, "it is still served"
+        assert beat < 20, "the dialler was not disconnected"
         await beats.send(encode_heartbeat(beat))
         await beats.receive()
         await clock.advance(rules.interval)
@@ -138,4 +138,4 @@ async def test_a_dialler_that_flaps_leaves_nothing_behind(clusters):
         while [peer.cluster for peer in west.service.inbound()] != ["east"]:  # noqa: ASYNC110 (no event)
             await asyncio.sleep(0.01)
     key = east.gateway(west).key
-    assert east.row(key).attempts == 0, "the honest one never lost its stream"
+    assert east.row(key).attempts == 0, "the honest peer must not lose its stream"

@@ -45,8 +45,8 @@ async def test_all_replicas_serve_what_one_recorded(east):
     stored = east.api.admin.get(theirs)
     assert stored is not None
     assert served == _recorded(stored, "db.example.org")
-    assert any(each.startswith("240.240.") for each in served), "istiod's own pool"
-    assert stored["spec"] == theirs["spec"], "what its owner wrote stays"
+    assert any(each.startswith("240.240.") for each in served), "the address comes from istiod's pool"
+    assert stored["spec"] == theirs["spec"], "the user's spec must stay unchanged"
 
 
 async def test_addresses_outlive_every_replica(east):

@@ -166,7 +166,7 @@ async def test_an_uninstall_leaves_the_cluster_as_it_was(cluster, purge):
     before = everything(cluster)
     peerd_keeps(cluster)
     kept = everything(cluster)
-    assert len(kept) == len(before) + 5, "a Secret, two ConfigMaps in each of two namespaces"
+    assert len(kept) == len(before) + 5, "peerd keeps a Secret, and two ConfigMaps in each of two namespaces"
     peerd_writes(cluster)
     hook, kubeconfig, arguments = hook_account(cluster, purge=purge)
     mark = cluster.audit.mark()
@@ -186,7 +186,7 @@ async def test_an_uninstall_leaves_the_cluster_as_it_was(cluster, purge):
         cluster.admin.delete(each)
     assert everything(cluster) == (before if purge else kept)
     again, output = await peerd_uninstall(cluster.kubeconfig(), arguments)
-    assert (again, output) == (0, ""), "a second time there is nothing left to do"
+    assert (again, output) == (0, ""), "a second uninstall has nothing to do"
 
 
 def _kept(tree):

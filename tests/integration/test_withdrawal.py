@@ -150,7 +150,7 @@ async def _beside(cluster):
         for position, batch in enumerate(cluster.batches)
         if any(".small." in name for name in batch) and position < withdrawn[-1]
     ]
-    assert len(others) >= MANY / IMPORT_BATCH - 1, "the other peer's changes wait for one part at a time"
+    assert len(others) >= MANY / IMPORT_BATCH - 1, "the other peer's changes wait for one batch at most"
     assert changes
     assert cluster.served(SMALL) == 1
 

@@ -20,7 +20,7 @@ def command(path):
     current: Any = main
     for word in path.split()[1:]:
         current = current.get_command(click.Context(current), word)
-        assert current is not None, f"{path} is no command any more"
+        assert current is not None, f"the command {path} no longer exists"
     return current
 
 

@@ -45,7 +45,7 @@ async def test_a_released_state_directory_is_read_completely(east):
         if name.endswith(".mesh.internal")
     }
     assert served == json.loads((STATE / "addresses.json").read_text())
-    assert "books/reviews.books.svc.cluster.local" in ztunnel.services, "taken over"
+    assert "books/reviews.books.svc.cluster.local" in ztunnel.services, "the takeover must be restored"
     assert (await debug(east, "overview"))["lineage"] == (STATE / "lineage").read_text().strip()
 
 

@@ -150,7 +150,7 @@ class Driver:
         taken = []
         while (response := self.step()) is not None:
             taken.append(response)
-            assert len(taken) < 1000, "the machine never rests"
+            assert len(taken) < 1000, "the server never stops sending"
         return taken
 
     def publish(self, *changes):

@@ -25,8 +25,8 @@ class RecordedSink:
 
     def apply(self, changes):
         keys = [(each.kind, each.key) for each in changes]
-        assert changes, "an empty batch"
-        assert len(set(keys)) == len(keys), "a key twice in a batch"
+        assert changes, "the batch is empty"
+        assert len(set(keys)) == len(keys), "a key appears twice in one batch"
         self.batches.append(list(changes))
         for each in changes:
             if each.object is None:
@@ -45,7 +45,7 @@ class RecordedSink:
         self._more.set()
 
     def synced(self):
-        assert self.at_sync is None, "synced twice"
+        assert self.at_sync is None, "synced() was called twice"
         self.at_sync = dict(self.objects)
         self._more.set()
 

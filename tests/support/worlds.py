@@ -108,7 +108,7 @@ class Seen:
     def take(self, commit):
         for part, held in self.parts.items():
             named = getattr(commit, part)
-            assert len({name for name, _ in named}) == len(named), "a name twice in one revision"
+            assert len({name for name, _ in named}) == len(named), "a name appears twice in one revision"
             for name, record in named:
                 assert held.get(name) != record, f"{part}: {name} is sent again, unchanged"
                 if record is None:
@@ -128,7 +128,7 @@ def finish(world, should_yield=lambda: False):
     """Finish the open batch and commit it."""
     while not world.work(should_yield):
         pass
-    assert world.engine.faults == {}, "no transformation may raise, whatever comes in"
+    assert world.engine.faults == {}, "no input may make a transformation raise"
     return world.commit()
 
 

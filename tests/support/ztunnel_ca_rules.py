@@ -7,7 +7,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 def check_answer(chain, csr, identity, now):
     """Fail on the first rule that *chain* breaks; return the workload's certificate."""
-    assert len(chain) >= 2, "at least a leaf and the roots"
+    assert len(chain) >= 2, "the chain needs at least a leaf and the roots"
     parsed = [x509.load_pem_x509_certificates(element.encode()) for element in chain]
     for position, certificates in enumerate(parsed[:-1]):
         assert len(certificates) == 1, f"element {position} holds {len(certificates)} certificates, not one"
@@ -37,11 +37,11 @@ def check_answer(chain, csr, identity, now):
         assert above.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
         below = above
     assert any(_issued(root, below) for root in roots), "no root issued the top of the chain"
-    assert not any(each in roots for each in intermediates), "a root is no intermediate"
+    assert not any(each in roots for each in intermediates), "a root must not appear among the intermediates"
 
-    assert leaf.not_valid_before_utc.timestamp() <= now - 119, "other clocks may lag"
+    assert leaf.not_valid_before_utc.timestamp() <= now - 119, "the leaf must be backdated for slow clocks"
     half = (leaf.not_valid_after_utc.timestamp() - now) / 2
-    assert half > 0, "ztunnel refreshes at half life"
+    assert half > 0, "the leaf has already expired"
     return leaf
 
 

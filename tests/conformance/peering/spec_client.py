@@ -326,7 +326,7 @@ class SpecClient:
         self.system_versions.append(response.system_version)
         holding = self.held[response.type_url]
         if response.type_url != PEER_INFO:
-            assert PEER_INFO in self.order, "§2: nothing else was asked for"
+            assert PEER_INFO in self.order, "§2: PeerInfo must come before all other types"
         reasons = []
         refused = self._refused.setdefault(response.type_url, {})
         for name, (version, payload) in response.resources.items():

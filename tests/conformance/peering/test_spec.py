@@ -220,7 +220,7 @@ async def test_workloads_are_for_a_dialler_on_the_same_network(west, dial):
     client = await dial.synced(west, "north", "one", network="west-net")
     assert set(client.held[spec.WORKLOADS].versions) == {one.uid, two.uid}
     address = spec.fields(client.held[spec.WORKLOADS].payloads[one.uid])
-    assert list(address) == [1], "a Workload, as istio.workload.Address has it"
+    assert list(address) == [1], "the payload is an istio.workload.Address with a Workload"
     three = workload("west", 3)
     west.export((two.uid, None), (three.uid, three))
     response = await client.step()

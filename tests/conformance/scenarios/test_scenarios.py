@@ -37,6 +37,6 @@ def test_scenario(name, refresh):
     assert views == yaml.safe_load(expected.read_text("utf-8"))
     for cluster, fresh in scenario.afresh().items():
         played = scenario.clusters[cluster]
-        assert fresh.addresses == played.addresses, f"{cluster}: the order of events shows"
+        assert fresh.addresses == played.addresses, f"{cluster}: the result depends on the order of events"
         assert fresh.exports == played.exports
         assert fresh.diagnostics == played.diagnostics

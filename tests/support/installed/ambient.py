@@ -283,7 +283,7 @@ class Ambient:
     def _serve_ztunnel(self) -> None:
         try:
             connection, _ = self._socket.accept()
-            assert connection.recv(4096), "ztunnel says hello first"
+            assert connection.recv(4096), "ztunnel closed the connection before its hello"
             sent = 0
             _exchange(connection, _field(3, b""))  # the snapshot is complete: there is no Pod yet
             while True:

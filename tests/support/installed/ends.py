@@ -79,7 +79,7 @@ class Ends:
             records = [*discovery.services.values(), *discovery.workloads.values()]
             client = Client(network=f"{self.name}-net", namespace="web", cluster=self.name)
             ways = [each for each in Ztunnel(records).request(client, host, 80) if each.path == DOUBLE_HBONE]
-            assert ways, f"{host} is answered by nobody behind a gateway"
+            assert ways, f"{host} has no endpoint behind a gateway"
             target = random.choice(ways)
             gateway = target.workload.network_gateway
             assert gateway is not None

@@ -83,7 +83,7 @@ def main(verb: str, *words: str) -> None:
         return
     for name in names:
         if name.endswith(".timer"):
-            assert settings(name.replace(".timer", ".service")), "a timer starts the service of its name"
+            assert settings(name.replace(".timer", ".service")), "a timer needs a service of the same name"
         else:
             {"enable": start, "start": start, "disable": stop, "stop": stop}[verb](name)
 

@@ -174,7 +174,7 @@ async def test_a_slow_disk_delays_others_only_briefly(cluster, monkeypatch):
     assert cluster.retries == 1
     assert last_bytes(await cluster.record()) == {"a": 1}
     assert cluster.on_disk() == ["a"]
-    assert cluster.retries == 2, "for the requests that came meanwhile"
+    assert cluster.retries == 2, "the second retry handles the requests that came during the write"
     host, takeover = await cluster.record()
     assert (host.host, takeover.service) == ("b", "shop/b")
     assert cluster.on_disk() == ["a", "b"]
@@ -211,7 +211,7 @@ async def test_after_restarts_names_of_peers_are_waited_for_until_all_have_synce
         with monkeypatch.context() as patch:
             patch.setattr(DiskAllocations, "record", cluster.fails)
             await cluster.record("b")
-            assert not await cluster.allocator.recorded(), "clients know the names of this cluster"
+            assert not await cluster.allocator.recorded(), "no wait is needed for this cluster's own names"
             waiting = await started(cluster.allocator.recorded(of_peers=True))
             assert waiting.done() is synced
         await cluster.record()

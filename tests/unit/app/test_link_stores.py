@@ -53,14 +53,14 @@ async def test_any_replica_creates_a_link_and_the_writer_changes_and_deletes_it(
         writer, other = ClusterLinks(rig.writer.publishing), ClusterLinks(other_replica.publishing)
         other.put(link(), proven=False)
         await asyncio.sleep(1)
-        assert written(rig) is None, "the writer hears that, too"
+        assert written(rig) is None, "only the writer creates an unproven link"
         other.put(link(), proven=True)
         await asyncio.sleep(1)
         assert address(rig) == "192.0.2.7"
         other.delete(KEY)
         other.put(link("192.0.2.8"), proven=False)
         await asyncio.sleep(1)
-        assert address(rig) == "192.0.2.7", "only the writer deletes, or changes by hearsay"
+        assert address(rig) == "192.0.2.7", "only the writer deletes links or applies unproven changes"
         follow(rig, writer, other)
         other.put(link("192.0.2.9"), proven=False)
         await asyncio.sleep(1)
@@ -143,7 +143,7 @@ async def test_links_in_memory_survive_a_restart(tmp_path):
     assert is_automatic(gateway)
     assert gateway.status.addresses == gateway.spec.addresses
     first.links.put(link(), proven=False)
-    assert first.objects[KEY] is gateway, "the same again changes nothing"
+    assert first.objects[KEY] is gateway, "putting the same link again changes nothing"
     async with asyncio.timeout(30):
         while first.links._table.dirty or not first.links._recorded:  # noqa: ASYNC110 (no event to await)
             await asyncio.sleep(0.01)

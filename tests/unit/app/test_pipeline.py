@@ -156,7 +156,7 @@ async def test_waiting_for_derivation_ends_when_the_queued_changes_are_derived()
     async with pipeline.running():
         await pipeline.world.begun.wait()
         await pipeline.derived()
-        assert pipeline.revisions == 0, "a batch that has begun is not waited for"
+        assert pipeline.revisions == 0, "derived() does not wait for a batch that has begun"
         pipeline.submit_hosts("b")
         waiting = asyncio.ensure_future(pipeline.derived())
         await asyncio.sleep(0)

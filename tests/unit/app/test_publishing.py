@@ -198,7 +198,7 @@ async def test_a_revision_has_ended_ten_minutes_after_its_last_replica():
         assert await publishing.has_ended("green")
         assert not await publishing.has_ended("default")
         rig.server.stop()
-        assert not await publishing.has_ended("green"), "it is not known"
+        assert not await publishing.has_ended("green"), "without the API server, the end is unknown"
         rig.server.start()
         await rig.writer.kill()
         await asyncio.sleep(500)

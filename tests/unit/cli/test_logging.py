@@ -61,7 +61,7 @@ def test_control_characters_are_escaped(capsys, log_format):
     assert "\x1b[2J" not in text
     assert "\x07" not in text
     assert sum("all is well" in line for line in text.splitlines()) <= 4
-    assert "x1b[2J" in text or "u001b[2J" in text, "it is shown, and does nothing"
+    assert "x1b[2J" in text or "u001b[2J" in text, "the control sequence is logged in escaped form"
 
 
 def test_console_format_is_not_json(capsys):

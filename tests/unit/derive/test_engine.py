@@ -30,7 +30,7 @@ def test_a_change_runs_only_functions_that_used_it(engine):
     assert placed.values["p007"] == ("p007", "zone-a")
     assert run(engine, (pods, "p007", "n8")) == 1
     assert placed.values["p007"] == ("p007", None)
-    assert run(engine, (nodes, "n7", "zone-b")) == 9, "p007 no longer looks at n7"
+    assert run(engine, (nodes, "n7", "zone-b")) == 9, "p007 no longer depends on n7"
 
 
 def test_a_change_that_can_wait_reaches_all_readers_in_later_batches(engine):
@@ -42,7 +42,7 @@ def test_a_change_that_can_wait_reaches_all_readers_in_later_batches(engine):
     run(engine, (weights, "large", 1), (weights, "small", 1))
     assert run(engine, (weights, "large", 2), (weights, "small", 3)) == few
     run(engine, (weights, "large", 3))
-    assert weighted.values[-1] == 3, "the small one does not wait for the end of the large one"
+    assert weighted.values[-1] == 3, "the small peer's change does not wait for the large peer's"
     assert gradual.replaced.values == {"large": (1, 2)}
     while not engine.idle:
         assert run(engine) <= few
@@ -74,7 +74,7 @@ def test_an_object_created_and_deleted_in_one_batch_is_no_change(engine):
     run(engine, (numbers, "a", 1))
     assert dict(out.take()) == {1: "here"}
     run(engine, (numbers, "a", None), (numbers, "b", 1), (numbers, "c", 2), (numbers, "c", None))
-    assert dict(out.take()) == {}, "1 moved from a to b and is as it was"
+    assert dict(out.take()) == {}, "the value 1 only moved from a to b, so the output is unchanged"
 
 
 def test_if_two_sources_give_one_key_the_smaller_source_key_wins(engine):
@@ -110,7 +110,7 @@ def test_a_memo_is_computed_once_and_forgotten_when_nobody_uses_it(engine):
     assert matched.values[5] == "web,web0"
     run(engine, *((pods, i, None) for i in range(1000)))
     assert memo.values == {}
-    assert run(engine, (services, "u", None)) == 0, "the memo has let go of its own dependencies"
+    assert run(engine, (services, "u", None)) == 0, "the memo has released its dependencies"
 
 
 def test_an_outdated_memo_is_computed_again_when_it_is_used_again(engine):
@@ -132,7 +132,7 @@ def test_a_change_of_a_joined_collection_runs_the_same_key(engine):
     run(engine, (pods, "a", 1), (pods, "b", 2))
     assert run(engine, (extra, "a", "e")) == 1
     assert both.values == {"a": (1, "e"), "b": (2, None)}
-    assert run(engine, (extra, "z", "e")) == 0, "there is no z to derive"
+    assert run(engine, (extra, "z", "e")) == 0, "pods has no key z, so nothing runs"
 
 
 def test_a_union_prefers_the_earlier_source(engine):
@@ -161,7 +161,7 @@ def test_one_change_to_an_aggregate_of_thousands_touches_one_group_and_one_contr
     assert capacity.values == {"service-0": Total(2500, 2500), "service-1": Total(2500, 2500)}
     calls.clear()
     assert run(engine, (endpoints, 4, ("service-0", 3))) == 1
-    assert len(calls) == 2, "the old and the new contribution of the one that changed"
+    assert len(calls) == 2, "only the changed endpoint's old and new contributions are computed"
     assert summary.values == {"service-0": 2502, "service-1": 2500}
     run(engine, *((endpoints, i, None) for i in range(0, 5000, 2)))
     assert capacity.values == {"service-1": Total(2500, 2500)}
@@ -293,7 +293,7 @@ def test_the_result_depends_only_on_the_present_inputs(history):
     run(graph.engine, *((table, k, None) for table in (graph.pods, graph.services) for k in "abcd"))
     assert graph.final.values == graph.sums.values == graph.memo.values == {}
     watching = [e.watchers for c in graph.engine._collections for e in c._edges.values()]
-    assert not any(watching), "nobody watches anything in an empty world"
+    assert not any(watching), "no watchers remain after all inputs are deleted"
 
 
 def test_equal_histories_emit_changes_in_equal_order():

@@ -96,7 +96,7 @@ def test_without_a_service_a_private_label_selects_the_endpoints():
     east.apply([gone("Namespace", "", "shop")])
     (workload,) = endpoints(east)
     assert reviews(east).namespace == workload.namespace == "istio-system"
-    assert workload.service_account == "", "an account of another namespace is another identity"
+    assert workload.service_account == "", "in another namespace, the account would be a different identity"
 
 
 def test_nothing_is_written_into_a_terminating_namespace():
@@ -170,7 +170,7 @@ def test_services_with_equal_selectors_share_entries():
         for name in ("west", "north"):
             east.pull(name, peer(DB, twin(ports=(81,)), DB_POD, name=name))
         assert {each.selector for each in entries(east).values()} == {(("app", "db"),)}
-        assert len(endpoints(east)) == 2, "one for each cluster, not for each name"
+        assert len(endpoints(east)) == 2, "there is one entry per cluster, not per name"
         assert [members(east, own, f"{name}.shop.mesh.internal") for name in ("a", "db")] == [3, 3]
         assert east.problems("Service/shop/a") == east.problems("Service/shop/db") == []
 
@@ -187,7 +187,7 @@ def test_of_services_with_equal_selectors_but_other_exports_the_oldest_keeps_its
     own = [DB, twin(created=YOUNGER)]
     for order in (own, own[::-1]):
         east = beside(*order)
-        assert len({each.selector for each in entries(east).values()}) == 1, "nobody else serves either"
+        assert len({each.selector for each in entries(east).values()}) == 1, "no peer exports them yet"
         east.pull("west", peer(*west))
         assert entries(east)["autogen.shop.db"].selector == (("app", "db"),)
         assert entries(east)["autogen.shop.a"].selector == private("a")
@@ -228,7 +228,7 @@ def test_a_global_service_entry_keeps_its_own_endpoints():
     east = beside(*own)
     (entry,) = entries(east).values()
     assert entry.selector == (("app", "db"),)
-    assert [(port.name, port.target) for port in entry.ports] == [("http", 8080)], "which `vm` maps to 9090"
+    assert [(port.name, port.target) for port in entry.ports] == [("http", 8080)], "`vm` maps it to 9090"
     assert east.problems("ServiceEntry/shop/db") == []
     east.pull("west", exporting("db"))
     assert endpoints(east) == []
@@ -404,7 +404,7 @@ def test_mode_both_writes_for_istiod_and_serves_as_standalone():
     both = linked(own, generate=Generate.BOTH)
     assert both.generated == linked(own).generated
     assert both.service(f"shop/{GLOBAL_HOST}").addresses
-    assert len(both.workloads_of(f"shop/{LOCAL_HOST}")) == 1, "taken over, as standalone"
+    assert len(both.workloads_of(f"shop/{LOCAL_HOST}")) == 1, "the takeover works as in standalone mode"
 
 
 def test_nothing_is_generated_without_an_api_server():

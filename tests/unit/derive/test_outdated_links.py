@@ -264,14 +264,14 @@ def test_a_peerd_without_its_state_directory_finds_the_new_address_in_the_gatewa
     assert fresh.peers["istio-system/west"] == before
 
     edited = Cluster("east", [system("east"), link_with_record("198.51.100.9", before.record)])
-    assert edited.peers["istio-system/west"].announced == (), "the record is that of another address"
+    assert edited.peers["istio-system/west"].announced == (), "the record belongs to another address"
 
 
 def test_a_replica_with_an_outdated_peer_info_finds_the_new_address_in_the_status(moved):
     """Otherwise it would remove the address from the status, and replicas that start later would miss it."""
     other = East(info(OLD))
     other.apply([link_with_record(OLD, moved.peer.record)])
-    assert other.used == {f"{OLD}:15008"}, "its connection may be newer than what is recorded"
+    assert other.used == {f"{OLD}:15008"}, "the replica's data may be newer than the record"
     other.apply([peer_change(info(OLD), Freshness.STALE)])
     assert other.used == {f"{NEW}:15008"}
     assert (other.peer.announced, other.peer.record) == (moved.peer.announced, moved.peer.record)

@@ -85,7 +85,7 @@ def test_roots_may_come_as_text_and_a_file_counts_first(tmp_path):
     write_secrets(given, identity)
     bundles = trusted_roots(tmp_path)
     assert (bundles["a.example"], bundles["b.example"]) == (roots[one], roots[two])
-    assert not [each for each in roots.values() if each in bundles["cluster.local"]], "only our own CA's"
+    assert not [each for each in roots.values() if each in bundles["cluster.local"]], "own roots only"
     with pytest.raises(
         CertificateError, match=r"roots of trust domain a\.example cannot be read: .*give PEM roots"
     ):

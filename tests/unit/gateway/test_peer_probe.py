@@ -161,11 +161,11 @@ async def test_an_address_is_silent_if_another_one_answers_between_its_failures(
     assert rig.probes.answers(WEST) == Answers((old, new), ())
     rig.answers["192.0.2.1"] = "connection refused"
     await rig.until(lambda: rig.probes.answers(WEST) == Answers((new,), (old,)), 45)
-    assert rig.path is Path.UNREACHABLE, "what is only spare is no path yet"
+    assert rig.path is Path.UNREACHABLE, "a spare address does not count as a path"
     del rig.answers["192.0.2.1"]
     await rig.run(60)
     assert rig.path is Path.REACHED
-    assert rig.probes.answers(WEST) == Answers((new,), (old,)), "it may fail again"
+    assert rig.probes.answers(WEST) == Answers((new,), (old,)), "the old address may fail again"
     await rig.until(lambda: rig.probes.answers(WEST) == Answers((old, new), ()), 180)
 
 

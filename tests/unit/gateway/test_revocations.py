@@ -66,7 +66,7 @@ def test_of_a_damaged_text_the_readable_lists_and_the_last_good_text_count(tmp_p
     table.close()
     table = Table(tmp_path / "revocations")
     after_restart = Revocations("istio-system", table, problems.append)
-    assert after_restart.serials == (), "the ConfigMap may be gone"
+    assert after_restart.serials == (), "saved serials are not used yet: the ConfigMap may be deleted"
     for revocations in (first, after_restart, Revocations("istio-system", None, problems.append)):
         revocations.apply([config_map(text)])
     assert first.serials == after_restart.serials == ("07", *readable)

@@ -67,7 +67,7 @@ async def test_a_certificate_for_another_lives_a_day_at_most(asked):
     other = check_answer(await _call(service, CertificateRequest(csr, asked, REVIEWS)), csr, REVIEWS, NOW)
     assert other.not_valid_after_utc.timestamp() == NOW + DAY
     own = check_answer(await _call(service, CertificateRequest(csr, asked)), csr, OWN, NOW)
-    assert own.not_valid_after_utc.timestamp() == NOW + min(asked, 30 * DAY), "as long as the CA"
+    assert own.not_valid_after_utc.timestamp() == NOW + min(asked, 30 * DAY), "the CA's end is the limit"
 
 
 async def test_a_silent_caller_is_not_waited_for(monkeypatch):

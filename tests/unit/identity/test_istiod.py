@@ -128,7 +128,7 @@ async def test_certificate_is_asked_for_as_any_workload_does(identity, istiod):
     material = tls.current()
     client_context(material)  # the certificate can be loaded
     assert material.roots_by_trust_domain.keys() == {"cluster.local", "other.local"}
-    assert tls.current() is material, "the same object until it changes"
+    assert tls.current() is material, "current() returns the same object until the certificate changes"
 
 
 async def test_its_issuer_and_roots_can_be_shown(identity, istiod):

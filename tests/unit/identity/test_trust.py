@@ -37,7 +37,7 @@ def test_each_change_counts_from_the_moment_when_this_process_saw_it():
     changed = look(history, NOW + 120, UNDER_NEW, OLD, NEW)
     assert (changed.issuer, changed.issuer_since) == (NEW_KEY, NOW + 120)
 
-    assert look(TrustHistory(), NOW, changed=0.0).issuer_since == NOW, "unknown: from now on"
+    assert look(TrustHistory(), NOW, changed=0.0).issuer_since == NOW, "an unknown time counts as now"
 
 
 def payload(info):

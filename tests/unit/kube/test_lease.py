@@ -171,7 +171,7 @@ async def test_a_replica_that_sees_another_holder_stops_at_once():
     await alone.run(3.1)
     assert alone.writing == []
     await alone.run(15)
-    assert alone.writing == ["a"], "b never renewed it"
+    assert alone.writing == ["a"], "a takes the lease back because b never renewed it"
 
 
 @pytest.mark.parametrize("renewed", ["1970-01-01T00:00:00.000000Z", "2999-01-01T00:00:00.000000Z", "", None])

@@ -139,4 +139,4 @@ async def test_after_random_failures_all_objects_are_as_requested(seed):
     await world.calm(100)
     assert len(world.api.writes) == before
     taken = world.wanted.get(NAMES[5]) is not None
-    assert world.writer.pending == taken, "only the name that is taken is looked at again"
+    assert world.writer.pending == taken, "only the object whose name is already in use stays pending"

@@ -66,8 +66,8 @@ def test_the_page_shows_links_of_other_clusters_and_escapes_their_text():
     assert "&lt;b&gt;no&lt;/b&gt;" in text
     assert "<b>no</b>" not in text
     assert "\x1b" not in text
-    assert text.count('class="link warning"') == 1, "from west to north"
-    assert "Whole mesh" not in page(snapshot(), NAMES, {}).decode(), "nobody shares a view"
+    assert text.count('class="link warning"') == 1, "only the link from west to north has a warning"
+    assert "Whole mesh" not in page(snapshot(), NAMES, {}).decode(), "no peer shares its view"
 
 
 def test_an_invalid_time_breaks_nothing():

@@ -115,7 +115,7 @@ def test_replicas_of_a_cluster_count_once():
     other = msgspec.structs.replace(since(CHANGED, issuer=True), issuer_since=NOW - 3599)
     both = [member("west", since(CHANGED, issuer=True)), member("west", other)]
     (obstacle,) = before_removal(both, OLD, NOW)
-    assert "until 2027-01-16 07:00:01" in obstacle.text, "the later one"
+    assert "until 2027-01-16 07:00:01" in obstacle.text, "the later replica's time counts"
     assert [each.text for each in stages(both, NOW)] == ["old, but still needed", "west signs under it"]
 
 

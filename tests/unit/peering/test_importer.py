@@ -396,7 +396,7 @@ def test_saved_imports_are_checked_against_the_present_gateway(edit):
         PeerChange(KEY, PeerView(KEY, None, Freshness.FRESH)),
         ImportChange(KEY, "shop/a", None),
     ]
-    assert world.importer.resume_state(KEY) == ResumeState("", {}), "the peer sends all of it again"
+    assert world.importer.resume_state(KEY) == ResumeState("", {}), "the peer must send a full sync"
     assert world.importer.counts(KEY).bytes == 0
     assert world.storage.kept == {}
     assert world.importer.unsynced() == (KEY,)

@@ -57,7 +57,7 @@ def test_the_bytes_of_all_resources_together_are_limited():
     for number in range(fit):
         assert enter(imports, FEDERATED_SERVICE, f"n{number}", size) == ""
     assert "bytes in all" in enter(imports, FEDERATED_SERVICE, "one more", 1)
-    assert enter(imports, FEDERATED_SERVICE, "n0", size) == "", "an update of the same size"
+    assert enter(imports, FEDERATED_SERVICE, "n0", size) == "", "an update of the same size still fits"
     imports.remove(FEDERATED_SERVICE, "n0")
     assert imports.bytes == (fit - 1) * size
     assert enter(imports, FEDERATED_SERVICE, "one more", 1) == ""
@@ -80,7 +80,7 @@ def test_the_parts_of_all_services_together_are_limited():
     for number in range(fit):
         assert take(f"n{number}", large) == ""
     assert f"over {PEER_PARTS.value} parts" in take("one more", large)
-    assert take("n0", large) == "", "the same again"
+    assert take("n0", large) == "", "the same service still fits when it is sent again"
     assert take("small", small) == ""
     imports.remove(FEDERATED_SERVICE, "n0")
     assert take("one more", large) == ""

@@ -98,7 +98,7 @@ def test_every_pin_of_a_gateway_for_the_cluster_counts(authorizer):
     authorizer.configure("istio-system/west", msgspec.structs.replace(WEST, issuer="ab"))
     assert asked(authorizer, str(OWN), issuer="ab") == ""
     assert "with key cd;" in (reason := asked(authorizer, str(OWN), issuer="cd"))
-    assert "pinned" not in reason, "who is refused does not hear what is accepted"
+    assert "pinned" not in reason, "a refused caller must not learn which keys are accepted"
     assert asked(authorizer, str(OWN), issuer="cd", hello=Hello("north", "peerd-0")) == ""
     authorizer.configure("istio-system/again", msgspec.structs.replace(WEST, issuer="cd"))
     assert "with key cd;" in asked(authorizer, str(OWN), issuer="cd")

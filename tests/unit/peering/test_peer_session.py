@@ -91,7 +91,7 @@ def test_a_server_that_does_not_know_a_type_exports_none_of_it():
     for type_url, swept in ((SEGMENT, ()), (ADDRESS, ("east//Pod/a/b",))):
         settled = settle(session, response(type_url))
         assert (settled.synced, settled.swept) == (True, swept)
-        assert not settle(session, response(type_url)).synced, "and nothing more is made of it"
+        assert not settle(session, response(type_url)).synced, "a second empty response is not a new sync"
     assert not session.in_sync
     settle(session, response(FEDERATED_SERVICE, complete({"a/b": "v1"})))
     assert session.in_sync

@@ -97,7 +97,7 @@ def test_a_wrong_difference_leads_to_a_full_sync():
     settled, (_, again) = step(subscription, response(sync=marker(SyncState.COMPLETE, {"a/1": "v1"})))
     assert not settled.synced
     assert again.versions == ()
-    assert subscription.imported == {"a/1": "v1", "a/2": "v2"}, "nothing goes before the sync is complete"
+    assert subscription.imported == {"a/1": "v1", "a/2": "v2"}, "imports stay until the sync is complete"
     settled, _ = step(subscription, response({"a/1": "v1"}, sync=marker(SyncState.COMPLETE, {"a/1": "v1"})))
     assert settled.swept == ("a/2",)
     assert subscription.imported == {"a/1": "v1"}
@@ -134,7 +134,7 @@ def test_refused_resources_count_in_the_digest_of_the_sync_that_brought_them():
         subscription, response(everything, sync=marker(SyncState.COMPLETE, everything)), {"a/2": "no"}
     )
     assert settled.synced
-    assert subscription.imported == {"a/1": "v1"}, "so that the next stream brings a/2 again"
+    assert subscription.imported == {"a/1": "v1"}, "a/2 is left out, so the next stream sends it again"
 
 
 def test_a_full_sync_keeps_the_last_good_version_of_refused_names():

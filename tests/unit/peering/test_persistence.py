@@ -125,7 +125,7 @@ async def test_many_entries_are_written_in_slices_so_that_others_can_run(tmp_pat
             sizes.append(path.stat().st_size)
     keeping.cancel()
     await asyncio.gather(keeping, return_exceptions=True)
-    assert len(sizes) == 6, "nothing, and then five slices, each seen by others"
+    assert len(sizes) == 6, "another task sees the size at the start and after each of five slices"
     (west,) = reopened(journal, path)
     assert len(west.resources) == 450
 

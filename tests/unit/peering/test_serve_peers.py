@@ -78,7 +78,7 @@ async def test_a_new_trust_domain_or_segment_ends_what_is_served(west):
         stream = await west.dial(field)
         assert await stream.receive()
         west.service.commit_info(PeerInfo("west", "west-net", "cluster.local", "lineage", version="newer"))
-        assert west.served() == [field], "nothing that matters changed"
+        assert west.served() == [field], "a new version alone ends no stream"
         info = {"trust_domain": "cluster.local", field: value}
         west.service.commit_info(PeerInfo("west", "west-net", lineage="lineage", **info))
         with pytest.raises(StreamClosed, match=r"this cluster's .* changed"):

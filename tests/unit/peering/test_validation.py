@@ -142,7 +142,7 @@ def test_a_service_that_replaces_another_is_read_as_if_it_were_new():
     in_parts = check(payload(GOOD) + second_part)
     known_in_parts = ImportedResource("1", 1, in_parts.record, in_parts.summary)
     assert check(payload(GOOD), known_in_parts) == first
-    assert check(grown, known).record.local_host is first.record.local_host, "it was not read again"
+    assert check(grown, known).record.local_host is first.record.local_host, "the known part is reused"
     assert check(grown, known, with_(INFO, trust_domain="north.local")).error
 
 

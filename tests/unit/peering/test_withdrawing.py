@@ -65,7 +65,7 @@ async def test_services_of_a_leaving_peer_are_withdrawn_in_steps(world):
     assert max(map(len, turns)) <= IMPORT_BATCH
     assert len(turns) > MANY / IMPORT_BATCH
     assert set().union(*turns) == NAMES
-    assert sum(map(len, turns)) == MANY, "each once"
+    assert sum(map(len, turns)) == MANY, "each service is withdrawn once"
     world.importer.configure(KEY, None, NOW)
     assert world.seen == [PeerChange(KEY, None)]
 
@@ -148,9 +148,9 @@ async def test_a_peer_that_returns_in_the_middle_of_its_expiry_keeps_what_is_lef
     assert not world.importer.withdraw(KEY, IMPORT_BATCH)
     assert world.held() == left
     world.importer.heartbeat(KEY, EXPIRED + 1)
-    assert world.seen == [], "for derivation it was fresh all the time"
+    assert world.seen == [], "derivation never saw the peer expire"
     assert not world.importer.must_withdraw(KEY)
-    assert world.importer.unsynced() == (KEY,), "what is held is not all"
+    assert world.importer.unsynced() == (KEY,), "the remaining imports are incomplete"
 
 
 async def test_another_cluster_that_answers_in_the_middle_of_an_expiry_is_refused_once(world):

@@ -144,7 +144,7 @@ async def test_a_freed_address_is_not_given_to_another_host_for_an_hour(cluster)
     assert cluster.allocation(REVIEWS) is None
     cluster.put("ratings", RATINGS)
     cluster.want(RATINGS)
-    assert cluster.allocation(RATINGS) != OF_RATINGS, "its hash meets the address that was freed"
+    assert cluster.allocation(RATINGS) != OF_RATINGS, "the host's hash points to the freed address"
     cluster.put("reviews", REVIEWS)
     cluster.want(REVIEWS)
     assert cluster.allocation(REVIEWS) == OF_RATINGS

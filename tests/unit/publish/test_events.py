@@ -222,7 +222,7 @@ async def test_an_event_is_not_written_after_the_lease_is_lost():
     await asyncio.sleep(30)
     await work
     assert not list(server.storage.items("events."))
-    assert await events.work() is None, "it is forgotten"
+    assert await events.work() is None, "the event is dropped"
 
 
 # -- reasons -------------------------------------------------------------------------------------------------

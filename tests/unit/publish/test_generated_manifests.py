@@ -48,7 +48,7 @@ def test_written_entries_can_be_read_again():
         REMOTE, address="10.0.0.1", weight=3, locality="r/z", service_account="reviews", ports=(("web", 90),)
     )
     entry = msgspec.convert(manifest(flat), WorkloadEntry)
-    assert entry.metadata.annotations.redirection == "enabled", "HBONE, or ztunnel would send plain text"
+    assert entry.metadata.annotations.redirection == "enabled", "otherwise ztunnel would send plain text"
     assert (entry.spec.address, entry.spec.weight, entry.spec.locality) == ("10.0.0.1", 3, "r/z")
     assert (entry.spec.service_account, entry.spec.ports) == ("reviews", {"web": 90})
 

@@ -130,7 +130,7 @@ async def test_nothing_is_written_before_everything_is_known(rig):
     again = rig.restarted()
     again.statuses.update_names([(KEY, NAME)])
     await again.start(60)
-    assert rig.api.requests == [], "it compares with the objects of the API server"
+    assert rig.api.requests == [], "after a restart, statuses that are already correct are not written"
 
 
 async def test_after_a_restart_the_old_conditions_stay_until_the_peer_was_dialled(rig):

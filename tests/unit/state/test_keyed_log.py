@@ -40,7 +40,7 @@ def test_a_flush_in_slices_writes_the_oldest_first_and_all_in_the_end(tmp_path):
     log.put("east", "after", b"3", replaces=False)
     while log.dirty:
         log.flush(at_most=1)
-    assert log.records == 8, "what was forgotten before it was written never was"
+    assert log.records == 8, "records that are forgotten before a flush are never written"
     log.close()
     assert reopened(tmp_path / "l") == {"west": {"a": b"1"}, "east": {"after": b"3"}}
 
@@ -116,7 +116,7 @@ def test_a_compaction_that_fails_leaves_everything_and_is_not_tried_again_at_onc
         with pytest.raises(StateError, match="No space left"):
             run_to_end(log.compacting()).sync()
     assert not log.mostly_history
-    assert [each.name for each in tmp_path.iterdir()] == ["l"], "the draft is gone"
+    assert [each.name for each in tmp_path.iterdir()] == ["l"], "the temporary file is removed"
     log.close()
     assert reopened(tmp_path / "l") == {"east": {"busy": b"49"}}
 

@@ -87,7 +87,7 @@ def test_a_compaction_that_fails_is_tried_again_later(tmp_path, monkeypatch, fai
     assert 1 < len(attempts) < 10
     table.close()
     assert reopened(tmp_path / "t") == {"busy": b"0199" * 10}
-    assert [each.name for each in tmp_path.iterdir()] == ["t"], "the draft is gone"
+    assert [each.name for each in tmp_path.iterdir()] == ["t"], "the temporary file is removed"
 
 
 def test_after_a_compaction_the_directory_is_on_disk_before_anybody_relies_on_it(tmp_path, monkeypatch):

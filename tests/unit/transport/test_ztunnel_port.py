@@ -156,7 +156,7 @@ async def test_a_client_may_use_tls_1_2(authorities):
     context.maximum_version = ssl.TLSVersion.TLSv1_2
     address = split_address(await server.start())
     reader, writer = await asyncio.open_connection(*address, ssl=context, server_hostname="localhost")
-    assert await reader.read(1), "the server's settings"
+    assert await reader.read(1), "the server must send its HTTP/2 settings"
     writer.transport.abort()
     await server.close(0)
 

@@ -80,7 +80,7 @@ async def test_first_answers_wait_in_turn_for_bytes():
 
     tasks = [asyncio.ensure_future(take(size)) for size in (50, 10, 40)]
     await asyncio.sleep(0)
-    assert order == [], "ten would fit, but it is not its turn"
+    assert order == [], "the request for 10 would fit, but it must wait for the earlier one"
     answers.give(60)
     await asyncio.gather(*tasks)
     assert order == [50, 10, 40]

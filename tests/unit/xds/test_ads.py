@@ -333,7 +333,7 @@ async def test_an_overdue_ack_ends_the_stream():
         await until(lambda: service.registry.pushes[AUTHORIZATION] == 1)
         service.clock.now += 31
         closed = await ending(stream)
-        assert closed.code is StatusCode.ABORTED, "ztunnel backs off on it"
+        assert closed.code is StatusCode.ABORTED, "ABORTED makes ztunnel back off"
         assert "no ACK" in closed.message
 
 

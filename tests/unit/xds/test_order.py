@@ -16,7 +16,7 @@ def test_a_policy_is_removed_after_the_ack_of_workloads_that_named_it():
     driver.publish(put("w", b"2"), drop("ns/p", AUTHORIZATION))
     address = driver.send()
     assert names(address) == ["w"]
-    assert driver.send() is None, "before the ACK"
+    assert driver.send() is None, "the removal of the policy must wait for the ACK"
     driver.request(driver.client.accept(address))
     removal = driver.send()
     assert (removal.type_url, removal.removed) == (AUTHORIZATION, ("ns/p",))

@@ -139,8 +139,8 @@ def test_a_client_can_subscribe_again_while_its_versions_are_compared(event):
     driver.request(delta_request(ADDRESS, subscribe=("*",), versions=again))
     assert not driver.server.comparing
     sent = [each.removed for each in driver.settle()]
-    assert sent, "it is answered"
-    assert not any(sent), "what the first beginning held is not answered any more"
+    assert sent, "the second subscription must get a response"
+    assert not any(sent), "the versions of the first subscription must cause no removals"
 
 
 def test_nothing_is_sent_of_a_type_whose_versions_are_being_compared():

@@ -138,4 +138,4 @@ def test_clients_on_demand_get_them_for_their_own_services_only():
     ztunnel.take([response])
     assert ztunnel.endpoints == BOTH
     driver.publish(pod("a", status="healthy"))
-    assert names(driver.step()) == ["c//Pod/shop/a"], "what it holds it still follows"
+    assert names(driver.step()) == ["c//Pod/shop/a"], "the client still gets updates of this Pod"

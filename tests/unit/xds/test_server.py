@@ -176,7 +176,7 @@ def test_a_changed_definition_is_sent_at_the_next_review():
     assert driver.server.review()
     assert [names(each) for each in driver.settle()] == [["s"]]
     missing.names.clear()
-    assert not driver.server.review(), "it was sent already"
+    assert not driver.server.review(), "the resource was already sent"
 
 
 def test_a_removal_is_withheld_while_a_missing_peer_may_have_the_name():
@@ -187,7 +187,7 @@ def test_a_removal_is_withheld_while_a_missing_peer_may_have_the_name():
     driver.publish(drop("s"), drop("w"))
     assert [each.removed for each in driver.settle()] == [("w",)]
     driver.publish(put("s", b"2"))
-    assert [names(each) for each in driver.settle()] == [["s"]], "its present state is sent"
+    assert [names(each) for each in driver.settle()] == [["s"]], "the current state is sent"
     driver.publish(drop("s"))
     assert driver.settle() == []
     missing.names.clear()
@@ -397,7 +397,7 @@ def test_a_missing_key_is_remembered_and_sent_when_it_appears():
     driver.ask("n/1")
     assert driver.step().removed == ("n/1",)
     driver.ask("n/1")
-    assert driver.step().removed == ("n/1",), "it is asked again"
+    assert driver.step().removed == ("n/1",), "a repeated request is answered again"
     driver.publish(put("w", aliases=("n/1",)))
     response = driver.step()
     assert (names(response), response.removed) == (["w"], ())
@@ -433,7 +433,7 @@ def test_unsubscribed_names_are_followed_no_longer():
     driver.request(driver.client.unsubscribe(ADDRESS, ["a"]))
     driver.publish(put("a", b"2"))
     assert driver.settle() == []
-    assert len(driver.interest) == 1, "only the node's own group"
+    assert len(driver.interest) == 1, "only the group of the client's node is still followed"
 
 
 def test_a_closed_stream_leaves_nothing_in_the_index():
@@ -459,7 +459,7 @@ def test_a_client_can_turn_the_wildcard_on_and_off():
     driver.ask("a")
     driver.step()
     driver.ask("*")
-    assert names(driver.step()) == ["b"], "it holds a already"
+    assert names(driver.step()) == ["b"], "the client already has 'a'"
     driver.request(delta_request(ADDRESS, unsubscribe=["*"]))
     driver.publish(put("a", b"2"), put("b", b"2"))
     assert names(driver.step()) == ["a"]

@@ -117,7 +117,7 @@ def test_an_unused_index_is_freed(store):
     collection = store.collection(ADDRESS)
     exact(collection)
     store.forget_frames()
-    assert collection.indexed, "asked since the last time"
+    assert collection.indexed, "the index stays because it was used since the last cleanup"
     store.forget_frames()
     assert not collection.indexed
     exact(collection)

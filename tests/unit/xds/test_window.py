@@ -62,7 +62,7 @@ async def test_a_window_closes_on_time_whatever_else_comes(monkeypatch):
         store.commit(many(number, 1))
     assert timers == [MERGE_WINDOW_MS.value / 1000]
     await sleeper.woken.wait()
-    assert sleeper.seen == [(5, 5)], "woken once, for all of it"
+    assert sleeper.seen == [(5, 5)], "the stream is woken once for all five commits"
     merge.close()
 
 
