@@ -17,7 +17,7 @@ from peerd.app.peerd import Peerd
 from peerd.model.config import ServeConfig
 from peerd.sources.choose import choose
 
-_GC_THRESHOLDS = (20_000, 20, 50)
+_GC_THRESHOLDS = (5_000, 8, 500)  # short pauses; a full collection is rare
 _GC_AFTER_SECONDS = 5.0  # serve the waiting ztunnels first
 _M_MMAP_THRESHOLD = -3  # glibc's malloc.h
 _LARGE_BLOCK = 128 * 1024  # glibc's default
