@@ -23,11 +23,13 @@ from peerd.identity.ca_create import ensure_self_signed
 from peerd.identity.own_certificate import server_certificate, server_names
 from peerd.limits import ACK_OVERDUE_S
 from peerd.model.resource import ADDRESS
+from peerd.model.steps import run_to_end
 from peerd.xds.core.messages import delta_request, parse_delta_request
 from peerd.xds.core.names import Interest
 from peerd.xds.core.rules import TypeRules
 from peerd.xds.core.server import DeltaServer
 from peerd.xds.core.store import ResourceStore
+from tests.support.delta import Missing
 
 ROUNDS = 5
 SECONDS = 6
@@ -35,7 +37,7 @@ STREAMS = 1_000
 WINDOW_MS = 10.0
 MIB = 1024 * 1024
 
-PARTS = ("cpu", "latency", "reconnect", "versions", "differing", "cold")
+PARTS = ("cpu", "latency", "reconnect", "versions", "differing", "withheld", "cold")
 
 
 @contextmanager
@@ -206,6 +208,27 @@ def differing(figures: Figures, _folder: str) -> None:
         longest.append(max(b - a for a, b in pairwise([*moments, time.process_time()])) * 1000)
         assert answer is not None and answer.frame.resources == 25_000  # noqa: PT018
     figures.quantile("fanout.differing.hold", longest, 0.5, "ms", within=20.0)
+
+
+def withheld(figures: Figures, _folder: str) -> None:
+    """Release 5,000 and 50,000 withheld names to a client. The time must grow like their number."""
+    seconds = []
+    for count in (5_000, 50_000):
+        missing = Missing(*(f"remote-{number}" for number in range(count)))
+        store, rules = ResourceStore((ADDRESS,), "bench"), {ADDRESS: TypeRules(withheld=missing)}
+        machine = DeltaServer(
+            store, rules, Interest(), ack_overdue=ACK_OVERDUE_S, write_deadline=ACK_OVERDUE_S
+        )
+        machine.receive(
+            parse_delta_request(delta_request(ADDRESS, versions=dict.fromkeys(missing.names, "1"))), 0
+        )
+        run_to_end(machine.compare())
+        assert machine.withholding == count
+        missing.names.clear()
+        before = time.process_time()
+        machine.review()
+        seconds.append(time.process_time() - before)
+    figures.figure("fanout.withheld.growth", seconds[1] / seconds[0], "x", at_most=30.0)
 
 
 def cold(figures: Figures, folder: str) -> None:

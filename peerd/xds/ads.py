@@ -225,7 +225,10 @@ class AdsService:
         for turn in itertools.count():
             await asyncio.sleep(self._sweep_seconds)
             for stream in list(self._streams):
-                stream.check()
+                if stream.machine.withholding:
+                    await asyncio.sleep(0)  # each of a thousand streams may have thousands of names to check
+                if stream in self._streams:
+                    stream.check()
             if turn % 2 and not self.first_answers.used:
                 self.store.forget_frames()
 

@@ -242,14 +242,13 @@ class DeltaServer:
             if subscription.look(self.node) and not subscription.wildcard:
                 subscription.dirty |= subscription.subscribed
                 has_news = True
-            for name in release(subscription):
-                if not subscription.wildcard:
-                    subscription.dirty.add(name)
-                elif subscription.source.get(name) is not None:
-                    subscription.puts += (name,)
-                else:
-                    subscription.removals += (name,)
-                has_news = True
+            names, get = release(subscription), subscription.source.get
+            if subscription.wildcard:
+                subscription.puts += tuple(name for name in names if get(name) is not None)
+                subscription.removals += tuple(name for name in names if get(name) is None)
+            else:
+                subscription.dirty.update(names)
+            has_news = has_news or bool(names)
         return has_news
 
     def close(self) -> None:

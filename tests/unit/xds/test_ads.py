@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import asynccontextmanager
+from itertools import pairwise
 
 import pytest
 from structlog.testing import capture_logs
@@ -437,6 +438,25 @@ async def test_withheld_removals_are_sent_later():
             assert not first.removed
         missing.names.clear()
         assert (await response(stream)).removed == ("remote",)
+
+
+async def test_other_work_runs_between_the_checks_of_streams_with_withheld_names():
+    """Otherwise a thousand streams with a thousand names each would block the event loop for seconds."""
+    steps = []
+
+    class Recording(Missing):
+        def __call__(self, type_url, name):
+            steps.append("check")
+            asyncio.get_running_loop().call_soon(steps.append, "other work")
+            return super().__call__(type_url, name)
+
+    async with running(rules=ztunnel_rules(Recording("remote"))) as service:
+        for _ in range(3):
+            await service.open(*DeltaClient((ADDRESS,), NODE, {ADDRESS: {"remote": "1"}}).start())
+        await until(lambda: service.ads.withheld() == 3)
+        steps.clear()
+        await until(lambda: steps.count("check") >= 6)
+    assert ("check", "check") not in pairwise(steps)
 
 
 async def test_a_client_that_is_too_far_behind_is_disconnected_alone():
