@@ -23,7 +23,6 @@ from peerd.identity.ca_create import ensure_self_signed
 from peerd.identity.own_certificate import server_certificate, server_names
 from peerd.limits import ACK_OVERDUE_S
 from peerd.model.resource import ADDRESS
-from peerd.model.steps import run_to_end
 from peerd.xds.core.messages import delta_request, parse_delta_request
 from peerd.xds.core.names import Interest
 from peerd.xds.core.rules import TypeRules
@@ -222,7 +221,7 @@ def withheld(figures: Figures, _folder: str) -> None:
         machine.receive(
             parse_delta_request(delta_request(ADDRESS, versions=dict.fromkeys(missing.names, "1"))), 0
         )
-        run_to_end(machine.compare())
+        list(machine.compare())
         assert machine.withholding == count
         missing.names.clear()
         before = time.process_time()

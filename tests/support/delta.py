@@ -59,7 +59,7 @@ def ztunnel_store(**options):
 class Missing:
     """A `Withheld` for the names in `names`. `here` says whether they belong to our own cluster."""
 
-    def __init__(self, *names, here="1"):
+    def __init__(self, *names: str, here: str = "1") -> None:
         self.names = set(names)
         self.here = here
 
