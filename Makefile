@@ -36,10 +36,10 @@ install: $(STAMP)  ## install peerd and all test tools into .venv
 demo: $(if $(wildcard $(STAMP)),$(STAMP),$(DEMO_STAMP))  ## run two linked clusters on this machine
 	@$(BIN)/peerd demo
 
-# Tests of whole clusters wait most of the time. Meanwhile the simulation uses the processor.
+# Tests of whole clusters wait most of the time. Meanwhile mypy and then the simulation use the processor.
 test: $(STAMP) apiserver helm  ## lint, types, layers, generated code, all tests, the simulation's fixed seeds
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint types layers proto-check
-	@$(MAKE) --no-print-directory --jobs=2 unit simulation
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint layers proto-check
+	@$(MAKE) --no-print-directory --jobs=2 unit types simulation
 
 lint: $(STAMP)
 	$(BIN)/ruff check .
@@ -76,7 +76,7 @@ unit: $(STAMP)
 TESTED_SEEDS := 150
 TESTED_FROM := 20261121
 simulation: $(STAMP)
-	nice $(BIN)/python -m tests.simulation.simulate --seeds $(TESTED_SEEDS) --from $(TESTED_FROM) --workers 2 --complete
+	nice -n 15 $(BIN)/python -m tests.simulation.simulate --seeds $(TESTED_SEEDS) --from $(TESTED_FROM) --workers 2 --complete
 
 SEEDS ?= 100
 FROM ?= 0
