@@ -1,6 +1,8 @@
 """The collector's settings after the first sync."""
 
 import gc
+from itertools import accumulate
+from operator import gt, mul
 
 import pytest
 
@@ -23,7 +25,9 @@ def test_existing_objects_are_frozen_and_the_collector_runs_less_often():
     freeze_objects()
     assert gc.isenabled()
     assert gc.get_freeze_count() > 1000
-    assert all(now > then for now, then in zip(gc.get_threshold(), before, strict=True))
+    # The products are the numbers of new objects between two collections of each generation.
+    now, then = (accumulate(thresholds, mul) for thresholds in (gc.get_threshold(), before))
+    assert all(map(gt, now, then))
 
 
 def test_cycles_are_still_collected():
