@@ -50,6 +50,7 @@ class Federation:
         epoch: identifies this process (decision D24).
         emit: gives changes to derivation.
         derived: waits until the emitted changes are derived.
+        publish: also waits until clients can get the result.
         owner: returns which object of this cluster has an address; empty if none has it.
         registry: lists the streams of peers.
         peer_changed: receives the key of a Gateway when the state of its peer changes.
@@ -68,6 +69,7 @@ class Federation:
         epoch: str,
         emit: Callable[[Sequence[Change]], None],
         derived: Callable[[], Awaitable[None]],
+        publish: Callable[[], Awaitable[None]],
         owner: Callable[[bytes], str],
         registry: ConnectionRegistry,
         peer_changed: Callable[[ObjectKey], None] | None = None,
@@ -80,6 +82,7 @@ class Federation:
         self._registry = registry
         self._emit = emit
         self._derived = derived
+        self._publish = publish
         self._owner = owner
         self._locations = PeerLocations()
         local = LocalCluster(
@@ -161,6 +164,7 @@ class Federation:
             owner=self.owner_of_announced,
             rules=self._rules,
             derived=self._derived,
+            publish=self._publish,
             automatic=self._automatic,
         )
         # An entry without a trust domain means ours. The authorizer always accepts our current one.

@@ -117,6 +117,7 @@ class Peerd:
             epoch=self.instance,
             emit=self.pipeline.submit,
             derived=self.pipeline.derived,
+            publish=self._publish_queued,
             owner=self._world.own_addresses.owner,
             registry=self.registry,
             peer_changed=self._peer_changed,
@@ -366,6 +367,11 @@ class Peerd:
         await self.pipeline.idle()
         while await self._allocator.recorded(of_peers=of_peers):
             await self.pipeline.idle()
+
+    async def _publish_queued(self) -> None:
+        """Derive the changes that are queued now, and close the merge window."""
+        await self.pipeline.derived()
+        await self.ads.window.published()
 
     async def _served(self, *, of_peers: bool = False) -> None:
         """Wait until clients can get all changes."""

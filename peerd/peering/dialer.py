@@ -17,6 +17,7 @@ from peerd.peering.core.messages import Hello
 from peerd.peering.core.session import PeerEvent, PeerState
 from peerd.peering.link import Connect, PeerLink
 from peerd.peering.peers import PeerTable
+from peerd.peering.rounds import Rounds
 from peerd.peering.targets import Resolve, Targets, resolve_host, resolver_of_announced
 from peerd.peering.tellers import Tellers
 
@@ -30,8 +31,8 @@ class Dialer:
     """Runs the links: `start`, then `configure` for each change of a Gateway, at the end `close`.
 
     *owner* returns the local object that has an address, so that no peer can make us dial our own cluster.
-    *derived* waits until derivation has processed the changes that the importer emitted. With *automatic*,
-    some peers announce the clusters that they know.
+    *derived* waits until derivation has processed the changes that the importer emitted. *publish* also
+    sends the result to clients. With *automatic*, some peers announce the clusters that they know.
     """
 
     def __init__(
@@ -48,6 +49,7 @@ class Dialer:
         owner: Callable[[bytes], str] = lambda _address: "",
         rules: HeartbeatRules | None = None,
         derived: Callable[[], Awaitable[None]] | None = None,
+        publish: Callable[[], Awaitable[None]] | None = None,
         automatic: bool = False,
     ) -> None:
         self._hello = hello
@@ -63,6 +65,7 @@ class Dialer:
         self._derived = derived or _no_derivation
         self._dials = asyncio.Semaphore(PEER_DIALS.value)
         self._syncs = asyncio.Semaphore(PEER_SYNCS.value)
+        self._rounds = Rounds(publish or self._derived)
         self.tellers = Tellers(source) if automatic else None
         self._remotes: dict[ObjectKey, RemotePeer] = {}
         self._links: dict[ObjectKey, PeerLink] = {}
@@ -70,11 +73,11 @@ class Dialer:
         self._stopping: set[asyncio.Task[None]] = set()
         self._unlinking: set[ObjectKey] = set()  # Gateways that are being deleted
         self._withdrawing: dict[ObjectKey, asyncio.Task[None]] = {}
-        self._ageing: asyncio.Task[None] | None = None
+        self._background: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
-        """Start updating the age of imports."""
-        self._ageing = asyncio.ensure_future(self._update_ages())
+        """Start the rounds of imports, and the updates of their age."""
+        self._background = [asyncio.create_task(self._rounds.run()), asyncio.create_task(self._update_ages())]
 
     def configure(self, changes: Iterable[tuple[ObjectKey, RemotePeer | None]]) -> None:
         """Add or edit Gateways, or delete them (None). A link restarts only if the edit concerns it."""
@@ -137,9 +140,7 @@ class Dialer:
 
     async def close(self) -> None:
         """Stop all links. Imports stay."""
-        tasks = [*self._tasks.values(), *self._stopping, *self._withdrawing.values()]
-        if self._ageing is not None:
-            tasks.append(self._ageing)
+        tasks = [*self._tasks.values(), *self._stopping, *self._withdrawing.values(), *self._background]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -165,6 +166,7 @@ class Dialer:
             rules=self._rules,
             dials=self._dials,
             syncs=self._syncs,
+            rounds=self._rounds,
             derived=self._derived,
             tellers=self.tellers,
         )

@@ -22,6 +22,7 @@ from peerd.peering.core.session import PeerEvent, PeerSession
 from peerd.peering.core.subscription import Delivery
 from peerd.peering.core.validation import PeerIsSelfError, check_certificate
 from peerd.peering.peers import PeerEntry, PeerTraffic
+from peerd.peering.rounds import Rounds
 from peerd.peering.targets import Target, Targets
 from peerd.peering.tellers import Tellers
 from peerd.transport.base import Channel, ClientStream, StatusCode, StreamClosed
@@ -57,9 +58,10 @@ class _LostError(Exception):
 class PeerLink:
     """Runs until cancelled, or until the peer turns out to be our own cluster.
 
-    *dials* limits how many links connect at the same time, *syncs* how many import a large message. *derived*
-    waits until derivation has processed the changes that the importer emitted. *tellers* are the peers that
-    we ask which clusters they know; None if this cluster is linked by hand.
+    *dials* limits how many links connect at the same time, *syncs* how many import a large message. After the
+    first sync, small messages wait for *rounds*. *derived* waits until derivation has processed the changes
+    that the importer emitted. *tellers* are the peers that we ask which clusters they know; None if this
+    cluster is linked by hand.
     """
 
     def __init__(
@@ -77,6 +79,7 @@ class PeerLink:
         rules: HeartbeatRules,
         dials: asyncio.Semaphore,
         syncs: asyncio.Semaphore,
+        rounds: Rounds,
         derived: Callable[[], Awaitable[None]],
         tellers: Tellers | None = None,
     ) -> None:
@@ -93,6 +96,7 @@ class PeerLink:
         self._rules = rules
         self._dials = dials
         self._syncs = syncs
+        self._rounds = rounds
         self._derived = derived
         self._tellers = tellers
         self._pending = 0  # changes that wait for derivation
@@ -243,6 +247,8 @@ class PeerLink:
             await stream.send(request)
         while (message := await stream.receive()) is not None:
             was_in_sync = session.in_sync
+            if was_in_sync and len(message) < _LARGE_MESSAGE:
+                await self._rounds.wait()
             async with self._room_for(message):
                 delivery = await run_in_turns(session.receive(message))
                 refused = await self._put(delivery)
@@ -274,12 +280,15 @@ class PeerLink:
                 for request in (*self._ask_for_members(session), *self._ask_for_view(session)):
                     await stream.send(request)
             if was_in_sync:
-                now = self._clock.monotonic()
-                bucket.take(now, len(delivery.puts) + len(delivery.removed))
-                if wait := bucket.wait(now, 0):
-                    hit(PEER_CHANGES)
-                    await asyncio.sleep(wait)
+                await self._limit_rate(bucket, len(delivery.puts) + len(delivery.removed))
             del message, delivery  # free them: the next message may come hours later
+
+    async def _limit_rate(self, bucket: TokenBucket, changes: int) -> None:
+        now = self._clock.monotonic()
+        bucket.take(now, changes)
+        if wait := bucket.wait(now, 0):
+            hit(PEER_CHANGES)
+            await asyncio.sleep(wait)
 
     def _room_for(self, message: bytes) -> AbstractAsyncContextManager[None]:
         if len(message) < _LARGE_MESSAGE:

@@ -1,0 +1,35 @@
+"""Lets all links import their small messages together, in rounds (decision D54)."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from peerd.limits import PEER_ROUND_MS
+
+
+class Rounds:
+    """A message after a quiet time starts a round at once. Messages that follow it wait for the next round.
+
+    *publish* sends the changes of a round to clients, without waiting for the merge window.
+    """
+
+    def __init__(self, publish: Callable[[], Awaitable[None]]) -> None:
+        self._publish = publish
+        self._wanted = asyncio.Event()
+        self._open = asyncio.Event()
+
+    async def wait(self) -> None:
+        """Wait for a round. A link that has several messages ready imports them in the same round."""
+        if not self._open.is_set():
+            self._wanted.set()
+            await self._open.wait()
+
+    async def run(self) -> None:
+        """Start rounds until cancelled."""
+        while True:
+            await self._wanted.wait()
+            self._wanted.clear()
+            self._open.set()
+            await asyncio.sleep(0)  # the waiting links run now
+            self._open.clear()
+            await self._publish()
+            await asyncio.sleep(PEER_ROUND_MS.value / 1000)
