@@ -180,7 +180,7 @@ PEER_FRAME_BYTES = Limit("peer_frame_bytes", _MIB, "bytes",
 PEER_CHANGES = Limit("peer_changes", 2_000, "changes a second",
     "Further changes wait in the stream of that peer.",
     "For each peer, after its first sync.")
-PEER_ROUND_MS = Limit("peer_round", 30, "ms",
+PEER_ROUND_MS = Limit("peer_round", 25, "ms",
     "Changes of peers that follow another one wait for the next round.",
     "Together they need less processor time, and fewer messages to ztunnels (D54).")
 PEER_RESOURCES = Limit("peer_resources", 20_000, "resources",
