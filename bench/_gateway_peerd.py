@@ -109,7 +109,7 @@ def put(kind: str, tree: dict[str, Any]) -> ObjectChange:
 
 
 def objects(command: Command) -> Iterator[tuple[str, dict[str, Any]]]:
-    """The cluster: its gateway, and so many exported services with two Pods each."""
+    """The cluster: its gateway, and this many exported services with two Pods each."""
     yield (
         "Namespace",
         {"metadata": {"name": "istio-system", "labels": {"topology.istio.io/network": "bench"}}},

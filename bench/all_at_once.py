@@ -3,7 +3,7 @@
 Each peer has a link in both directions, and the 100 names are the same in all peers. One service of a peer
 changes each second. Measured are the time until the last ztunnel knows it, peerd's share of a core, and the
 longest time for which its event loop answered nobody. All other ztunnels use TLS. Other sizes:
-`python -m bench.all_at_once 1000 20 10` for so many Pods, ztunnels and peers.
+`python -m bench.all_at_once 1000 20 10` for this many Pods, ztunnels and peers.
 """
 
 import asyncio
@@ -74,7 +74,7 @@ def write_cluster(source: Path, pods: int) -> None:
 
 
 async def synced(port: int, workloads: int) -> tuple[Latencies, asyncio.Future[None]]:
-    """Return a ztunnel once it has so many workloads, and its task."""
+    """Return a ztunnel once it has this many workloads, and its task."""
     ztunnel = Latencies(port)
     following = asyncio.ensure_future(ztunnel.run())
     await ztunnel.until(workloads, 900, following)

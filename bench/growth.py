@@ -207,7 +207,7 @@ def _system() -> Namespace:
 
 
 def imported(number: int, places: int = 3, healthy: int = 2) -> Change:
-    """A service of that cluster, with endpoints in so many racks."""
+    """A service of that cluster, with endpoints in this many racks."""
     name = f"imported-{number}"
     service = FederatedService(
         name=name,

@@ -2,7 +2,7 @@
 
 The API server and its etcd run beside it, on the same cores (`make apiserver`); peerd has exactly the rights
 of manifests/base. What it asked of the API server is counted in the audit log. Other sizes:
-`python -m bench.kubernetes 1000` for so many Pods.
+`python -m bench.kubernetes 1000` for this many Pods.
 """
 
 import asyncio

@@ -359,7 +359,7 @@ GATEWAY_TUNNELS = Limit("gateway_tunnels", 50_000, "tunnels",
     "`envoy_cluster_upstream_rq_pending_overflow`")
 GATEWAY_RESETS = Limit("gateway_resets", 500, "streams",
     "The connection is closed if most streams were reset within a second.",
-    "Streams that ended in one connection. So many early resets are an attack (CVE-2023-44487).",
+    "Streams that ended in one connection. That many early resets indicate an attack (CVE-2023-44487).",
     "`envoy_http_downstream_rq_too_many_premature_resets`")
 GATEWAY_HEADERS = Limit("gateway_headers", 32, "headers",
     "The tunnel is refused.",

@@ -88,7 +88,7 @@ class RemovedPeers:
     Args:
         submit: gives changes to derivation.
         derived: waits until the submitted changes are derived.
-        has_many_imports: whether the peer of a Gateway has so many imports.
+        has_many_imports: whether the peer of a Gateway has more imports than one batch.
         withdraw: ends the connection to the peer of a Gateway, and withdraws its imports.
     """
 

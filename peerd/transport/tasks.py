@@ -54,7 +54,7 @@ async def stop_listening(server: asyncio.Server) -> None:
 
 
 class Turns:
-    """Runs one waiting callback per loop turn, so many busy connections cause no more delay than one."""
+    """Runs one waiting callback per loop turn. Many busy connections then delay no more than one."""
 
     def __init__(self) -> None:
         self._waiting: deque[Callable[[], None]] = deque()

@@ -328,7 +328,7 @@ class Load:
         self._ticking = asyncio.ensure_future(self._tick())
 
     async def until(self, count):
-        """Wait until so many requests have ended."""
+        """Wait until this many requests have ended."""
         async with asyncio.timeout(3 * PATIENCE), self._changed:
             await self._changed.wait_for(lambda: self.done >= count)
 

@@ -349,7 +349,7 @@ def test_other_values_start_too(api_server, clusters, values):
 
 
 def replicas(cluster, deployment, count):
-    """Whether a Deployment is ready with so many Pods."""
+    """Whether a Deployment is ready with this many Pods."""
     tree = cluster.api.admin.get(kube_object("Deployment", deployment, SYSTEM))
     return tree["spec"]["replicas"] == count and cluster.ready(deployment)
 

@@ -41,7 +41,7 @@ async def clusters(tmp_path, certificates):
 
 
 def connections(client, count=10_000):
-    """Return where so many new connections from east go."""
+    """Return where this many new connections from east go."""
     ztunnel = Ztunnel([*client.services.values(), *client.workloads.values()])
     targets = ztunnel.request(Client(network="east-net", cluster="east"), HOST, 80)
     weights = [float(each.share) for each in targets]

@@ -44,7 +44,7 @@ class Pair:
     # -- what is seen in east --------------------------------------------------------------------------------
 
     async def until_known(self, name, *, remote=1):
-        """Wait until both clients know the name, with so many workloads behind gateways."""
+        """Wait until both clients know the name, with this many workloads behind gateways."""
         await self._all(lambda each: name in each.services and len(each.remote(name)) == remote, name)
 
     async def until_unknown(self, name):

@@ -93,7 +93,7 @@ async def downgrade(chaos, random):
 
 
 async def change_version(chaos, cluster, seconds):
-    """Give a cluster the other version. All its replicas are back after so many seconds."""
+    """Give a cluster the other version. All its replicas are back after this many seconds."""
     world, tampered = chaos.world, chaos.world.fabric.tampered
     ways = [(each.name, other) for each in cluster.replicas for other in world.replicas if other != each.name]
     if not cluster.older and any(way in tampered for way in ways):

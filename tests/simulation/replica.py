@@ -98,7 +98,7 @@ class Replica:
         return self.peerd is not None and not self.process.paused
 
     def set_clock(self, skew):
-        """Let its wall clock be wrong by so many seconds."""
+        """Let its wall clock be wrong by this many seconds."""
         self.clock.skew = skew
         self.skewed_at = self.loop.time()
         self.set_back = self.set_back or skew == -3600

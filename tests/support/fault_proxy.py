@@ -56,7 +56,7 @@ class FaultProxy:
             writer.close()
 
     async def until_accepted(self, count: int) -> None:
-        """Wait until so many connections were made since the start."""
+        """Wait until this many connections were made since the start."""
         async with self._knock:
             await self._knock.wait_for(lambda: self.accepted >= count)
 

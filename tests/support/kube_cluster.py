@@ -181,7 +181,7 @@ class KubeCluster:
         return self.api.admin.create(self.gateway(other, hbone=hbone))
 
     def service(self, name: str, ip: str, pods: int, *, labels: Mapping[str, str] | None = None) -> Tree:
-        """Service `shop/<name>` with so many ready Pods in the mesh; returns the Service."""
+        """Service `shop/<name>` with this many ready Pods in the mesh; returns the Service."""
         admin = self.api.admin
         if admin.get(namespace("shop")) is None:
             admin.create(namespace("shop"))

@@ -79,7 +79,7 @@ class Cluster:
         self.write(f"peer-{other}", text)
 
     def service(self, name: str, pods: int, *, everywhere: bool = True, first: int = 1) -> None:
-        """Write Service `shop/<name>` with so many ready Pods. With *everywhere* it is global."""
+        """Write Service `shop/<name>` with this many ready Pods. With *everywhere* it is global."""
         numbers = range(first, first + pods)
         objects = [manifests.service(name, first, everywhere=everywhere)]
         objects += [manifests.pod(name, number, f"10.244.0.{number}") for number in numbers]

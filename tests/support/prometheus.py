@@ -91,7 +91,7 @@ def check_data(recording: Recording, expressions: Iterable[str], directory: Path
 
 
 def check_alerts(recording: Recording, expected: Mapping[str, float], directory: Path) -> None:
-    """Check that so many alerts of each name fire, and no others, two hours after the last scrape."""
+    """Check that this many alerts of each name fire, and no others, two hours after the last scrape."""
     firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
     counts = {f'alertname="{name}"': count for name, count in expected.items()}
     check_values(recording, {firing: counts}, directory, at="2h")

@@ -85,7 +85,7 @@ class Workload:
             await asyncio.sleep(_PAUSE)
 
     async def until_answered(self, more: int) -> None:
-        """Wait until so many further requests got an answer."""
+        """Wait until this many further requests got an answer."""
         wanted = self.answered + more
         while self.answered < wanted:  # noqa: ASYNC110 (polling is simpler than an event)
             await asyncio.sleep(0.1)

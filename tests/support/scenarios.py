@@ -17,7 +17,7 @@
 
 An object is `<Kind> <namespace>/<name>: {labels, annotations, created, status, ...}`, all else being its
 `spec`. Shorthands: `Pods <ns>/<app> [in <region>/<zone>]` (a number, or count, ready, outside, account,
-node, labels, ports, ips), `Waypoint <ns>/<name>` (its Gateway, Service and so many Pods), `Segment <name>`,
+node, labels, ports, ips), `Waypoint <ns>/<name>` (its Gateway, Service and this many Pods), `Segment <name>`,
 `Gone <Kind> <ns>/<name>`. A step may also say `peers: {east -> west: stale | expired | fresh | cut}`, `link`
 and `unlink`. A question is `<cluster> [at <region>/<zone>] [on <node>] [in <namespace>] calls
 <host>[:<port>]`,
@@ -246,7 +246,7 @@ class Scenario:
         return [put(kind, tree)]
 
     def _some_pods(self, cluster, text, body):
-        """Return so many Pods of an app in one place, and delete surplus ones."""
+        """Return this many Pods of an app in one place, and delete surplus ones."""
         owner, _, place = text.partition(" in ")
         namespace, _, app = owner.partition("/")
         suffix = f"-{place.partition('/')[2]}" if place else ""

@@ -82,7 +82,7 @@ class Names:
         """Follow *tokens*: names, aliases or groups.
 
         Raises:
-            LimitExceededError: one stream may not follow so many.
+            LimitExceededError: the stream would follow too many names.
         """
         if subscription.wildcard:
             return
