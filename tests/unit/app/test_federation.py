@@ -56,6 +56,7 @@ class East(Federation):
             epoch="epoch",
             emit=self.changes.extend,
             derived=at_once,
+            publish=at_once,
             owner=lambda _address: "",
             registry=ConnectionRegistry(),
         )
