@@ -20,7 +20,7 @@ help:  ## list the targets
 $(STAMP): pyproject.toml requirements.txt
 	@test -x $(BIN)/python || { echo "Making $(VENV)"; $(PYTHON) -m venv $(VENV); }
 	@echo "Installing peerd and all tools for its tests into $(VENV): about 430 MB, once"
-	@$(PIP) -r requirements.txt | { grep --line-buffered -v "^Requirement already" || true; }
+	@$(PIP) --no-compile -r requirements.txt | { grep --line-buffered -v "^Requirement already" || true; }
 	@$(PIP) --quiet --no-deps --editable .
 	@touch $@
 
@@ -37,7 +37,8 @@ demo: $(if $(wildcard $(STAMP)),$(STAMP),$(DEMO_STAMP))  ## run two linked clust
 	@$(BIN)/peerd demo
 
 # Tests of whole clusters wait most of the time. Meanwhile mypy and then the simulation use the processor.
-test: $(STAMP) apiserver helm  ## lint, types, layers, generated code, all tests, the simulation's fixed seeds
+test: $(STAMP)  ## lint, types, layers, generated code, all tests, the simulation's fixed seeds
+	@$(MAKE) --no-print-directory --jobs=2 apiserver helm
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint layers proto-check
 	@$(MAKE) --no-print-directory --jobs=2 unit types simulation
 
