@@ -17,11 +17,16 @@ class Rounds:
         self._wanted = asyncio.Event()
         self._open = asyncio.Event()
 
-    async def wait(self) -> None:
-        """Wait for a round. A link that has several messages ready imports them in the same round."""
-        if not self._open.is_set():
+    async def wait(self, previous: float) -> float:
+        """Wait for a round, and return the time. The link passes this time as *previous* in its next call.
+
+        A busy link does not wait. Its peer merges changes until our ACK, so they would be delayed twice.
+        """
+        now = asyncio.get_running_loop().time
+        if now() - previous >= PEER_ROUND_MS.value / 1000:
             self._wanted.set()
             await self._open.wait()
+        return now()
 
     async def run(self) -> None:
         """Start rounds until cancelled."""

@@ -10,18 +10,20 @@ ROUND = PEER_ROUND_MS.value
 
 
 async def history(*links):
-    """Each link is (millisecond, messages). Return when each message was imported, and each publication."""
+    """Run links, each (start, messages) or (start, messages, pause). Return the events; times are in ms."""
     loop, events = asyncio.get_running_loop(), []
     began = loop.time()
 
     async def note(event="published"):
         events.append((round((loop.time() - began) * 1000), event))
 
-    async def link(arrival, messages):
-        await asyncio.sleep(arrival / 1000)
+    async def link(start, messages, pause=0):
+        await asyncio.sleep(start / 1000)
+        previous = float("-inf")
         for message in messages:
-            await rounds.wait()
+            previous = await rounds.wait(previous)
             await note(message)
+            await asyncio.sleep(pause / 1000)
 
     rounds = Rounds(note)
     running = asyncio.create_task(rounds.run())
@@ -37,6 +39,12 @@ async def test_a_message_after_a_quiet_time_does_not_wait():
 
 
 @virtual
-async def test_messages_that_follow_share_the_next_round_even_if_one_link_has_several():
-    events = await history((0, "a"), (1, "bc"), (ROUND - 1, "d"))
-    assert events[2:] == [(ROUND, "b"), (ROUND, "c"), (ROUND, "d"), (ROUND, "published")]
+async def test_messages_of_other_links_that_follow_share_the_next_round():
+    events = await history((0, "a"), (1, "b"), (ROUND - 1, "c"))
+    assert events[2:] == [(ROUND, "b"), (ROUND, "c"), (ROUND, "published")]
+
+
+@virtual
+async def test_a_busy_link_does_not_wait():
+    events = await history((0, "abcd", 10))
+    assert events == [(0, "a"), (0, "published"), (10, "b"), (20, "c"), (30, "d")]
