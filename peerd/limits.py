@@ -80,7 +80,7 @@ GENERATED_BYTES = Limit("generated_bytes", 1_000_000, "bytes",
     "etcd stores 1.5 MiB with metadata, and would always refuse a larger ServiceEntry (10,000 identities).")
 KUBE_WRITES = Limit("kube_writes", 50, "writes/s",
     "Further writes wait.",
-    "Protects the own API server from objects that change all the time. A burst may have twice as many.")
+    "Protects the API server from objects that change all the time. A burst may have twice as many.")
 OBJECT_WRITES = Limit("object_writes", 5, "writes",
     "The object is written once every 10 s.",
     "An object that changes fifty times in a row needs only a few writes.")

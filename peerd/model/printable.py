@@ -2,7 +2,7 @@
 
 import re
 
-# JSON requires escapes only for the first 32 characters. Terminals also obey these, which names may contain:
+# JSON requires escapes only for character codes below 32. Terminals also obey these, which names may contain:
 # DEL, the second set of control characters, line separators, and marks that change the writing direction.
 _CONTROL_IN_JSON = re.compile(rb"\x7f|\xc2[\x80-\x9f]|\xe2\x80[\x8e\x8f\xa8-\xae]|\xe2\x81[\xa6-\xa9]")
 

@@ -95,7 +95,7 @@ class Truth:
     def absent_since(self, moment, *key):
         """Return whether *key* was absent at some time since *moment*. `_absent` defines the keys.
 
-        A global name is present only while the same cluster of its domain exports it. If two clusters take
+        A global name counts only if one cluster of its domain exports it all the time. If two clusters take
         turns, a viewer may learn the changes in either order.
         """
         if key[0] == "global":

@@ -1,4 +1,4 @@
-"""Heartbeats: one every 15 s, silence after 45 s, and only answers to real questions count."""
+"""Heartbeats: one every 15 s, silence after 45 s, and an answer must match a heartbeat."""
 
 import pytest
 

@@ -227,7 +227,7 @@ def test_a_resource_that_comes_back_incomplete_is_withheld_too():
     assert driver.settle() == []
     driver.publish(drop("s"))
     assert driver.settle() == []
-    missing.here = ""  # our own Service was deleted, which says nothing about peers
+    missing.here = ""  # our Service was deleted, but peers may still serve it
     driver.publish(put("w", b"3"), drop("x"))
     assert [names(each) for each in driver.settle()] == [["w"]]
     assert not driver.server.review()
