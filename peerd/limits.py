@@ -188,7 +188,7 @@ PEER_RESOURCES = Limit("peer_resources", 20_000, "resources",
     "For each peer and type. The largest known cluster has a tenth of this.")
 PEER_WORKLOADS = Limit("peer_workloads", 50_000, "resources",
     "Further workloads are refused.",
-    "For each peer on the same network: the Pods of its global services. A third of the largest clusters.")
+    "For each peer on the same network: the Pods of its global services. Kubernetes supports 150,000 Pods.")
 PEER_RESOURCE_BYTES = Limit("peer_resource_bytes", 64 * _KIB, "bytes",
     "The resource is refused.",
     "A summary with 500 identities has less than 32 KiB.")

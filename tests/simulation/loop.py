@@ -121,7 +121,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
     # A quarter of a seed's time is spent here. These do the same as asyncio, but without its checks.
 
-    get_debug = staticmethod(bool)  # False, without a call of Python code for each future
+    get_debug = staticmethod(bool)  # returns False; faster than a Python method
 
     def call_soon(self, callback, *args, context=None):
         handle = _Handle((copy_context() if context is None else context, callback, args))

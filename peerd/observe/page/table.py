@@ -1,4 +1,4 @@
-"""A table of the page, with states, reasons and pages. Only the rows that are shown are made."""
+"""A paginated table on the status page, with states and reasons. Only visible rows are rendered."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
