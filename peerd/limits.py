@@ -181,8 +181,8 @@ PEER_CHANGES = Limit("peer_changes", 2_000, "changes a second",
     "Further changes wait in the stream of that peer.",
     "For each peer, after its first sync.")
 PEER_ROUND_MS = Limit("peer_round", 25, "ms",
-    "Changes of peers that follow another one wait for the next round.",
-    "Together they need less processor time, and fewer messages to ztunnels (D54).")
+    "After a change of one peer, changes of other peers wait for the next round.",
+    "Importing them together saves processor time and messages to ztunnels (D54).")
 PEER_RESOURCES = Limit("peer_resources", 20_000, "resources",
     "Further resources are refused.",
     "For each peer and type. The largest known cluster has a tenth of this.")

@@ -50,7 +50,7 @@ class Federation:
         epoch: identifies this process (decision D24).
         emit: gives changes to derivation.
         derived: waits until the emitted changes are derived.
-        publish: also waits until clients can get the result.
+        publish: waits until the emitted changes are derived, and sends them to clients.
         owner: returns which object of this cluster has an address; empty if none has it.
         registry: lists the streams of peers.
         peer_changed: receives the key of a Gateway when the state of its peer changes.

@@ -243,13 +243,13 @@ class PeerLink:
     async def _import(self, stream: ClientStream, session: PeerSession, heartbeats: HeartbeatClient) -> None:
         """Subscribe to everything the peer exports, and import it."""
         bucket = TokenBucket(PEER_CHANGES.value, PEER_CHANGES.value, self._clock.monotonic())
-        last_round = float("-inf")
+        last_message = float("-inf")
         for request in session.open():
             await stream.send(request)
         while (message := await stream.receive()) is not None:
             was_in_sync = session.in_sync
             if was_in_sync and len(message) < _LARGE_MESSAGE:
-                last_round = await self._rounds.wait(last_round)
+                last_message = await self._rounds.wait(last_message)
             async with self._room_for(message):
                 delivery = await run_in_turns(session.receive(message))
                 refused = await self._put(delivery)
