@@ -39,6 +39,9 @@ SLICE_MS = Limit("slice", 4, "ms",
 GRADUAL_READERS = Limit("reweighted_services", 128, "services",
     "Further services get their new weight or gateway in the next batches.",
     "A large peer that becomes stale, is drained or moves must not delay other changes (D3).")
+GRADUAL_CHANGES = Limit("unfinished_peer_changes", 8, "changes",
+    "All services of the peer get their new weight or gateway in one batch.",
+    "ztunnels keep each old gateway of a peer until all its services have the new one (D3).")
 POD_SHAPES = Limit("pod_shapes", 65_536, "shapes",
     "The table of shared labels and ports is emptied and filled again.",
     "Pods with the same labels and ports share one copy of them.")

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, cast
 
 from peerd.derive.incremental.tables import K2, V2, Collection, Context, FlowError, K, Tracked, V
-from peerd.limits import GRADUAL_READERS, hit
+from peerd.limits import GRADUAL_CHANGES, GRADUAL_READERS, hit
 
 if TYPE_CHECKING:
     from peerd.derive.incremental.engine import Engine
@@ -23,7 +23,6 @@ class Total(NamedTuple):
 
 
 _NOTHING = Total(0, 0)
-_REPLACED = 8  # old records of one key that `Gradual` keeps, if the key changes faster than its readers run
 
 
 class Input(Collection[K, V]):
@@ -261,13 +260,16 @@ class Gradual(View[K, V]):
         self.replaced: Collection[K, tuple[V, ...]] = Collection(engine, f"replaced {name}")
 
     def _changed(self, key: K, old: V | None, new: V | None) -> None:
-        if old is None or new is None or not self._same_part(old, new):
-            self._announce(key, old, new)
-            self._done(key)
-        else:
-            self._readers[key] = None
-            self._old[key] = (*self._old.get(key, ()), old)[-_REPLACED:]
-            self.dirty[None] = None
+        if old is not None and new is not None and self._same_part(old, new):
+            earlier = self._old.get(key, ())
+            if len(earlier) < GRADUAL_CHANGES.value:
+                self._readers[key] = None
+                self._old[key] = (*earlier, old)
+                self.dirty[None] = None
+                return
+            hit(GRADUAL_CHANGES)
+        self._announce(key, old, new)
+        self._done(key)
 
     def _done(self, key: K) -> None:
         self._readers.pop(key, None)

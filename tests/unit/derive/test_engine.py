@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from peerd.derive.incremental.engine import Engine, FlowError, Total
-from peerd.limits import GRADUAL_READERS
+from peerd.limits import GRADUAL_CHANGES, GRADUAL_READERS
 
 
 @pytest.fixture
@@ -51,6 +51,19 @@ def test_a_change_that_can_wait_reaches_all_readers_in_later_batches(engine):
     run(engine, (weights, "large", 4))
     assert run(engine, (weights, "large", 0)) == 3 * few, "this change cannot wait"
     assert engine.idle
+    assert gradual.replaced.values == {}
+
+
+def test_too_many_unfinished_changes_reach_all_readers_at_once(engine):
+    many = 2 * GRADUAL_READERS.value
+    services, weights = engine.input("services"), engine.input("weights")
+    gradual = engine.gradual("gradual", weights, lambda old, new: True)
+    weighted = engine.derive("weighted", services, lambda ctx, key, peer: ctx.get(gradual, peer))
+    run(engine, *((services, n, "large") for n in range(many)), (weights, "large", 0))
+    for weight in range(1, GRADUAL_CHANGES.value + 1):
+        assert run(engine, (weights, "large", weight)) == GRADUAL_READERS.value
+        assert set(weighted.values.values()) <= {weight, *gradual.replaced.values["large"]}
+    assert run(engine, (weights, "large", 100)) == many
     assert gradual.replaced.values == {}
 
 
