@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from structlog.testing import capture_logs
 
-from peerd.limits import PEER_SYNCS, hits
+from peerd.limits import PEER_ROUND_MS, PEER_SYNCS, hits
 from peerd.model.changes import ImportChange
 from peerd.model.federation import FederationScope, Freshness, RemotePeer
 from peerd.model.kube.meta import ObjectKey
@@ -68,6 +68,27 @@ async def test_a_dialled_peers_services_arrive_under_its_gateway(pair):
 async def test_changes_and_removals_follow(pair):
     east, west, key = await linked(pair)
     west.service.commit([("shop/reviews", service("reviews", 9)), ("shop/ratings", None)])
+    await east.until(lambda: east.imports[key] == {"shop/reviews": service("reviews", 9)})
+
+
+async def test_a_change_waits_until_the_previous_round_is_published(cluster):
+    publishing, published = asyncio.Event(), asyncio.Event()
+
+    async def derived():
+        publishing.set()
+        await published.wait()
+
+    east, west, north = cluster("east", derived=derived), cluster("west"), cluster("north")
+    await east.start()
+    for peer in (west, north):
+        await peer.start(service("reviews"))
+        _, _, key = await linked((east, peer))
+    west.service.commit([("shop/reviews", service("reviews", 9))])
+    await asyncio.wait_for(publishing.wait(), 30)
+    north.service.commit([("shop/reviews", service("reviews", 9))])
+    await asyncio.sleep(10 * PEER_ROUND_MS.value / 1000)
+    assert east.imports[key] == {"shop/reviews": service("reviews")}
+    published.set()
     await east.until(lambda: east.imports[key] == {"shop/reviews": service("reviews", 9)})
 
 

@@ -9,10 +9,10 @@ import pytest
 from peerd.app.parts import Parts, SystemClock
 from peerd.app.peerd import Peerd
 from peerd.limits import GRADUAL_READERS
-from peerd.model.address import Workload, ip_text
+from peerd.model.address import Locality, Workload, ip_text
 from peerd.model.changes import ObjectChange
 from peerd.model.config import ServeConfig
-from peerd.model.federation import PeerInfo
+from peerd.model.federation import Capacity, PeerInfo
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, PEER_INFO
 from peerd.peering.core.importer import IMPORT_BATCH
@@ -91,9 +91,9 @@ def _put(resource):
     return Put(resource.name, resource.version, decode_frame(resource.frame).payload)
 
 
-def gateway(key, address="127.0.0.1"):
+def gateway(key, address="127.0.0.1", **metadata):
     """Return a link to an address where nobody listens."""
-    return remote_gateway(key.name, f"{key.name}-net", address, control=1)
+    return remote_gateway(key.name, f"{key.name}-net", address, control=1, **metadata)
 
 
 @pytest.fixture
@@ -194,6 +194,32 @@ async def test_a_large_peer_that_becomes_stale_loses_its_weight_in_several_batch
     await cluster.quiet()
     assert list(map(len, cluster.batches)) == [GRADUAL_READERS.value, MANY - GRADUAL_READERS.value]
     assert {workload.capacity for batch in cluster.batches for workload in batch.values()} == {1}
+
+
+async def test_a_large_peer_gets_its_new_locality_in_several_batches(cluster):
+    nowhere = (Capacity("large-net", Locality(), 3),)
+    await cluster.feed(LARGE, *(service(f"s{number}-of-large", capacity=nowhere) for number in range(MANY)))
+    cluster.batches.clear()
+    cluster.source.sink.apply([gateway(LARGE, labels={"topology.kubernetes.io/region": "north"})])
+    await cluster.quiet()
+    regions = [
+        [each.locality.region for name, each in batch.items() if each and ".large." in name]
+        for batch in cluster.batches
+    ]
+    assert regions == [["north"] * GRADUAL_READERS.value, ["north"] * (MANY - GRADUAL_READERS.value)]
+
+
+async def test_an_old_gateway_is_removed_at_once_if_another_gateway_takes_its_address(cluster):
+    """A ztunnel finds a gateway by its address, so two Workloads must never share one."""
+    other = [remote_gateway("other", "large-net", each, data=15009) for each in ("127.0.0.9", "127.0.0.1")]
+    cluster.source.sink.apply([other[0]])
+    await cluster.quiet()
+    cluster.batches.clear()
+    cluster.source.sink.apply([gateway(LARGE, "127.0.0.2"), other[1]])
+    await cluster.quiet()
+    assert len(cluster.batches) > 1
+    assert cluster.batches[0]["NetworkGateway/large-net/127.0.0.1/15008"] is None
+    assert cluster.batches[0]["NetworkGateway/large-net/127.0.0.1/15009"] is not None
 
 
 @pytest.mark.parametrize("addresses", [["127.0.0.2"], ["127.0.0.2", "127.0.0.3"], ["127.0.0.2", "127.0.0.1"]])
