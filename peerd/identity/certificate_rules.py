@@ -9,7 +9,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 
 
-class PodFacts(Record, frozen=True):
+class PodAccount(Record, frozen=True):
     """The parts of a Pod that the certificate service needs. `failed`: its phase is Failed."""
 
     uid: str
@@ -26,7 +26,7 @@ class PodIndex:
 
     def __init__(self) -> None:
         self.synced = False
-        self._pods: dict[ObjectKey, PodFacts] = {}
+        self._pods: dict[ObjectKey, PodAccount] = {}
         self._running: dict[tuple[str, str, str], int] = {}
 
     def apply(self, changes: Iterable[Change]) -> None:
@@ -36,14 +36,14 @@ class PodIndex:
                 pod = change.object
                 self._put(change.key, _facts(pod) if isinstance(pod, Pod) else None)
 
-    def pod(self, namespace: str, name: str) -> PodFacts | None:
+    def pod(self, namespace: str, name: str) -> PodAccount | None:
         return self._pods.get(ObjectKey(namespace, name))
 
     def runs(self, node: str, namespace: str, service_account: str) -> bool:
         """Whether a Pod of that account, not Failed, is on *node*."""
         return (node, namespace, service_account) in self._running
 
-    def _put(self, key: ObjectKey, facts: PodFacts | None) -> None:
+    def _put(self, key: ObjectKey, facts: PodAccount | None) -> None:
         old = self._pods.pop(key, None)
         if old is not None and not old.failed:
             place = (old.node, key.namespace, old.service_account)
@@ -57,8 +57,8 @@ class PodIndex:
                 self._running[place] = self._running.get(place, 0) + 1
 
 
-def _facts(pod: Pod) -> PodFacts:
-    return PodFacts(
+def _facts(pod: Pod) -> PodAccount:
+    return PodAccount(
         pod.metadata.uid,
         pod.spec.node_name,
         pod.spec.service_account_name or "default",

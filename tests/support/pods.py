@@ -2,7 +2,7 @@
 
 import msgspec
 
-from peerd.identity.certificate_rules import PodFacts, PodIndex
+from peerd.identity.certificate_rules import PodAccount, PodIndex
 from peerd.model.identity import Caller, CallerKind, SpiffeId
 
 TRUSTED = {"istio-system/ztunnel"}
@@ -16,7 +16,7 @@ class Pods(PodIndex):
     def __init__(self, **ztunnel):
         super().__init__()
         facts = {"uid": "u-1", "node": "n1", "service_account": "ztunnel", "failed": False, **ztunnel}
-        self.known = {("istio-system", "zt-1"): msgspec.convert(facts, PodFacts)}
+        self.known = {("istio-system", "zt-1"): msgspec.convert(facts, PodAccount)}
         self.running = {("n1", "shop", "reviews"), ("n2", "shop", "ratings"), ("", "shop", "reviews")}
 
     def pod(self, namespace, name):

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from peerd.identity.certificate_rules import PodFacts, PodIndex
+from peerd.identity.certificate_rules import PodAccount, PodIndex
 from peerd.model.changes import ImportChange, ObjectChange
 from peerd.model.kube.core import Namespace, Pod, PodSpec, PodStatus
 from peerd.model.kube.meta import ObjectKey, ObjectMeta
@@ -29,7 +29,7 @@ def test_a_pod_is_known_by_name_node_and_account():
 
     index.apply([change("a", "n1", "reviews"), change("b", "n1", "")])
 
-    assert index.pod("shop", "a") == PodFacts("u", "n1", "reviews", failed=False)
+    assert index.pod("shop", "a") == PodAccount("u", "n1", "reviews", failed=False)
     assert index.pod("shop", "c") is None
     assert index.runs("n1", "shop", "reviews")
     assert index.runs("n1", "shop", "default")
@@ -48,7 +48,7 @@ def test_a_failed_pod_does_not_run_and_the_last_one_counts():
     assert index.runs("n1", "shop", "reviews")
     index.apply([change("b", "n1", "reviews", "Failed")])
     assert not index.runs("n1", "shop", "reviews")
-    assert index.pod("shop", "b") == PodFacts("u", "n1", "reviews", failed=True)
+    assert index.pod("shop", "b") == PodAccount("u", "n1", "reviews", failed=True)
 
 
 def test_objects_other_than_pods_are_ignored():
