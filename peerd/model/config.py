@@ -1,4 +1,4 @@
-"""The settings of `peerd serve`: each field of `ServeConfig` is one setting, with its description.
+"""The settings of `peerd serve`: each annotated field of `ServeConfig` is one setting.
 
 From a field and its `Setting` come the flag, the variable `PEERD_...`, the key of the configuration file, the
 text of `--help` and the row in docs/settings.md (`make docs`). peerd/cli/config.py reads the values.
