@@ -26,14 +26,22 @@ from tests.support.apiserver import ApiServer
 
 STARTS = 5
 FEW, MANY = 20, 1_000  # ztunnels
-SLOW, FAST = 20, 100  # changed Pods in a round: one a second, ten a second
+SLOW = 20  # changed Pods at one a second
+RATES = {
+    "change": (SLOW, 1.0),
+    "change-fast": (100, 10.0),
+    "change-faster": (200, 20.0),
+}  # Pods, and per second
+FAST_MS = 28.0  # the bar for peerd at ten changes a second
 MESH = "rootNamespace: istio-system\ntrustDomain: cluster.local\n"
 _ALONE = "PEERD_BENCH_ALONE"
 
 Samples = dict[str, list[float]]
 ROWS = {
     "change": (0.5, "ms", 0.15),  # until one of few ztunnels knows a changed Pod: one a second, median
-    "change-fast": (0.99, "ms", 0.01),  # ten a second, 99th percentile
+    # istiod waits for a pause of 100 ms. At this rate it finds one by chance, so the ratio varies too much.
+    "change-fast": (0.99, "ms", None),
+    "change-faster": (0.99, "ms", 0.01),  # twenty a second
     "change-many": (0.5, "ms", 0.4),  # one a second, each of many ztunnels, over TLS
     "message-cpu": (0.5, "us", 0.6),  # processor time of each of these messages
     "ready": (0.5, "s", 0.4),  # cold start until ready
@@ -94,7 +102,7 @@ class Comparison:
                     rows["memory"].append(running.mib("VmRSS"))
             await asyncio.sleep(5)
             size = (pods, min(cluster.SERVICES, pods))
-            for row, number, rate in (("change", SLOW, 1.0), ("change-fast", FAST, 10.0)):
+            for row, (number, rate) in RATES.items():
                 rows[row] += await changes(self._api, ztunnels[0], self._next(number), rate, size)
 
     async def _many(self, running: Running, rows: Samples, pods: int, ztunnels: int) -> None:
@@ -174,6 +182,7 @@ def main(pods: int = cluster.PODS, ztunnels: int = MANY) -> int:
         os.environ[_ALONE] = "1"
         os.execvp("unshare", ["unshare", "--net", "sh", "-c", setup, "sh", *command])
     figures = Figures("istiod")
+    figures.begin()
     with cluster.api_server() as server, tempfile.TemporaryDirectory(prefix="bench-") as folder:
         make_cas(Path(folder))
         samples = asyncio.run(compare(server, Path(folder), program, (pods, ztunnels)))
@@ -183,6 +192,7 @@ def main(pods: int = cluster.PODS, ztunnels: int = MANY) -> int:
         figures.figure(
             f"{row}-over-istiod", ours / theirs, f"x ({ours:.4g} to {theirs:.4g} {unit})", at_most=bar
         )
+    figures.quantile("change-fast", samples["peerd"]["change-fast"], 0.99, "ms", within=FAST_MS)
     return figures.finish()
 
 
