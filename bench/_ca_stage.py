@@ -95,8 +95,7 @@ async def ask(directory: Path, address: str, count: int, rounds: int) -> None:
     token = (directory / "token").read_text()
     metadata = {"authorization": f"Bearer {token}", "clusterid": "bench"}
     request = encode_certificate_request(CertificateRequest(csr(), 3600, WEB))
-    # A unique number in each channel's options stops grpc from sharing one connection.
-    channels = [GrpcChannel(address, roots=roots, server_name=SERVER_NAME) for n in range(count)]
+    channels = [GrpcChannel(address, roots=roots, server_name=SERVER_NAME) for _ in range(count)]
     gate = asyncio.Semaphore(20)
 
     async def one(channel: GrpcChannel) -> None:

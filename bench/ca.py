@@ -7,6 +7,7 @@ takes the time from the object event in the server to the message, idle and duri
 
 import asyncio
 import datetime as dt
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -168,9 +169,10 @@ async def _storm(figures: Figures, directory: Path) -> None:
     seconds = [(ended - began) / 1e9 for began, ended in storms]
     figures.quantile("storm_of_1000", seconds, 0.5, "s")
     figures.figure("storm_rate", CALLERS / quantile(seconds, 0.5), "1/s")
-    figures.quantile("push_idle_p50", idle, 0.5, "ms")
+    # A change waits a whole merge window or almost nothing, so a median would jump between the two.
+    figures.figure("push_idle_mean", statistics.mean(idle), "ms")
     figures.quantile("push_idle_p99", idle, 0.99, "ms")
-    figures.quantile("push_storm_p50", busy, 0.5, "ms")
+    figures.figure("push_storm_mean", statistics.mean(busy), "ms")
     figures.quantile("push_storm_p99", busy, 0.99, "ms")
     figures.figure(
         "push_storm_p99_beside_idle", quantile(busy, 0.99) / quantile(idle, 0.99), "x", at_most=2.0
