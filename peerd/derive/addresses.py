@@ -1,4 +1,4 @@
-"""IP addresses: how they are read, and which ones new host names get (decision D28)."""
+"""Parse IP addresses, and choose addresses for new host names (decision D28)."""
 
 import ipaddress
 from collections.abc import Set
@@ -78,7 +78,7 @@ def choose_allocation(host: str, pool: str, taken: Set[bytes]) -> Allocation | N
     blocks = POOLS[pool]
     ipv4 = _free_address(host, blocks.ipv4, taken)
     ipv6 = _free_address(host, blocks.ipv6, taken)
-    # With one family only, the name would resolve for some clients only. A diagnostic is better.
+    # With only one IP family, some clients could not resolve the name. A diagnostic is better.
     return None if ipv4 is None or ipv6 is None else Allocation(ipv4, ipv6)
 
 
@@ -87,7 +87,7 @@ def _free_address(host: str, block: IPv4Network | IPv6Network, taken: Set[bytes]
     first = int(block.network_address) + 1
     start = xxhash.xxh64_intdigest(host.encode()) % size
     width = block.max_prefixlen // 8
-    # One more candidate than taken addresses is enough to find a free one.
+    # Among len(taken) + 1 candidates, at least one is free.
     for step in range(min(size, len(taken) + 1)):
         address = (first + (start + step) % size).to_bytes(width)
         if address not in taken:

@@ -35,7 +35,7 @@ class Commit(Record, frozen=True):
     exports: tuple[tuple[str, FederatedService | None], ...] = ()
     # Our endpoints of global services, by uid, for peers on our own network (decision D31).
     flat_exports: tuple[tuple[str, Workload | None], ...] = ()
-    # The same for peers of our own segment: includes services of scope segment.
+    # The same for peers of our own segment. This also includes services of scope `segment`.
     segment_flat_exports: tuple[tuple[str, Workload | None], ...] = ()
     # This cluster's description for peers; None if unchanged. The application adds the lineage.
     info: PeerInfo | None = None
@@ -48,7 +48,7 @@ class Commit(Record, frozen=True):
     wanted_hosts: tuple[tuple[str, str | None], ...] = ()
     # Takeovers to record, by the Service's `<namespace>/<name>`. They come back as `TakeoverChange` (D23).
     takeovers: tuple[tuple[str, Takeover | None], ...] = ()
-    # Gateways of peers, used or spare, by namespace and name of their Gateway and the address with its port.
+    # Used and spare gateways of peers. The key is the Gateway's namespace, its name, and address with port.
     ways: tuple[tuple[tuple[str, str, str], NetworkGateway | None], ...] = ()
     # The network of this cluster; always set.
     network: str = ""

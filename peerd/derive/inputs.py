@@ -91,7 +91,7 @@ class Inputs:
         self.service_exports: Input[str, ServiceExport] = engine.input("service exports")
         self.allocations: Input[str, Allocation] = engine.input("allocations")
         self.allocated: Input[bytes, str] = engine.input("hosts by allocated address")
-        self._rivals: dict[bytes, set[str]] = {}  # hosts with one address, until only one has it
+        self._rivals: dict[bytes, set[str]] = {}  # by address: the hosts that share it, if there are several
         self.views: Input[str, PeerView] = engine.input("peer views")
         self.histories: Input[str, GatewayHistory] = engine.input("histories of peers' gateways")
         self.imports: Input[tuple[str, str], FederatedService] = engine.input("imports")
@@ -167,7 +167,7 @@ class Inputs:
                 yield self.problems, f"{kind}/{name}", _typos(kind, obj)
 
     def _allocation(self, host: str, allocation: Allocation | None) -> Iterator[_Put]:
-        """Yield an allocation and the owner of each address. Of several hosts, the first by name owns it."""
+        """Yield an allocation and the owner of each address. If hosts share one, the first by name wins."""
         before, now = (_addresses(each) for each in (self.allocations.values.get(host), allocation))
         yield self.allocations, host, allocation
         for address in [each for each in before if each not in now]:

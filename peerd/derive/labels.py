@@ -87,7 +87,7 @@ def contains(labels: Mapping[str, str], selector: Iterable[tuple[str, str]]) -> 
 
 
 def is_true(value: str) -> bool:
-    """Whether Go's ParseBool, with which Istio reads boolean labels, accepts *value* as true."""
+    """Whether *value* is true for Go's ParseBool. Istio reads boolean labels with that function."""
     return value in {"1", "t", "T", "TRUE", "true", "True"}
 
 
@@ -101,8 +101,8 @@ class SelectorIndex(Generic[V]):
     """Finds the records (Services, policies) that select the labels of a workload.
 
     It never compares a workload with all selectors, because a namespace may have thousands of both. Selectors
-    use few different sets of keys. For each set that the workload's labels cover, the workload's values for
-    these keys lead directly to the matching selectors.
+    use few different sets of keys. If the workload has all keys of a set, one look-up with its values finds
+    the matching selectors.
     """
 
     def __init__(

@@ -46,7 +46,7 @@ def invalid_name(kind: str, key: ObjectKey) -> Diagnostic:
 
 
 def fault(table: str, key: object, problem: Exception) -> Diagnostic:
-    """Return the problem of an object whose derivation raised an exception; all others are served."""
+    """Return the problem of an object whose derivation raised an exception. Others are still served."""
     return error(
         f"{table}/{key}",
         "(whole object)",

@@ -1,7 +1,8 @@
-"""Decides which peer owns an address of an endpoint on our own network, or of a gateway (D15, D31).
+"""Decides which peer owns the address of a gateway, or of an endpoint on our own network (D15, D31).
 
 Our own objects keep their addresses. If several peers send one address, the peer with the older istio-remote
-Gateway owns it: peerd cannot check what peers send, and a later link must not change an earlier one.
+Gateway owns it. The reason is that peerd cannot check what peers send, and a later link must not change an
+earlier one.
 """
 
 from collections.abc import Iterable
@@ -36,7 +37,7 @@ _Claim = tuple[NetworkAddress, Claimant]
 
 
 class AddressOwners:
-    """Decides between our own objects and peers, and among peers."""
+    """Decides whether an address belongs to this cluster or to a peer, and to which peer."""
 
     def __init__(
         self,

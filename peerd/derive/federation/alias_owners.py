@@ -1,4 +1,4 @@
-"""Which service owns an alias that several services have.
+"""Decides which service owns an alias if several services have it.
 
 Our own services come before those of peers, because peerd cannot check the age that a peer sends. Among
 peers, the one with the older istio-remote Gateway wins. Among services of one cluster, the oldest wins, then
@@ -110,7 +110,7 @@ def _owner_definitions(_ctx: Context, alias: str, claims: tuple[Claim, ...]) -> 
 
 
 def _conflicts(_ctx: Context, alias: str, claims: tuple[Claim, ...]) -> dict[str, Diagnostic]:
-    """Report conflicts on our own Services: on the losers, and on an owner whose alias a peer also has."""
+    """Warn on each of our Services that loses the alias, or that wins it against a peer's service."""
     owner = _owner(claims)
     own = [claim.service for claim in claims if not claim.definition.peer]
     messages = {

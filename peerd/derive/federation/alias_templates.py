@@ -85,7 +85,7 @@ def accept_aliases(
     *,
     reserved: tuple[str, ...],
 ) -> tuple[str, ...]:
-    """Return those *hosts* of a peer's service that one of our templates can make."""
+    """Return the *hosts* of a peer's service that match one of our templates."""
     patterns = [re.compile(_expression(template.pattern, service)) for template in templates]
     return tuple(
         host

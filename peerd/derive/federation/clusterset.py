@@ -1,4 +1,4 @@
-"""The names of services that a ServiceExport exports (KEP-1645): `<name>.<namespace>.svc.clusterset.local`.
+"""The names of services with a ServiceExport (KEP-1645): `<name>.<namespace>.svc.clusterset.local`.
 
 Such a name is an alias of the global name. It leads only to clusters that have a ServiceExport.
 """
@@ -20,7 +20,7 @@ def clusterset_host(name: str, namespace: str) -> str:
 
 
 def all_ports(port_lists: Iterable[tuple[FederatedPort, ...]]) -> tuple[FederatedPort, ...]:
-    """Return the ports of all clusters, the oldest first. Neither a name nor a number occurs twice."""
+    """Return the ports of all clusters, the oldest first. Each name and each number occurs once."""
     ports: list[FederatedPort] = []
     names: set[str] = set()
     numbers: set[int] = set()

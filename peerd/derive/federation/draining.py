@@ -29,7 +29,7 @@ def check_draining(gateway: Gateway) -> tuple[Diagnostic, ...]:
     if not text or _WEIGHT.fullmatch(text):
         return ()
     problem = f"{text!r} is not a number from 0 to 100, so nothing is drained"
-    fix = "write 0 to stop, 1 to 99 for the per cent to take away, or 100 for no new connections"
+    fix = "write 0 to stop, 1 to 99 to move that percentage of traffic away, or 100 for no new connections"
     return (warning(name_of("Gateway", gateway), f"metadata.annotations[{ANNOTATION}]", problem, fix),)
 
 

@@ -30,7 +30,7 @@ def hbone_port(gateway: Gateway) -> int:
 
 
 def sidecar_port(gateway: Gateway) -> int:
-    """Return the port on which a Gateway passes TLS on to sidecars, found as Istio finds it; 0: none."""
+    """Return the Gateway's port that forwards TLS to sidecars, or 0. Istio finds it in the same way."""
     port = gateway.metadata.labels.get(labels.GATEWAY_PORT, SIDECAR_PORT)
     return next(
         (
@@ -76,7 +76,7 @@ class Entrances(Record, frozen=True):
 
     used: tuple[tuple[DataPlaneAddress, bool], ...] = ()
     spare: tuple[tuple[DataPlaneAddress, bool], ...] = ()  # probed as possible replacements
-    announced: tuple[DataPlaneAddress, ...] = ()  # by the peer; may replace the link's addresses
+    announced: tuple[DataPlaneAddress, ...] = ()  # the peer's addresses; they may replace the link's
     refused: tuple[str, ...] = ()  # addresses that were needed, but cannot belong to the peer
     outdated: OutdatedLink | None = None
     record: GatewayRecord = GatewayRecord()  # for the Gateway's status
@@ -109,7 +109,7 @@ def find_entrances(
         history = recorded_history(recorded, dialled)
     if info is None:
         return Entrances(tuple((address, False) for address in own))
-    # Plain tuples: `select_addresses` hashes their text.
+    # Use plain tuples, because `select_addresses` hashes their text.
     plain = {(address.type, address.value, address.port): address for address in info.addresses}
     selected = [plain[key] for key in select_addresses(tuple(plain), TOLD_GATEWAYS.value, home)]
     announced = tuple(address for address in selected if _has_ports(address) and usable(address.value))
@@ -118,7 +118,7 @@ def find_entrances(
         tuple(address.value for address in selected if address not in announced) if prefers_announced else ()
     )
     follows = bool(announced) and prefers_announced and not beside_istiod
-    # After an edit, the Gateway may mean another cluster than the one that announced these addresses.
+    # After an edit, the Gateway may no longer lead to the cluster that announced these addresses.
     is_same = cluster == info.cluster if cluster else history.link == dialled
     current = announced if is_same else ()
     link = Link(() if follows else own, dialled, xds_port(gateway))

@@ -110,7 +110,7 @@ class FlatEndpoints:
         return Candidate(workload, Claimant(created, peer, workload.cluster_id))
 
     def _import(self, ctx: Context, peer: str, entry: ServicePorts) -> Import | None:
-        """Return the import that an endpoint of the same peer serves.
+        """Return the import from *peer* for the service that *entry* names.
 
         A service behind a waypoint is left out: calls must go through the peer's gateway to the waypoint.
         """
@@ -198,7 +198,7 @@ class FlatEndpoints:
         """Report address conflicts: one for each pair of clusters, because there may be thousands."""
         problems: dict[str, Diagnostic] = {}
         where, field = f"Gateway/{own.claimant.gateway}", "spec.addresses"
-        fix = "give the clusters of one network Pod addresses that do not overlap, or networks of their own"
+        fix = "use Pod addresses that do not overlap, or put each cluster in its own network"
         for ip in own.workload.addresses:
             address = NetworkAddress(own.workload.network, ip)
             conflict = f"endpoints of {own.workload.cluster_id} have addresses, like {ip_text(ip)}, that"
@@ -228,7 +228,7 @@ def _is_allowed(workload: Workload, imported: Import) -> bool:
 def _is_used(workload: Workload, weight: Weight) -> bool:
     """Return whether clients receive an endpoint of a peer that may be drained.
 
-    No weight is lower than 1, the weight of local endpoints. So a drain omits some endpoints instead.
+    Local endpoints have weight 1, and no weight can be lower. So draining omits some endpoints instead.
     """
     if weight.share == WHOLE or weight.times > 1:
         return True

@@ -74,7 +74,7 @@ class FlatExports:
 def _is_candidate(workload: Workload, local: str) -> bool:
     """Return whether a workload has a global name, an address of its own, and HBONE.
 
-    Callers can only check its identity with HBONE. It need not be ready.
+    Without HBONE, callers cannot check its identity. The workload need not be ready.
     """
     for entry in workload.services:
         if not entry.service.endswith(local):

@@ -1,7 +1,7 @@
 """The configuration of this cluster's east-west gateways (decisions D25, D30, D37).
 
-The listeners come from Gateways of class `istio-eastwest`. The names that callers can use, and their
-endpoints, come from our exports: nothing else can be reached through a gateway.
+The listeners come from Gateways of class `istio-eastwest`. The callable names and their endpoints come from
+our exports. Nothing else can be reached through a gateway.
 """
 
 from collections.abc import Iterable, Mapping
@@ -54,7 +54,7 @@ def is_own(gateway: Gateway) -> bool:
 def exposed_port(gateway: Gateway) -> int | None:
     """Return the port on which other clusters reach our peer port (D37).
 
-    That is the value of the label: 0 if there is no label, None if the value is invalid.
+    The port is the value of a label. Return 0 if the label is missing, and None if it is invalid.
     """
     value = gateway.metadata.labels.get(labels.EXPOSE_ISTIOD)
     if value is None:
@@ -89,8 +89,8 @@ def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
 class PortEndpoints(Record, frozen=True):
     """The endpoints of an exported service, and which of them each port leads to.
 
-    Ports with the same Pods share their endpoints. A changed Pod of a service with 200 ports is then one
-    message to a gateway, not 200.
+    Ports with the same Pods share their endpoints. So if a Pod of a service with 200 ports changes, a gateway
+    gets one message, not 200.
     """
 
     names: tuple[tuple[int, str], ...]  # port, name of its endpoints
@@ -188,7 +188,7 @@ class GatewayConfig:
         return clusters(service, dict(names), self._owned_aliases(ctx, service))
 
     def _owned_aliases(self, ctx: Context, service: FederatedService) -> tuple[str, ...]:
-        """Return the aliases of a service without those that an older service of ours owns."""
+        """Return the aliases that *service* owns. If our services share an alias, the oldest owns it."""
         return tuple(
             alias for alias in service.aliases if ctx.get(self._alias_owners, alias) == service.resource_name
         )
@@ -218,8 +218,8 @@ class GatewayConfig:
     def _healthy(self, ctx: Context, service: str, local: str = "") -> list[tuple[tuple[Port, ...], Member]]:
         """Return the healthy endpoints of a service on our own network, as capacity counts them (D27).
 
-        Each comes with its ports. Peers influence the ports of a global name, so those of its *local* name
-        come first.
+        Each comes with its ports. Peers influence the ports of a global name, so the ports of the *local*
+        name are preferred.
         """
         network = self._mesh.of(ctx).network
         return [
@@ -234,8 +234,8 @@ class GatewayConfig:
     def _waypoints(self, ctx: Context, scoped: ScopedService) -> list[Member] | None:
         """Return the Pods of the service's waypoint, or of both during a canary; None without one (D30).
 
-        An empty list means that the service cannot be reached: its waypoint, and so its policies, are
-        missing.
+        An empty list means that the service cannot be reached. Its waypoint is missing, so nothing would
+        apply its policies.
         """
         service = scoped.info.service
         if not service.weighted_waypoints:
@@ -261,7 +261,7 @@ class GatewayConfig:
         else:
             services = [service.key for service in ctx.find(self._global_services.by_address, destination)]
             if not services:
-                # The address is the waypoint itself: a Pod, or outside the cluster.
+                # The address belongs to the waypoint itself, which is a Pod or runs outside the cluster.
                 return [Member(destination.address, waypoint.hbone_mtls_port)]
         return [
             member
@@ -284,11 +284,11 @@ def _has_port(ports: Iterable[Port], number: int) -> bool:
 def _group_ports(
     numbers: Iterable[int], endpoints: list[tuple[tuple[Port, ...], Member]]
 ) -> list[tuple[list[int], list[Member]]]:
-    """Group the ports *numbers* that the same members serve, with these members.
+    """Group the port *numbers* by the members that serve them. Return pairs of ports and members.
 
     Pods of one template share their tuple of ports, so each tuple is read only once.
     """
-    numbers_of: dict[int, frozenset[int]] = {}  # by the id of the tuple; *endpoints* keeps all tuples
+    numbers_of: dict[int, frozenset[int]] = {}  # by the id of the tuple; *endpoints* keeps them alive
     by_numbers: dict[frozenset[int], list[Member]] = {}
     for ports, member in endpoints:
         served = numbers_of.get(id(ports))

@@ -35,7 +35,7 @@ class Member(Record, frozen=True):
 
 
 def places(members: Sequence[Member], prefers: Sequence[Scope] = ()) -> tuple[GatewayPlace, ...]:
-    """Group members by locality and, if *prefers* has the node, by node.
+    """Group members by locality. If *prefers* contains NODE, group them by node too.
 
     If several members have one address, the largest weight is used.
     """
@@ -67,10 +67,10 @@ RANKED = tuple(_IS_SHARED)
 
 
 def ranked(endpoints: GatewayEndpoints, here: GatewayLocation) -> GatewayEndpoints:
-    """Set the priorities for a gateway *here*, as ztunnel ranks for a caller (FAILOVER, wire-contract §3.3).
+    """Set the priorities for a gateway at *here*, like ztunnel's mode FAILOVER (wire-contract §3.3).
 
-    A place ranks higher the more preferences it shares with the gateway, counted from the first one.
-    Priorities start at 0 and have no gaps, because Envoy requires that.
+    Places that match more preferences rank higher. Counting stops at the first preference that does not
+    match. Priorities start at 0 and have no gaps, because Envoy requires that.
     """
 
     def count_shared(place: GatewayPlace) -> int:

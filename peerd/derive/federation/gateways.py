@@ -1,8 +1,8 @@
 """Gateways into other networks, and the identities behind them (wire-contract §4.6).
 
 They come from Gateways of class `istio-remote`. If such a Gateway has an HBONE listener, its own addresses
-are used as long as they are not outdated (outdated_links.py). Without one, or if NodePort is preferred, those
-that the peer announces are used (decision D15).
+are used as long as they are not outdated (outdated_links.py). Without one, or if NodePort is preferred, the
+peer's announced addresses are used (decision D15).
 """
 
 from peerd.derive import labels
@@ -69,8 +69,8 @@ def network_gateways(
 ) -> tuple[NetworkGateway, ...]:
     """Return the gateways into the network of an istio-remote Gateway: one for each valid address, in order.
 
-    The trust domain is that of the annotation (decision D29), else the mesh's. With *spare*, those that are
-    only probed are included.
+    The trust domain comes from the annotation (decision D29), else from the mesh. With *spare*, the result
+    includes addresses that are only probed.
     """
     network = remote_network(gateway, view)
     if not network:
@@ -89,7 +89,7 @@ def network_gateways(
         ip = parse_address(address.value)
         if not 0 < address.port < 65536 or (address.type == "IPAddress" and ip is None):
             continue
-        # A value that parses as an IP is one, even if its type is Hostname.
+        # Treat a value as an IP address if it parses as one, even if its type is Hostname.
         destination: NetworkAddress | NamespacedHostname = (
             NamespacedHostname(namespace, address.value) if ip is None else NetworkAddress(network, ip)
         )
@@ -230,7 +230,7 @@ class NetworkGateways:
         return {(meta.namespace, meta.name, address_text(entry)): entry for entry in reversed(gateways)}
 
     def _find(self, ctx: Context, network: str) -> GatewayAddress | None:
-        """Prefer a Gateway with a label for the network; else the oldest one whose peer names it.
+        """Prefer a Gateway labelled with *network*. Otherwise use the oldest whose peer announces *network*.
 
         A peer that names our own network is ignored: all our own workloads would get its gateway.
         """

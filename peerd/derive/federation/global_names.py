@@ -1,4 +1,4 @@
-"""Merge what clusters define for one global name (decisions D25, D26, D32)."""
+"""Merge the clusters' definitions of one global name (decisions D25, D26, D32)."""
 
 from collections.abc import Callable, Iterable
 from heapq import nsmallest
@@ -20,7 +20,7 @@ PREFER_NETWORK = LoadBalancing((Scope.NETWORK,), Mode.FAILOVER)
 PREFER_REGION = LoadBalancing((Scope.REGION,), Mode.FAILOVER)
 
 DISTRIBUTIONS = ("PreferNetwork", "PreferClose", "PreferRegion", "PreferSameZone", "PreferSameNode", "Any")
-"""The traffic distributions that a global name may have. Upper and lower case are the same."""
+"""The traffic distributions that a global name may have. They are case-insensitive."""
 
 _DISTRIBUTIONS = {
     "prefernetwork": PREFER_NETWORK,
@@ -31,9 +31,9 @@ _DISTRIBUTIONS = {
     "any": None,
 }
 _CLUSTERS_IN_CONFLICT = 5
-"""How many clusters the message about a conflict names."""
+"""The maximum number of clusters that a conflict message lists."""
 
-# These must be fast: when one definition changes, they are called for thousands.
+# These getters must be fast. One changed definition calls them for thousands of definitions.
 _PORTS, _IDENTITIES = attrgetter("ports"), attrgetter("identities")
 _AGE = attrgetter("created", "cluster", "peer")
 _CLUSTERSET = f".{DOMAIN}"
@@ -140,7 +140,7 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
 
 
 def conflicts_of(definitions: tuple[Definition, ...]) -> tuple[Diagnostic, ...]:
-    """Return how *definitions* of one host differ, also if none of them is ours."""
+    """Return how *definitions* of one host differ, even if none of them is ours."""
     if len(definitions) < 2:
         return ()
     oldest = _oldest(definitions)
@@ -152,7 +152,7 @@ def _oldest(definitions: tuple[Definition, ...]) -> Definition:
 
 
 def _without_repeats(definitions: Iterable[Definition], value: Callable[[Definition], object]) -> list[Any]:
-    """Return a value of each definition, without consecutive repeats: thousands of clusters mostly agree."""
+    """Return *value* of each definition, without consecutive repeats. Most clusters have the same value."""
     return [run for run, _ in groupby(map(value, definitions))]
 
 
@@ -228,7 +228,7 @@ _EXPORTS_MUST_AGREE: tuple[tuple[str, Callable[[Definition], object], Callable[[
         lambda definition: f"a session affinity of {definition.affinity_seconds} s",
     ),
 )
-"""The same for names that ServiceExports made."""
+"""The fields that must agree among clusters, for names that ServiceExports made."""
 
 
 def shared_ports(ports: Iterable[Port], common: frozenset[int]) -> tuple[Port, ...]:

@@ -198,7 +198,7 @@ class GlobalServices:
         return [ports for key in keys if (ports := ctx.get(self.ports, key)) is not None]
 
     def served_local_name(self, ctx: Context, imported: Import) -> list[ServicePorts]:
-        """Return the Service of the local name of an import that is taken over, with all its ports."""
+        """Return the Service for an import's local name after a takeover, with all its ports."""
         key = f"{imported.service.namespace}/{imported.service.local_host}"
         ports = ctx.get(self.local_ports, key) or ctx.get(self.ports, key)
         return [] if ports is None else [ports]
@@ -270,10 +270,10 @@ class GlobalServices:
         )
 
     def _of_other_namespace(self, ctx: Context, service: WireService) -> WireService | None:
-        """Return the global service of another namespace that has the host of a ServiceEntry.
+        """Return a global service with the same host as a ServiceEntry, but in another namespace.
 
-        Only one Service of a host is canonical (§4.4). A ServiceEntry must not receive the requests of
-        others.
+        Only one Service of a host is canonical (§4.4). A ServiceEntry must not receive requests that are
+        meant for another service.
         """
         if not service.canonical:
             return None

@@ -218,8 +218,9 @@ def source_of(
 def accept(source: Source, service: FederatedService, system_namespace: str) -> Import | None:
     """Return the import of *service*, or None if it is refused.
 
-    It refuses names outside the peer's domain or in the system namespace, identities outside its trust
-    domain, `segment` services of another segment, and namespaces missing from the Gateway's annotation.
+    Names must be in the peer's domain, and identities in its trust domain. The namespace must be allowed by
+    the Gateway's annotation, and must not be the system namespace. A service of scope `segment` must come
+    from our own segment.
     """
     prefix = f"{service.name}.{service.namespace}"
     if (
@@ -245,7 +246,7 @@ def _same_permissions(old: Source, new: Source) -> bool:
 
 
 def same_description(old: Import, new: Import) -> bool:
-    """Return whether two imports of a service differ at most in where its endpoints are, and their weight."""
+    """Return whether two imports are equal except for the location and weight of their endpoints."""
     origin = msgspec.structs.replace(
         old.origin,
         network=new.origin.network,

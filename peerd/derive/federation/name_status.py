@@ -17,7 +17,7 @@ _OwnerKey = tuple[str, str, bool]
 
 
 def _unreachable_owners(_uid: str, workload: Workload) -> Iterable[tuple[_OwnerKey, int]]:
-    """Return the workload's owner for each service where other clusters need a waypoint to reach it."""
+    """Count the workload's owner in each service for which the workload accepts no calls from a gateway."""
     owner = workload.workload_name or workload.name
     return [
         ((entry.service, owner, workload.sidecar), 1)

@@ -1,8 +1,8 @@
-"""Links with an outdated address, and what replaces it (decision D46).
+"""Find outdated addresses in links, and their replacements (decision D46).
 
-A link is a copy of the addresses and ports of the peer's gateway. The user may have good reasons for other
-addresses than the peer announces: a private link, a NAT, a host name in front. So an address is outdated only
-if the peer has stopped announcing it, or if it fails while an announced address answers.
+A link is a copy of the addresses and ports of the peer's gateway. The user may have a good reason to write
+different addresses, such as a private link, a NAT or a host name. So an address is outdated only if the peer
+has stopped announcing it, or if it fails while an announced address answers.
 """
 
 from collections.abc import Iterable, Sequence
@@ -81,7 +81,7 @@ def find_outdated(
 def _gone(
     places: Iterable[HostPort], announced: frozenset[HostPort], previous: Sequence[HostPort]
 ) -> frozenset[HostPort]:
-    """Return the *places* that the peer no longer announces, or whose host it no longer announces."""
+    """Return the outdated *places*: the peer has stopped announcing the place itself, or its host."""
     hosts, previous_hosts = {host for host, _ in announced}, {host for host, _ in previous}
     return frozenset(
         place
@@ -92,7 +92,7 @@ def _gone(
 
 
 def _names(old: Sequence[HostPort], new: Sequence[DataPlaneAddress], *, control: bool) -> tuple[str, str]:
-    """Return old and new addresses as text, with ports only if nothing but a port has changed."""
+    """Return old and new addresses as text, with ports if only a port has changed."""
     places = [host_port(each.value, each.control_port if control else each.port) for each in new]
     if {host for host, _ in old} <= {host for host, _ in places}:
         return _text(map(host_port_text, old)), _text(map(host_port_text, places))

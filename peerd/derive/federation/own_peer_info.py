@@ -91,7 +91,7 @@ class OwnPeerInfo:
             f"metadata.labels[{labels.NETWORK}]",
             f"is {label!r}, but this cluster's network is {network!r}"
             f" (label {labels.NETWORK} of Namespace {self._settings.system_namespace})",
-            "make both labels equal; peers receive that of the Namespace",
+            "make both labels equal; peers receive the label of the Namespace",
         )
         return keyed((problem,), "own gateway")
 

@@ -40,7 +40,7 @@ def split(capacity: int, gateways: int) -> tuple[int, ...]:
 
 
 def merge_places(capacities: tuple[Capacity, ...], limit: int) -> tuple[Capacity, ...]:
-    """Return at most *limit* capacities: sum up the subzones if there are more, then the zones, then regions.
+    """Return at most *limit* capacities. While there are too many, merge subzones, then zones, then regions.
 
     Each place becomes an endpoint for each gateway. A cluster with a hundred racks keeps its whole capacity.
     """
@@ -66,8 +66,8 @@ def remote_workloads(
     """Return the Workloads of an import by uid: one for each network, locality and gateway.
 
     *services* are the Services here that lead to the import, with the peer's ports. Without a gateway there
-    is no Workload. For a peer on *own_network*, the name of its cluster is added to that of the network,
-    because ztunnel uses gateways only for other networks.
+    is no Workload. For a peer on *own_network*, the cluster name is added to the network name, because
+    ztunnel uses gateways only for other networks.
     """
     by_address = {gateway.address: gateway for gateway in gateways}
     workloads: dict[str, Workload] = {}
@@ -166,7 +166,7 @@ class RemoteEndpoints:
         self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)
 
     def entrances(self, ctx: Context, peer: str, network: str) -> tuple[NetworkGateway, ...]:
-        """Return the gateways into a peer's network: its own, else any (a network may span clusters)."""
+        """Return the peer's gateways into *network*, else those of any cluster in that network."""
         gateways = ctx.find(self._gateways.gradual, network)
         if self._beside_istiod:
             return gateways[:1]  # istiod uses one gateway for a network
@@ -213,7 +213,7 @@ class RemoteEndpoints:
                     "metadata.annotations[gateway.istio.io/trust-domain]",
                     f"cluster {cluster} has trust domain {trust_domain}, and this cluster has"
                     f" {mesh.identity_domain}: its ztunnels refuse our requests",
-                    "use one trust domain; only control planes and gateways can connect without",
+                    "use one trust domain; only control planes and gateways can connect across trust domains",
                 )
             )
         for network in networks:

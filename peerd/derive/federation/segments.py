@@ -60,7 +60,7 @@ class Segments:
         """Return the domains in which a peer may name its services.
 
         These are the default domain, those of the Segments in our system namespace, and those *listed* on the
-        peer's Gateway, separated by commas. A name in another domain could be one of this cluster, or of a
+        peer's Gateway, separated by commas. A name in another domain could belong to this cluster or to a
         public site.
         """
         return ctx.ask(self._peer_domains, listed)

@@ -16,8 +16,8 @@ from peerd.model.federation import FederatedService, ServedName, ServingCluster
 class ServedNames:
     """Reads the derived tables. It may be used from another thread.
 
-    While a batch is being derived, an answer may show part of it. `healthy` is None where the number is not
-    there yet.
+    While a batch is being derived, an answer may show part of it. `healthy` is None if the number is not
+    derived yet.
     """
 
     def __init__(

@@ -68,7 +68,7 @@ def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, 
 
 
 def _unreachable_for(_uid: str, workload: Workload) -> Iterable[str]:
-    """Return the services for which other clusters reach a workload only through a waypoint."""
+    """Return the services for which the workload accepts no calls from a gateway. It needs a waypoint."""
     return [entry.service for entry in workload.services if not takes_names(workload, entry)]
 
 
@@ -132,7 +132,7 @@ class Summaries:
             aliases=scoped.aliases,
             ports=definition.ports,
             identities=self._identities(ctx, scoped, mesh, with_sidecars=bool(sidecars)),
-            # Endpoints in other networks are not ours to export.
+            # We do not export endpoints in other networks.
             capacity=tuple(each for each in self.capacity(ctx, scoped) if each.network == mesh.network),
             sidecars=tuple(each for each in sidecars if each.network == mesh.network),
             distribution=definition.distribution,

@@ -1,7 +1,7 @@
 """Takeovers: local names that also reach other clusters (decision D23).
 
-Our own Service, its Namespace or a mesh rule requests one, or the peer does and its Gateway allows that. The
-request of a Service is recorded, because it outlives the Service while peers still have the name.
+Our own Service, its Namespace or a mesh rule can request a takeover. A peer can too, if its Gateway allows
+that. The request of a Service is recorded, because it outlives the Service while peers still have the name.
 """
 
 import msgspec

@@ -123,7 +123,7 @@ class Weights:
         return Weight(share, 1 if local else FINER, stale=stale and elsewhere)
 
     def _offer(self, ctx: Context, _key: str, service: FederatedService) -> FederatedService:
-        """Return an export with the share offered to peers of version 0.1.0, which do not support draining.
+        """Set the share that an export offers to peers of version 0.1.0. These peers do not support draining.
 
         If only this cluster serves the name, these peers keep using it.
         """
@@ -143,7 +143,7 @@ class Weights:
         return fresh is not None and fresh.amount > 0
 
     def _serves(self, ctx: Context, service: str, key: str, *, to_all: bool = True) -> bool:
-        """Return whether this cluster can serve a global name: to all if *to_all*, else to its sidecars."""
+        """Return whether this cluster can serve a global name to all callers (*to_all*), or to sidecars."""
         scoped = ctx.get(self._global_services.scoped, service)
         if scoped is None or scoped.definition is None or scoped.definition.key != key:
             return False
@@ -173,7 +173,7 @@ class Weights:
             return {}
         name = key.partition("/")[2]
         text = f"all clusters that serve {name} are drained, so they still get new connections"
-        fix = "end the draining of one (solo.io/draining-weight), or run it elsewhere too"
+        fix = "stop draining one cluster (solo.io/draining-weight), or run the service elsewhere too"
         return keyed((warning(f"Service/{service}", "(endpoints)", text, fix),), "draining")
 
 

@@ -1,4 +1,4 @@
-"""Read from istiod's Deployments whether it has the flags that peerd needs (decision D41)."""
+"""Check in istiod's Deployments that istiod has the flags that peerd needs (decision D41)."""
 
 from collections.abc import Iterable
 
@@ -30,12 +30,12 @@ def istiod_flags(
 ) -> IstiodFlags:
     """Return whether every istiod of our revision reads generated entries correctly.
 
-    *multi_network* is the value that istiod's multi-network flag must have. If istiod serves only Envoys, it
-    is true, so that they know host names and gateways. If istiod serves ztunnels, it is false, because with
-    the flag they would get no other networks.
+    *multi_network* is the value that istiod's multi-network flag must have. The value is true if istiod
+    serves only Envoys, so that they know host names and gateways. It is false if istiod serves ztunnels,
+    because with the flag they would get no other networks.
 
-    During a rollout, old Pods may have other flags. If the new Pods are correct, the result *before* stays
-    safe. Without any istiod, the result *before* stays too, because no program reads the entries.
+    During a rollout, old Pods may have other flags. A safe earlier result (*before*) stays safe if the new
+    Pods are correct. Without any istiod, the earlier result is kept, because no program reads the entries.
     """
     istiods = sorted(
         (deployment for deployment in deployments if _is_istiod(deployment, revision)),

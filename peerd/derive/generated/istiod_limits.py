@@ -1,4 +1,4 @@
-"""Warnings about global names that the istiod in our cluster cannot serve as a peerd does."""
+"""Warnings about global names that peerd could serve, but the istiod in our cluster cannot."""
 
 from collections.abc import Iterable
 
@@ -101,7 +101,7 @@ class SidecarCallers:
         text = "its Pods with a sidecar reach global names in this cluster only"
         if ctx.get(self._has_sidecars, ONLY):
             text += ", and in other clusters Pods with a sidecar"
-        fix = "move callers of other clusters to ambient, or let them call through an ingress gateway"
+        fix = "move Pods that call other clusters to ambient, or let them use an ingress gateway"
         return keyed((warning(f"Namespace/{namespace}", "metadata.labels[istio-injection]", text, fix),))
 
 

@@ -12,7 +12,7 @@ LOCAL = "svc"
 
 ENTRY_LABEL = "peering.peerd.io/entry"
 LOCAL_ENTRY_LABEL = "peering.peerd.io/entry-local"
-"""Private labels by which ServiceEntries select their WorkloadEntries, where no other selector may match."""
+"""ServiceEntries select their WorkloadEntries by these private labels if no other selector may match them."""
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LONGEST_NAME = 253

@@ -1,9 +1,8 @@
-"""Where generated objects are, and what their ServiceEntries select (D38, D41; docs/beside-istiod.md).
+"""Choose the namespace and the selector of generated objects (D38, D41; docs/beside-istiod.md).
 
-A ServiceEntry selects only Pods of its own namespace. So one with local endpoints is in the namespace of its
-Service and has the Service's selector, and its WorkloadEntries have labels that this selector matches. If
-that is unsafe or there is nothing to select, the entry selects its WorkloadEntries by a private label
-instead.
+A ServiceEntry selects only Pods of its own namespace. So an entry with local endpoints gets the namespace and
+the selector of its Service. Its WorkloadEntries get labels that match this selector. If that is unsafe or
+there is nothing to select, the entry selects its WorkloadEntries by a private label instead.
 
 Several Services may select the same Pods, such as a headless Service beside an ordinary one. If the same
 clusters serve both with the same accounts, the WorkloadEntries of one are the endpoints of both.
@@ -32,7 +31,7 @@ class Place(Record, frozen=True):
 
     namespace: str
     selector: labels.Labels = ()  # of the ServiceEntry; empty: it uses a private label
-    problem: str = ""  # why some endpoints are missing: local ones or, without workload entries, remote ones
+    problem: str = ""  # why local endpoints are missing (remote ones if `has_workload_entries` is false)
     has_workload_entries: bool = True
 
 

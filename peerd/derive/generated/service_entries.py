@@ -196,7 +196,7 @@ class GeneratedServices:
             subject_alt_names=name.identities,
             labels=waypoint_labels,
             annotations=labels.freeze({**annotations, DISTRIBUTION: self._distribution(ctx, name, own)}),
-            # A peer has one global name for a service, so another domain's name in this entry is an alias.
+            # A peer has only one global name for a service. So a name in another domain must be an alias.
             aliases=tuple(
                 each.name.host for each in served if each.is_alias or each.role not in {"", host.role, LOCAL}
             ),
@@ -227,7 +227,7 @@ class GeneratedServices:
         return labels.freeze(bound), {CANARY_WEIGHT: weight} if weight else {}
 
     def _diagnostics(self, ctx: Context, service: str, group: _Group) -> dict[str, Diagnostic]:
-        """Report where istiod behaves differently from a peerd: on our own Service, if there is one."""
+        """Report where istiod behaves differently from peerd. Use our own Service for that, if it exists."""
         if not self._settings.generate.for_istiod:
             return {}
         entry = group.entries[0]

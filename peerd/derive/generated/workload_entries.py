@@ -16,9 +16,9 @@ from peerd.model.record import Record
 
 # The service decides about the waypoint (decision D30): a Namespace's label must not add one.
 _NO_WAYPOINT = (labels.USE_WAYPOINT, "none")
-# An endpoint behind a gateway needs no address. But until istiod has resolved the gateway's host name, it
-# sends such endpoints to Envoys without a gateway, and an Envoy refuses all endpoints of a response if one
-# has no address. Connections to this address fail at once.
+# An endpoint behind a gateway needs no address. But istiod sends such endpoints to Envoys without a gateway
+# until it has resolved the gateway's host name. Envoy refuses all endpoints of a response if one has no
+# address. So we use this address, to which connections fail at once.
 _UNUSABLE_ADDRESS = "255.255.255.255"
 
 
@@ -59,7 +59,7 @@ class GeneratedWorkloads:
             for entry in workload.services
             if (target := ctx.get(self._services.targets, entry.service)) is not None
         ]
-        # A selected entry serves every port of the ServiceEntry, so it must not match if it lacks a port.
+        # A WorkloadEntry serves all ports of a ServiceEntry that selects it. So it must have all of them.
         targets = [(target, ports) for target, ports in targets if _has_all_ports(target, ports)]
         if not targets:
             return {}

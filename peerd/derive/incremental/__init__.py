@@ -1,1 +1,1 @@
-"""The engine of derivation: when an input changes, only what depends on it is derived again."""
+"""The engine of derivation: when an input changes, it derives only the dependent records again."""

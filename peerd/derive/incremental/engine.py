@@ -1,8 +1,9 @@
-"""Collections that derive their records from others, and derive again only what changed (decision D3).
+"""Collections that derive their records from other collections and update them incrementally (decision D3).
 
-A program is a graph of collections (keyed tables of frozen records), built once, in dependency order: a
-collection may read only collections made before it. Records enter through inputs. All other collections
-compute their records by pure functions, and the engine remembers which records each function read.
+A program is a graph of collections, which are keyed tables of frozen records. The graph is built once, in
+dependency order: a collection may read only collections made before it. Records enter through inputs. All
+other collections compute their records by pure functions, and the engine remembers which records each
+function read.
 
     engine = Engine()
     pods: Input[str, Pod] = engine.input("pods")
@@ -16,11 +17,9 @@ compute their records by pure functions, and the engine remembers which records 
     engine.commit()                                              # one revision
     out.take()                                                   # the changes, as (key, record or None)
 
-The kinds of collection: `input`; `derive` (at most one record for each source record); `derive_many` (any
-number); `index` (records grouped by keys); `union`; `filter`; `view` (a part of each record); `memo` (a
-function whose results are kept while something depends on them); `aggregate` (sums: one change costs O(1),
-however many records there are); `gradual` (spreads a large change over several batches). If a new record
-equals the old one, nothing that depends on it is derived again.
+Each kind of collection has a method in `Engine` that makes it: `input`, `derive`, `derive_many`, `index`,
+`union`, `filter`, `view`, `gradual`, `memo` and `aggregate`. If a new record equals the old one, its
+dependents are not derived again.
 
 Results do not depend on the order of changes. Dirty keys are kept in insertion order, so that equal histories
 give equal runs.
@@ -73,9 +72,9 @@ _Put = tuple[Input[Any, Any], Any, Any]
 class Engine:
     """The graph and its scheduler.
 
-    `runs` counts the calls of transformations and memos, `revision` the committed batches. `faults` has the
-    exceptions of transformations, by collection and key. Such a key has no record until something that it
-    read changes; then it is derived again. All other keys are served.
+    `runs` counts the calls of transformations and memos. `revision` counts the committed batches. `faults`
+    has the exceptions of transformations, by collection and key. A key with a fault has no record. It is
+    derived again when one of its inputs changes. All other keys are served.
     """
 
     def __init__(self) -> None:
@@ -110,10 +109,10 @@ class Engine:
         *,
         joined: Sequence[Collection[K, Any]] = (),
     ) -> Derived[K, V, V2]:
-        """Make a collection with at most one record for each of *source*: `function(context, key, record)`.
+        """Make a collection with one record or none for each source record: `function(context, key, record)`.
 
-        *joined* are collections with the same keys. The function reads them with `context.same(table)`, and
-        runs again when their record changes, without a stored dependency for each key.
+        *joined* are collections with the same keys. The function reads them with `context.same(table)`. It
+        runs again when their record changes. This needs no stored dependency for each key.
         """
         return Derived(self, name, source, function, joined)
 
@@ -141,7 +140,7 @@ class Engine:
         return Index(self, name, (source,) if isinstance(source, Collection) else source, keys)
 
     def union(self, name: str, *sources: Collection[K, V]) -> Union[K, V]:
-        """Join all records of *sources*. If two have the same key, the earlier source's is used."""
+        """Join all records of *sources*. If two have the same key, the earlier source wins."""
         return Union(self, name, sources)
 
     def filter(
@@ -151,7 +150,7 @@ class Engine:
         return Filter(self, name, sources, keeps)
 
     def view(self, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]) -> View[K, V]:
-        """Make a view of *source* whose readers use only the part that *same_part*(old, new) compares."""
+        """Make a view of *source*. Its readers run again only if *same_part*(old, new) is false."""
         return View(self, name, source, same_part)
 
     def gradual(self, name: str, source: Collection[K, V], can_wait: Callable[[V, V], bool]) -> Gradual[K, V]:
@@ -159,7 +158,7 @@ class Engine:
         return Gradual(self, name, source, can_wait)
 
     def memo(self, name: str, function: Callable[[Context, K], V]) -> Memo[K, V]:
-        """Make a memo: `context.ask(memo, argument)` returns `function(context, argument)`."""
+        """Make a cache of *function*: `context.ask(memo, argument)` returns `function(context, argument)`."""
         memo = Memo(self, name, function)
         self._memos.append(memo)
         return memo
@@ -172,7 +171,8 @@ class Engine:
     ) -> Aggregate[K2]:
         """Make a collection of sums: `contributions(key, record)` returns pairs of group and amount.
 
-        It is called with the old and the new record of each change, so it must be a pure function.
+        It is called with the old and the new record of each change, so it must be a pure function. A change
+        costs O(1), however many records there are.
         """
         return Aggregate(self, name, sources, contributions)
 
@@ -185,13 +185,13 @@ class Engine:
     def submit(self, puts: Iterable[tuple[Input[Any, Any], Any, Any]]) -> None:
         """Queue changes of inputs: (input, key, record or None). May be called at any time.
 
-        *puts* is consumed in slices, inside `work`. A batch has everything that is queued when it begins;
-        later changes wait for the next batch.
+        *puts* is consumed in slices, inside `work`. A batch takes all changes that are queued at its start.
+        Later changes wait for the next batch.
         """
         self._queue.append(iter(puts))
 
     def let_go(self, records: dict[Any, Any]) -> None:
-        """Free *records* in slices, in the next batch. To free 50,000 at once would take ten milliseconds."""
+        """Free *records* in slices, in the next batch. Freeing 50,000 at once would take ten milliseconds."""
         if len(records) > _FREED_AT_ONCE:
             self._garbage.append(records)
 
@@ -224,9 +224,9 @@ class Engine:
             for table, key, record in puts:
                 table.set(key, record)
                 yield
-        # A change concerns few collections. `compress` looks at each when its turn comes.
+        # A change affects few collections. `compress` is lazy, so it also sees keys that get dirty later.
         for collection in compress(self._collections, self._dirty):
-            # Only collections of a lower rank can make more keys dirty, and these are done.
+            # Only collections of a lower rank can mark keys here as dirty, and they have already run.
             keys = list(collection.dirty)
             collection.dirty.clear()
             for key in keys:

@@ -1,6 +1,6 @@
 """The kinds of collection: inputs, derived ones, indexes, unions, filters, memos, aggregates.
 
-engine.py makes and runs them; its docstring explains each kind.
+engine.py makes and runs them.
 """
 
 from __future__ import annotations
@@ -63,8 +63,8 @@ class Derived(Tracked[K, V2], Generic[K, V, V2]):
 class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
     """Any number of records for each record of the source.
 
-    If two source records give the same key, the one with the smaller source key wins. When that one is
-    removed, the other's record appears.
+    If two source records give the same key, the one with the smaller source key wins. When the winner is
+    removed, the other one takes its place.
     """
 
     def __init__(
@@ -79,7 +79,7 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
         self._source = source
         self._function = function
         self._given: dict[K, K2 | list[K2]] = {}  # a single key has no list, to save memory
-        self._givers: dict[K2, Any] = {}  # the winners
+        self._givers: dict[K2, Any] = {}  # the winning source key of each key
         self._rivals: dict[K2, dict[Any, V2]] = {}  # for keys with several sources: each source's record
         for table in (source, *joined):
             table.follow(cast("Collection[K, Any]", self))
@@ -206,7 +206,7 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
 
 
 class Union(Collection[K, V]):
-    """The records of several collections. If two have the same key, the earlier collection's is used."""
+    """The records of several collections. If two have the same key, the earlier collection wins."""
 
     def __init__(self, engine: Engine, name: str, sources: Sequence[Collection[K, V]]) -> None:
         super().__init__(engine, name)
@@ -227,7 +227,7 @@ class Union(Collection[K, V]):
 class View(Collection[K, V]):
     """The records of another collection, for functions that read only a part of each.
 
-    These run again only if `same_part(old, new)` is false. The records themselves are not copied.
+    These functions run again only if `same_part(old, new)` is false. The records themselves are not copied.
     """
 
     def __init__(
@@ -246,9 +246,9 @@ class View(Collection[K, V]):
 class Gradual(View[K, V]):
     """The records of another collection, each of which may have thousands of readers.
 
-    If `same_part(old, new)` is true, the change can wait: only a few readers run in each batch, so that other
-    changes are not delayed. Other changes run all readers at once. `replaced` has the old records of a key
-    while some readers still use them.
+    If `same_part(old, new)` is true, the change can wait. Then only a few readers run in each batch, so that
+    other changes are not delayed. If it is false, all readers run at once. `replaced` has the old records of
+    a key while some readers still use them.
     """
 
     def __init__(
@@ -277,7 +277,7 @@ class Gradual(View[K, V]):
         self.replaced.set(key, None)
 
     def run(self, _key: Any) -> None:
-        """Mark some readers dirty, and stay dirty if more of them wait. Records take turns."""
+        """Mark some readers dirty, and stay dirty if more are waiting. Keys are handled round-robin."""
         room = GRADUAL_READERS.value
         while room and self._readers:
             key = next(iter(self._readers))
@@ -300,9 +300,9 @@ class Gradual(View[K, V]):
 
 
 class Filter(Collection[K, V]):
-    """The records of several collections, without common keys, for which a pure function returns true.
+    """The records for which a pure function returns true. The sources must not share keys.
 
-    A change of a record that is not kept costs one call of this function, and needs no dependency.
+    If a record is filtered out, a change of it costs one call of the function. No dependency is stored.
     """
 
     def __init__(
@@ -319,7 +319,7 @@ class Filter(Collection[K, V]):
             self.dirty[key] = None
 
     def run(self, key: K) -> None:
-        """Take the record that is kept, if any."""
+        """Store the record of *key* if it passes the filter."""
         for source in self._sources:
             record = source.values.get(key)
             if record is not None and self._keeps(record):
@@ -331,8 +331,8 @@ class Filter(Collection[K, V]):
 class Memo(Tracked[K, V]):
     """A function whose results are kept while something depends on them. Call it through `Context.ask`.
 
-    Results are never None. Many records (all Pods of a ReplicaSet) can share one result. It is computed once,
-    and each of them has one dependency instead of many.
+    Results are never None. Many records (all Pods of a ReplicaSet) can share one result. The result is
+    computed once, and each record has one dependency instead of many.
     """
 
     def __init__(self, engine: Engine, name: str, function: Callable[[Context, K], V]) -> None:
@@ -346,7 +346,7 @@ class Memo(Tracked[K, V]):
         return value
 
     def _evaluate(self, argument: K) -> V:
-        # A memo may ask only memos made before it, never itself, so its one context is free here.
+        # A memo may ask only memos made before it, never itself. So its context is not in use here.
         try:
             return self._function(self._begin(argument), argument)
         finally:
@@ -357,7 +357,7 @@ class Memo(Tracked[K, V]):
         self._unwatched[key] = None
 
     def redo(self) -> None:
-        """Compute all results again that something depends on."""
+        """Recompute all results that are in use."""
         for edge in self._edges.values():
             self.dirty.update(dict.fromkeys(edge.watchers))
 
@@ -371,7 +371,7 @@ class Memo(Tracked[K, V]):
             value = self._evaluate(key)
         except FlowError:
             raise
-        except Exception:  # noqa: BLE001 - each record that asks gets it as its own fault
+        except Exception:  # noqa: BLE001 - each dependent record reports the error as its fault
             self.set(key, None)
         else:
             self.set(key, value)

@@ -1,6 +1,6 @@
-"""The common parts of all collections: records, dependencies, and the record of changes.
+"""The common parts of all collections: records, dependencies and change tracking.
 
-engine.py makes and runs the collections; its docstring explains each kind.
+engine.py makes and runs the collections. graph.py defines each kind.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ class FlowError(ValueError):
 
 
 class _Edge:
-    """The keys of one dependent collection that read keys of `table`: the watchers.
+    """For each key of `table`, its watchers: the keys of one dependent collection that read it.
 
-    Most keys have one watcher, which is stored directly: a dictionary for each would need a third of all
+    Most keys have one watcher, which is stored directly. A dictionary for each key would need a third of all
     memory. Several watchers are stored in a dictionary, in insertion order.
     """
 
@@ -65,8 +65,8 @@ _Lookups = tuple[Any, ...]
 class Collection(Generic[K, V]):
     """A keyed table of records. Read `values` between commits only; transformations use `Context`.
 
-    `common` is for a table of one or two records that nearly all keys of its dependents read. Its readers are
-    not stored: a change runs all of them again. Set it before the first look-up.
+    Set `common` if the table has one or two records and nearly all dependent keys read them. Then readers are
+    not stored, and a change runs all of them again. Set the flag before the first look-up.
     """
 
     def __init__(self, engine: Engine, name: str) -> None:
@@ -104,7 +104,7 @@ class Collection(Generic[K, V]):
         self._listeners.append(listener)
 
     def set(self, key: K, record: V | None) -> None:
-        """Store a record, or remove it (None), and mark all keys dirty that read it."""
+        """Store a record, or remove it (None), and mark its readers as dirty."""
         values = self.values
         old = values.get(key)
         if old is record or (old is not None and old == record):
@@ -139,7 +139,7 @@ class Collection(Generic[K, V]):
         raise NotImplementedError
 
     def unwatched(self, key: K) -> None:
-        """Hook: nothing depends on *key* through one of the edges any more."""
+        """React when *key* loses its last watcher in one edge. Subclasses may override this."""
 
     def run(self, key: Any) -> None:
         """Update one dirty key."""
@@ -192,7 +192,8 @@ class Tracked(Collection[K, V]):
     def _begin(self, key: Any) -> Context:
         """Return the context for a run of *key*.
 
-        Call `_remember` after the run, also after an exception: it must run again when its inputs change.
+        Call `_remember` after the run, even after an exception, because the key must run again when its
+        inputs change.
         """
         context = self._context
         context._key, context._lookups = key, []  # noqa: SLF001 - a context belongs to its collection
@@ -206,7 +207,7 @@ class Tracked(Collection[K, V]):
             result = function(self._begin(key), key, record)
         except FlowError:
             raise
-        except Exception as problem:  # noqa: BLE001 - one object must not stop the world
+        except Exception as problem:  # noqa: BLE001 - one bad object must not stop derivation
             faults[self.name, key] = problem
             return nothing
         finally:

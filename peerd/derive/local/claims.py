@@ -1,4 +1,4 @@
-"""The owners of names and addresses, so that no namespace can take them from another.
+"""Find the owners of names and addresses, so that no namespace can take them from another.
 
 ServiceEntries and WorkloadEntries may name any host and address. For an address, ztunnel looks for a service
 before it looks for a Pod: first in the caller's own namespace, then the canonical one (wire-contract §3.2).
@@ -28,7 +28,7 @@ _FEW = 128  # addresses or prefixes that are looked up one by one
 
 
 class Claims:
-    """Finds the owners of names and addresses that an entry of a namespace names."""
+    """Finds who owns the hosts and addresses in a ServiceEntry or WorkloadEntry."""
 
     def __init__(
         self,
@@ -64,10 +64,11 @@ class Claims:
         return namespace in {self._settings.system_namespace, self._mesh.of(ctx).config.root_namespace}
 
     def owner_of_host(self, ctx: Context, namespace: str, host: str) -> str:
-        """Return who, besides *namespace*, owns *host* or names that it covers; empty if nobody does.
+        """Return an owner of *host* other than *namespace*, or empty. *host* may be a wildcard.
 
-        A name in the cluster's domain belongs to the namespace that it contains. In the segment's domain, a
-        name that no cluster shares is free, but a wildcard must not cover names of others.
+        A name in the cluster's domain belongs to the namespace that appears in the name. A name in the
+        segment's domain is free if no cluster shares it. But a wildcard there must not cover names of other
+        namespaces.
         """
         wildcard, name = host.startswith("*"), host.removeprefix("*").removeprefix(".")
         for domain in (f"svc.{self._settings.domain}", self._segments.of(ctx).domain if wildcard else ""):
@@ -86,8 +87,8 @@ class Claims:
     def owner_of_place(self, ctx: Context, namespace: str, created: str, place: NetworkAddress) -> str:
         """Return who else owns an entry's address, or an address in its block; empty if nobody does.
 
-        Owners are Pods and Nodes, whose addresses Kubernetes gives, gateways of other networks, and
-        WorkloadEntries older than *created*.
+        Pods and Nodes are owners, because Kubernetes assigns their addresses. Gateways of other networks and
+        WorkloadEntries older than *created* are owners too.
         """
         if place.length is None:
             return self._at(ctx, namespace, created, place.address)
@@ -107,7 +108,7 @@ class Claims:
         return ""
 
     def _far_gateway(self, ctx: Context, created: str, place: bytes) -> str:
-        """Return the gateway of another network at *place*. If a peer announced it, it must be older."""
+        """Return another network's gateway at *place*. An announced one must be older than *created*."""
         for gateway in ctx.find(self._gateways, place):
             if not gateway.address_from_peer or (gateway.created or "~") < created:
                 return f"a gateway of network {gateway.network}"
@@ -178,7 +179,7 @@ def _is_used(_ctx: Context, prefix: bytes, total: Total) -> bytes | None:
 
 
 def _covered(address: bytes, length: int) -> Iterable[bytes]:
-    """Return the counted prefixes in the block or, if these are too many, the one that contains the block."""
+    """Return the counted prefixes in the block. If there are too many, return the prefix that contains it."""
     lengths = _PREFIXES[len(address)]
     inner = next((each for each in lengths if 8 * each >= length), lengths[-1])
     free = 8 * inner - length

@@ -1,7 +1,8 @@
 """Logic shared by all kinds of workload (wire-contract §4.2).
 
-Pods of a ReplicaSet differ in name, address and node only. Everything that follows from namespace, labels and
-named ports is computed once for all of them, in one memo: each Pod has two dependencies instead of twenty.
+Pods of a ReplicaSet differ in name, address and node only. One memo computes all fields that depend on
+namespace, labels and named ports, once for all these Pods. So each Pod has two dependencies instead of
+twenty.
 """
 
 from collections.abc import Mapping
@@ -65,7 +66,7 @@ def takes_names(workload: Workload, entry: ServicePorts) -> bool:
 
 
 def has_ztunnel(workload: Workload) -> bool:
-    """Whether a ztunnel accepts calls for *workload*. Mostly true, so other rules check it first."""
+    """Whether a ztunnel accepts calls for *workload*. This is usually true, so other rules check it first."""
     return workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.sidecar
 
 

@@ -30,7 +30,7 @@ _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
 def node_locality(node: Node) -> Locality | None:
     """Return region, zone and subzone from the labels of *node*, or None without any of them.
 
-    Pods depend on nothing else of their Node, so its heartbeats derive nothing again.
+    Pods depend on nothing else of their Node, so the Node's heartbeats cause no derivation.
     """
     node_labels = node.metadata.labels
     locality = Locality(
@@ -78,9 +78,9 @@ def pod_uid(cluster: str, namespace: str, name: str) -> str:
 def workload_name(pod: Pod) -> str:
     """Return the name of the controller that created the Pod, unless a label overrides it.
 
-    The controller is used only if the Pod's name is generated. From a ReplicaSet the name of its Deployment
-    or Rollout follows (without the template hash), from a Job that of its CronJob (without 8 to 10 digits),
-    and from a ReplicationController that of its DeploymentConfig (by label).
+    The controller is used only if the Pod's name is generated. A ReplicaSet's name without the template hash
+    gives its Deployment or Rollout. A Job's name without the last 8 to 10 digits gives its CronJob. For a
+    ReplicationController, a label gives the DeploymentConfig.
     """
     meta = pod.metadata
     override = meta.labels.get(labels.WORKLOAD_NAME)
@@ -238,7 +238,7 @@ class Pods:
     def _with_slices(
         self, ctx: Context, pod: PodFacts, services: tuple[ServicePorts, ...]
     ) -> tuple[ServicePorts, ...]:
-        """Add services that have the Pod by an EndpointSlice, not by their selector (wire-contract §4.3)."""
+        """Add services that list the Pod in an EndpointSlice but do not select it (wire-contract §4.3)."""
         by_name = {entry.service: entry for entry in services}
         hosts = {key.partition("/")[2] for key in by_name}
         added: list[ServicePorts] = []

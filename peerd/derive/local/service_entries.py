@@ -123,7 +123,7 @@ def check(entry: ServiceEntry) -> tuple[Diagnostic, ...]:
             )
     for at, text in enumerate(spec.addresses):
         if parse_block(text, "") is None:
-            fix = "write an IP address or CIDR block; no host of it is served"
+            fix = "write an IP address or CIDR block; the entry is not served"
             problems.append(error(where, f"spec.addresses[{at}]", f"{text!r} is neither", fix))
     for at, port in enumerate(spec.ports):
         if not _usable_port(port):
@@ -216,7 +216,7 @@ class ServiceEntries:
         owner, field = self._owner(ctx, service, info.created)
         if owner:
             text = f"belongs to {owner}, so the host is known in namespace {namespace} only"
-            fix = "name hosts and addresses without another owner"
+            fix = "use hosts and addresses that have no other owner"
             return msgspec.structs.replace(
                 info,
                 service=msgspec.structs.replace(service, visibility=Visibility.NAMESPACE),

@@ -28,7 +28,7 @@ SAME_ZONE = LoadBalancing((Scope.NETWORK, Scope.REGION, Scope.ZONE), Mode.FAILOV
 SAME_NODE = LoadBalancing((Scope.NETWORK, Scope.REGION, Scope.ZONE, Scope.SUBZONE, Scope.NODE), Mode.FAILOVER)
 LOCAL_NODE = LoadBalancing((Scope.NODE,), Mode.STRICT)
 
-# Only values that istiod knows. PreferNetwork, PreferRegion, Any and typing errors are unset (decision D26).
+# Only values that istiod knows. PreferNetwork, PreferRegion, Any and typing errors count as unset (D26).
 _ORDINARY = {"preferclose": SAME_ZONE, "prefersamezone": SAME_ZONE, "prefersamenode": SAME_NODE}
 _SPEC = {"PreferClose": SAME_ZONE, "PreferSameZone": SAME_ZONE, "PreferSameNode": SAME_NODE}
 
@@ -235,7 +235,7 @@ class Services:
                     service, "" if namespace is None else namespace.traffic_distribution
                 ),
                 ip_families=_ip_families(spec.ip_families),
-                canonical=True,  # others can override it in their own namespace only
+                canonical=True,  # a ServiceEntry can override it only in its own namespace
                 ingress_use_waypoint=waypoint is not None
                 and self._waypoints.ingress(ctx, meta.namespace, meta.labels),
                 weighted_waypoints=weighted,

@@ -133,7 +133,7 @@ class Slices:
         return keyed(problems)
 
     def _strays(self, ctx: Context, slice_: EndpointSlice) -> Iterator[tuple[str, str, str]]:
-        """Yield field, message and fix for each name of something that does not exist."""
+        """Yield field, message and fix for each reference to a missing Service, port or Pod."""
         info = self._service(ctx, slice_)
         if info is None:
             field = f"metadata.labels[{labels.SLICE_SERVICE}]"

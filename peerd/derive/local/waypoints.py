@@ -92,7 +92,7 @@ def attachment(gateway: Gateway, tunnel: ApplicationTunnel | None) -> tuple[str,
     """Return which namespaces may use the waypoint, from `allowedRoutes` of its listener.
 
     The listener is the one that the inbound binding names, else the one for HBONE on port 15008. Without such
-    a listener, only the Gateway's own namespace may.
+    a listener, only the Gateway's own namespace may use the waypoint.
     """
     listener = _bound_listener(gateway, tunnel)
     if listener is None:

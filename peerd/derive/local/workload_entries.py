@@ -31,7 +31,7 @@ _DNS = {"DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}
 
 
 def merged_labels(entry: WorkloadEntry) -> dict[str, str]:
-    """Return the labels of spec and metadata; metadata's win (golden: workload-entries)."""
+    """Return the labels of spec and metadata; the labels of metadata win (golden: workload-entries)."""
     return {**entry.spec.labels, **entry.metadata.labels}
 
 
@@ -186,7 +186,7 @@ class WorkloadEntries:
         if not endpoints and resolution_of(entry) in _DNS and spec.workload_selector is None:
             endpoints = [Inline(key, WorkloadEntrySpec(address=host), host) for host in spec.hosts]
         uid = f"{self._cluster}/networking.istio.io/ServiceEntry/{meta.namespace}/{meta.name}"
-        # ztunnel can hold only one endpoint of an address. The last one is used, as in istiod.
+        # ztunnel can hold only one endpoint for each address. The last one is used, as in istiod.
         return {f"{uid}/{inline.spec.address}": inline for inline in endpoints}
 
     def _of_entry(self, ctx: Context, asked: tuple[str, str, tuple[tuple[str, int], ...]]) -> _OfEntry:

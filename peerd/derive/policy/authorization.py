@@ -150,7 +150,10 @@ _NEVER = Match()
 
 
 def _without_doubtful_clauses(rule: Rule) -> Rule:
-    """Return *rule* without clauses whose layer 4 attributes may have been in an unreadable field."""
+    """Drop each clause in which an entry has no layer 4 attribute.
+
+    The attribute may have been in an unreadable field.
+    """
     return Rule(tuple([clause for clause in rule.clauses if _NEVER not in clause.matches]))
 
 
@@ -172,7 +175,7 @@ def _unseen_source_fields(source: PolicySource) -> list[str]:
         "notRemoteIpBlocks": source.not_remote_ip_blocks,
         "requestPrincipals": source.request_principals,
         "notRequestPrincipals": source.not_request_principals,
-        # A Match has no field for trust domains. A principal match can express their prefix, not a suffix.
+        # A Match has no field for trust domains. A principal can match a domain's prefix, not its suffix.
         "trustDomains": source.trust_domains if _trusted_principals(source) is None else (),
         "notTrustDomains": [value for value in source.not_trust_domains if _domain(value) is None],
     }

@@ -45,7 +45,10 @@ _EXEMPT = (MtlsMode.PERMISSIVE, MtlsMode.DISABLE)
 
 
 def static_strict_policy(root_namespace: str) -> Authorization:
-    """Return the policy against callers without a principal, sent if any PeerAuthentication exists."""
+    """Return the policy that denies callers without a principal.
+
+    It is sent if any PeerAuthentication exists.
+    """
     return Authorization(
         STATIC_STRICT,
         root_namespace,
@@ -58,10 +61,10 @@ def static_strict_policy(root_namespace: str) -> Authorization:
 def convert_peer_authentication(
     policy: PeerAuthentication, policies: Iterable[PeerAuthentication], root_namespace: str
 ) -> tuple[Authorization | None, tuple[Diagnostic, ...]]:
-    """Return the DENY policy for *policy*'s ports, or None if the static one is enough, and its problems.
+    """Return the DENY policy for *policy*'s ports, and its problems. None means the static policy is enough.
 
-    *policies* are those without a selector in its namespace and in *root_namespace*; it may inherit their
-    modes. The policy is never None if `policies_of` names it.
+    *policy* may inherit its mode from *policies*. These have no selector and are in its namespace or in
+    *root_namespace*. The result is never None if `policies_of` lists it.
     """
     problems = tuple(_problems(policy, root_namespace))
     spec = policy.spec
@@ -93,7 +96,7 @@ def refuse_plaintext(policy: PeerAuthentication, root_namespace: str) -> Authori
 
 
 def decisive(policies: tuple[PeerAuthentication, ...]) -> tuple[PeerAuthentication, ...]:
-    """From a namespace's policies that select no labels, return the policies that can be inherited.
+    """Return the *policies* that can be inherited. All *policies* are in one namespace and select no labels.
 
     In the namespace itself, the oldest applies. From the root namespace, only one without a selector is
     inherited.

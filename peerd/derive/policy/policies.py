@@ -151,7 +151,7 @@ class Policies:
 
 
 def _not_for_the_mesh(where: str, mesh: MeshFacts) -> tuple[Diagnostic, ...]:
-    """Warn about a policy in istio-system: Istio may use that as the root namespace when peerd does not."""
+    """Warn about a policy in istio-system if that may be the root namespace for Istio, but not for peerd."""
     root = mesh.config.root_namespace
     if mesh.root_is_named or root == _ISTIOS_ROOT or where.split("/")[1] != _ISTIOS_ROOT:
         return ()
