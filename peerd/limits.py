@@ -47,7 +47,7 @@ POD_SHAPES = Limit("pod_shapes", 65_536, "shapes",
     "Pods with the same labels and ports share one copy of them.")
 ENTRY_PORTS = Limit("entry_ports", 1_000_000, "ports",
     "Only the first endpoints of the ServiceEntry are served. A problem names the entry.",
-    "Hosts times ports times endpoints of one ServiceEntry, 10 MB for ztunnels. Istio's bounds allow 2 GB.")
+    "Counts hosts times ports times endpoints of one ServiceEntry: 10 MB for ztunnels. Istio allows 2 GB.")
 MACHINE_NETWORKS = Limit("machine_networks", 16, "networks",
     "Machines in further networks cannot resolve global names.",
     "Each global name has an address for each network in which there are machines outside Kubernetes.")
@@ -62,10 +62,10 @@ WORKLOAD_FIELDS = Limit("workload_fields", 4_096, "groups of fields",
 
 SOURCE_FILE_BYTES = Limit("source_file_bytes", 64 * _MIB, "bytes",
     "The file is refused; its last good objects stay.",
-    "A manifest is parsed in memory. Larger files are a mistake, or belong into an API server (D7).")
+    "A manifest is parsed in memory. Larger files are a mistake, or belong in an API server (D7).")
 SOURCE_ALIASES = Limit("source_aliases", 10, "values per byte",
     "The file is refused; its last good objects stay.",
-    "A few hundred bytes of YAML aliases can become billions of values. Other files have less than one (D7).")
+    "A few hundred bytes of YAML aliases can become billions of values. Normal files stay below one (D7).")
 LIST_PAGE_OBJECTS = Limit("list_page_objects", 500, "objects",
     "The list continues with another page.",
     "One page is held in memory: 500 Pods are about 3 MB. kubectl uses the same size.")
@@ -74,13 +74,14 @@ API_LINE_BYTES = Limit("api_line_bytes", 16 * _MIB, "bytes",
     "One event of a watch. etcd stores objects up to 1.5 MiB, and JSON is at most a few times longer.")
 API_ANSWER_BYTES = Limit("api_answer_bytes", 256 * _MIB, "bytes",
     "The request fails and is tried again.",
-    "One response of the API server is held in memory. A page of a list has a hundredth of this.")
+    "One response of the API server is held in memory. A page of a list is 100 times smaller.")
 
 # -- objects that peerd writes ----------------------------------------------------------------------------
 
 GENERATED_BYTES = Limit("generated_bytes", 1_000_000, "bytes",
     "The generated object stays as it is. A problem names it.",
-    "etcd stores 1.5 MiB with metadata, and would always refuse a larger ServiceEntry (10,000 identities).")
+    "etcd refuses objects above 1.5 MiB, including metadata. A ServiceEntry needs about 10,000 identities"
+    " to reach the limit.")
 KUBE_WRITES = Limit("kube_writes", 50, "writes/s",
     "Further writes wait.",
     "Protects the API server from objects that change all the time. A burst may have twice as many.")
@@ -92,10 +93,10 @@ KUBE_WRITE_S = Limit("kube_write_seconds", 35, "s",
     "A webhook may take 30 s. A write ends earlier if this replica loses the Lease.")
 STATUS_NAMES = Limit("status_names", 20, "names",
     "The status of the Service shows only the number of the other names.",
-    "Clusters, and workloads outside the mesh, in the status of one Service.")
+    "The status of a Service lists its clusters and its workloads outside the mesh.")
 STATUS_MESSAGE_CHARACTERS = Limit("status_message_characters", 1_024, "characters",
     "The message is cut.",
-    "One condition or Event. An API server accepts no longer message in an Event.")
+    "Applies to one condition or Event. An API server refuses an Event with a longer message.")
 EVENTS = Limit("events", 5, "Events/s",
     "Further Events wait.",
     "etcd keeps each Event for an hour. A burst may have ten times as many.")
@@ -113,7 +114,7 @@ PROBES = Limit("probes", 10, "probes/s",
 
 CA_FILE_BYTES = Limit("ca_file_bytes", _MIB, "bytes",
     "The file is refused.",
-    "A Secret of Kubernetes cannot be larger, so no real CA file is.")
+    "A Kubernetes Secret cannot be larger, so every real CA file fits.")
 CSR_BYTES = Limit("csr_bytes", 64 * _KIB, "bytes",
     "The certificate request is refused.",
     "The largest real request, with an RSA key of 8192 bits, has less than 4 KiB of PEM.")
@@ -122,21 +123,21 @@ CSR_RSA_BITS = Limit("csr_rsa_bits", 8_192, "bits",
     "The largest RSA key in use. The cost of a signature grows at least with the square of the length.")
 CERTIFICATES_NOTED = Limit("certificates_noted", 200_000, "certificates",
     "In a rotation, peerd does not name all programs that still use an old certificate.",
-    "There is one for each identity on each node, of about 200 bytes.")
+    "peerd keeps a record of about 200 bytes for each identity on each node.")
 CSRS_WAITING = Limit("csrs_waiting", 4_096, "requests",
-    "A request of the caller with the most waiting requests is refused; the caller tries again.",
+    "peerd refuses one request of the caller with the longest queue. The caller retries.",
     "Requests wait in memory for their signature. A ztunnel has at most 8 at a time.")
 TOKEN_BYTES = Limit("token_bytes", 16 * _KIB, "bytes",
     "The token is refused.",
     "A token of a service account has about 1 KiB. Larger ones are an attack.")
 TOKEN_REVIEWS_KEPT = Limit("token_reviews_kept", 20_000, "tokens",
     "The oldest result is forgotten; its token is checked again at the next use.",
-    "Results of token checks, by digest. Each node has one ztunnel with one token.")
+    "peerd caches the results of token checks by digest. Each node has one ztunnel with one token.")
 TOKEN_REVIEWS_AT_ONCE = Limit("token_reviews_at_once", 64, "reviews",
     "Further tokens wait for their review.",
     "Protects the API server when many ztunnels reconnect at the same time.")
 TOKEN_REVIEWS_WAITING = Limit("token_reviews_waiting", 20_000, "tokens",
-    "A token of the caller with the most waiting tokens is refused; the caller tries again.",
+    "peerd refuses one token of the caller with the longest queue. The caller retries.",
     "Each waiting token keeps a call in memory. Each node has one ztunnel with one token.")
 MACHINE_TOKENS_WAITING = Limit("machine_tokens_waiting", 10_000, "tokens",
     "The machine with the most waiting requests is refused, and tries again.",
@@ -155,19 +156,19 @@ PEER_SYNCS = Limit("peer_syncs", 50, "messages",
     "Two thousand first syncs at once would make batches of derivation that take many seconds.")
 PEER_HANDSHAKES = Limit("peer_handshakes", 2_000, "connections",
     "The oldest connection without a finished TLS handshake is closed.",
-    "For each TLS port: anyone can open them. Each costs 60 KiB until its handshake ends or times out.")
+    "Applies to each TLS port. Anyone can connect, and a handshake holds 60 KiB until it ends or times out.")
 PEER_PROBES = Limit("peer_probes", 4, "peers",
     "Further requests for `/debug/probe` wait.",
-    "Each dials up to 32 addresses of a peer at once, and takes 20 s if there is no answer.")
+    "Each probe dials up to 32 addresses of a peer at once, and takes 20 s if there is no answer.")
 PEER_ADDRESSES = Limit("peer_addresses", 16, "addresses",
     "The other addresses of the Gateway are not tried.",
-    "Addresses of one Gateway, after DNS.")
+    "Counts the addresses of one Gateway after DNS resolution.")
 PEER_REST_S = Limit("peer_rest", 90, "s",
     "The stream ends; the peer connects again.",
     "A peer may leave data unread or unanswered for a minute, even while its heartbeats arrive (D17).")
 PEER_METADATA_CHARACTERS = Limit("peer_metadata_characters", 253, "characters",
     "The stream is refused.",
-    "Each name at the start of a stream: cluster, instance, segment and so on. No DNS name is longer.")
+    "Applies to each name at the start of a stream, such as cluster or segment. No DNS name is longer.")
 PEER_VERSION_MAP_BYTES = Limit("peer_version_map_bytes", 3 * _MIB, "bytes",
     "A full sync replaces the resume.",
     "The versions of all imports must fit into one message of 4 MiB. Beyond that a full sync is cheaper.")
@@ -176,72 +177,73 @@ PEER_MESSAGE_BYTES = Limit("peer_message_bytes", 4 * _MIB, "bytes",
     "A message is held in memory before peerd can check it.")
 PEER_UNREAD_BYTES = Limit("peer_unread_bytes", 8 * _MIB, "bytes",
     "The connection is closed.",
-    "Data waits for a peer that does not read, but answers to its pings and settings cannot (CVE-2019-9512).")
+    "Replies to pings and settings have no flow control, and pile up if they are not read (CVE-2019-9512).")
 PEER_FRAME_BYTES = Limit("peer_frame_bytes", _MIB, "bytes",
     "The response continues in another message.",
     "No message to a peer fills the flow-control window for long.")
 PEER_CHANGES = Limit("peer_changes", 2_000, "changes a second",
     "Further changes wait in the stream of that peer.",
-    "For each peer, after its first sync.")
+    "Applies to each peer, after its first sync.")
 PEER_ROUND_MS = Limit("peer_round", 25, "ms",
     "After a change of one peer, changes of other peers wait for the next round.",
     "Importing them together saves processor time and messages to ztunnels (D54).")
 PEER_RESOURCES = Limit("peer_resources", 20_000, "resources",
     "Further resources are refused.",
-    "For each peer and type. The largest known cluster has a tenth of this.")
+    "Applies to each peer and type. The largest known cluster has a tenth of this.")
 PEER_WORKLOADS = Limit("peer_workloads", 50_000, "resources",
     "Further workloads are refused.",
-    "For each peer on the same network: the Pods of its global services. Kubernetes supports 150,000 Pods.")
+    "Counts the Pods of global services of one peer on the same network. Kubernetes supports 150,000 Pods.")
 PEER_RESOURCE_BYTES = Limit("peer_resource_bytes", 64 * _KIB, "bytes",
     "The resource is refused.",
     "A summary with 500 identities has less than 32 KiB.")
 PEER_BYTES = Limit("peer_bytes", 64 * _MIB, "bytes",
     "Further resources are refused.",
-    "All resources of one peer together.")
+    "The total size of all resources of one peer.")
 PEER_PARTS = Limit("peer_parts", 1_000_000, "parts",
     "Further services are refused.",
-    "What the services of one peer become here: places times 10, and one for each port of each name.")
+    "The derived size of a peer's services. Each place counts 10, plus one for each port of each name.")
 PEER_CAPACITY = Limit("peer_capacity", 1_000_000, "endpoints",
     "The resource is refused.",
-    "For each service, network and locality. No cluster has more; a false number would attract all traffic.")
+    "Per service, network and locality. No cluster has more, and a false number would attract all traffic.")
 PEER_ALIASES = Limit("peer_aliases", 64, "names",
     "The service is refused.",
     "Aliases of one service. The templates of a Segment make only a few.")
 PEER_NAME_CHARACTERS = Limit("peer_name_characters", 317, "characters",
     "The service is refused.",
-    "NAMESPACE/NAME: 63 and 253 characters, and the slash.")
+    "In NAMESPACE/NAME, the namespace has up to 63 characters and the name up to 253.")
 PEER_UID_CHARACTERS = Limit("peer_uid_characters", 768, "characters",
     "The workload is refused.",
-    "Cluster, kind, namespace, name and host of a workload, each with its greatest length.")
+    "The sum of the maximum lengths of a workload's cluster, kind, namespace, name and host.")
 PEER_REFUSALS = Limit("peer_refusals", 1_000, "resources",
     "Further refused resources are only counted.",
-    "For each peer: refused resources and their reasons, for `/debug/peers`.")
+    "peerd keeps each peer's refused resources and the reasons, for `/debug/peers`.")
 PEER_REFUSED_BYTES = Limit("peer_refused_bytes", 16 * _MIB, "bytes",
     "The stream ends.",
-    "For each type: names and versions of refused resources in one sync (50,000), needed for its digest.")
+    "The digest of a sync needs the names and versions of refused resources. 50,000 fit for each type.")
 PEER_REASON_CHARACTERS = Limit("peer_reason_characters", 4_096, "characters",
     "The text is cut.",
-    "A NACK to a peer, and each reason that is kept. It is enough to find the mistake.")
+    "Applies to a NACK to a peer, and to each stored reason. The length is enough to find the mistake.")
 MEMBERS = Limit("members", 1_000, "clusters",
     "Further clusters are not linked automatically.",
-    "Clusters that one peer announces, and automatic links. Each link costs about 100 KiB and a connection.")
+    "Applies to automatic links, and to the clusters that one peer announces. A link costs about 100 KiB"
+    " and a connection.")
 MEMBER_TELLERS = Limit("member_tellers", 64, "peers",
-    "Other peers need not announce the clusters that they know.",
-    "All members of a mesh know the same clusters, so some are enough: 16, and in a mesh of 1,000 about 32.")
+    "peerd does not ask further peers which clusters they know.",
+    "All members of a mesh know the same clusters. peerd asks 16 peers, or about 32 in a mesh of 1,000.")
 MEMBER_BYTES = Limit("member_bytes", 4 * _KIB, "bytes",
     "The description is ignored.",
-    "How to link to one cluster: its identity, and up to eight addresses.")
+    "The description of one cluster has its identity and up to eight addresses.")
 VIEW_NEIGHBOURS = Limit("view_neighbours", 200, "clusters",
-    "Only the number of the other neighbours is shown, and those with trouble come first.",
-    "What a cluster shows of its links to the people of others: 10 KB for each of them.")
+    "Neighbours with problems are listed first. The rest are only counted.",
+    "A cluster shows its links to the operators of other clusters. That takes 10 KB for each cluster.")
 VIEW_CHARACTERS = Limit("view_characters", 200, "characters",
     "The text is cut.",
-    "The reason of a broken link, as another cluster shows it.")
+    "Applies to the reason that another cluster gives for a broken link.")
 TOLD_ROOTS = Limit("told_roots", 100, "certificates",
     "Peers do not learn of the other roots, and report them as missing.",
-    "Roots that a cluster trusts, of its own and of other trust domains: about 200 bytes each.")
+    "Counts the roots that a cluster trusts, in all trust domains. Each takes about 200 bytes.")
 DESCRIBED_ROOTS = Limit("described_roots", 10, "certificates",
-    "The page and the check do not describe the progress of roots that fewer clusters have.",
+    "The page and the check show the progress of only the most common roots.",
     "Each root is compared with every cluster. A rotation has two roots for each trust domain.")
 PLACES = Limit("places", 64, "places",
     "Counts of endpoints are added up by zone, then by region.",
@@ -260,7 +262,7 @@ STREAMS = Limit("streams", 20_000, "streams",
     "A stream costs about 100 KiB with TLS. More clients need more replicas.")
 UNENTITLED_STREAMS = Limit("unentitled_streams", 200, "streams",
     "The client is refused.",
-    "Callers with a valid token but without any right. The response to their first request says so.")
+    "Counts callers with a valid token but no rights. Their first request gets an error that says so.")
 NEW_STREAMS_PER_S = Limit("new_streams_per_second", 200, "streams/s",
     "New streams wait for up to a second, then they are refused with RESOURCE_EXHAUSTED and try again.",
     "A TLS handshake and a resume cost about 2 ms.")
@@ -281,10 +283,11 @@ REQUEST_BYTES = Limit("request_bytes", 64 * _MIB, "bytes",
     "After a reconnect a client sends the names of all its resources, 80 bytes each: 800,000 fit.")
 COMPRESSED_BYTES = Limit("compressed_request_bytes", 4 * _MIB, "bytes",
     "The stream ends.",
-    "The full size of a compressed request: other work waits for it. Istio's programs compress none.")
+    "The size after decompression, which blocks other work. Istio's programs do not compress requests.")
 CONTROL_FRAMES = Limit("control_frames", 5_000, "frames",
     "The connection is closed.",
-    "Pings, resets and refused calls of one connection in 15 s (peers: 30 s). Data that we send allows more.")
+    "Counts pings, resets and refused calls of one connection in 15 s (peers: 30 s)."
+    " The allowance grows when peerd sends data.")
 RESPONSE_BYTES = Limit("response_bytes", 190 * _MIB, "bytes",
     "The response continues in another message.",
     "ztunnel accepts messages of at most 200 MiB (D9).")
@@ -293,7 +296,7 @@ NODE_METADATA_BYTES = Limit("node_metadata_bytes", 64 * _KIB, "bytes",
     "The description of the client is kept as long as its stream. ztunnel needs 1 KiB.")
 CHANGE_LOG_NAMES = Limit("change_log_names", 200_000, "names",
     "A stream that is further behind ends; the client reconnects and resumes by versions.",
-    "For each type. Beyond that a resume is cheaper (D4).")
+    "Applies to each type. With more changes, a resume is cheaper (D4).")
 ACK_OVERDUE_S = Limit("ack_overdue", 30, "s",
     "The stream ends; the client reconnects.",
     "The time to an ACK, from the end of the write. A working client needs milliseconds (D8).")
@@ -305,25 +308,25 @@ REJECTIONS_PER_STREAM = Limit("rejections_per_stream", 1_000, "names",
     "A resource with a NACK is kept with its reason until it changes.")
 REFUSAL_TEXT = Limit("refusal_text", 256 * _KIB, "characters",
     "The text is cut.",
-    "One NACK. It is enough for all resources that are kept with their reasons.")
+    "Applies to one NACK. The length is enough for all reasons that peerd keeps.")
 
 # -- the HTTP port ----------------------------------------------------------------------------------------
 
 HTTP_CONNECTIONS = Limit("http_connections", 64, "connections",
-    "The oldest connection without a request ends. Without such a connection the new one is closed.",
-    "A few probes, scrapes and debug views at the same time. More are an attack.")
+    "The oldest connection without a request is closed. If there is none, the new one is closed.",
+    "Only a few probes, scrapes and debug views run at the same time. More indicate an attack.")
 HTTP_HEADER_BYTES = Limit("http_header_bytes", 16 * _KIB, "bytes",
     "The request is refused with status 431.",
     "Enough for a token of 8 KiB. The whole cluster can reach this port.")
 NAMES_PAGE = Limit("names_page", 10_000, "entries",
     "`next` in the answer says where the next page of `/debug/names` starts.",
-    "Names, and clusters that serve them. A page has about 2 MB and takes a tenth of a second.")
+    "Counts names and the clusters that serve them. A page has about 2 MB and takes a tenth of a second.")
 PAGE_ROWS = Limit("page_rows", 50, "rows",
     "The other rows of the table are on further pages.",
     "One table of the page at `/`. The worst rows come first.")
 PAGE_NAMES = Limit("page_names", 100_000, "entries",
     "The page at `/` shows only the first names. A search finds the others.",
-    "Names, and clusters that serve them, which the page looks at to find the worst: half a second.")
+    "The page scans names and their clusters to find the worst ones. This many take half a second.")
 HTTP_SECONDS = Limit("http_seconds", 10, "s",
     "The connection is closed.",
     "The time for the head of a request, and for reading the response.")
@@ -338,19 +341,19 @@ PROMETHEUS_BYTES = Limit("prometheus_bytes", 16 * _MIB, "bytes",
 
 GATEWAY_PARAMETER_BYTES = Limit("gateway_parameter_bytes", 64 * _KIB, "bytes",
     "The ConfigMap is refused; the gateway stays as it is. A condition of the Gateway says so.",
-    "Parameters of one gateway. Real ones have a hundredth of this; parsing takes a tenth of a second.")
+    "Real parameters of a gateway are 100 times smaller. Parsing this size takes a tenth of a second.")
 GATEWAY_TRUST_BYTES = Limit("gateway_trust_bytes", 100_000, "bytes",
     "The gateway stays as it is. A condition of the Gateway says so.",
-    "Roots of other trust domains, 50 or more. They are an environment variable, and Linux allows 128 KiB.")
+    "At least 50 roots of other trust domains fit. They go into an environment variable (Linux: 128 KiB).")
 
 GATEWAY_REVOKED = Limit("gateway_revoked", 10_000, "certificates",
-    "Gateways refuse only those that were revoked last. The log says so.",
+    "Gateways refuse only the most recently revoked certificates. The log says so.",
     "Serial numbers in revocation lists. A gateway compares all of them with each caller, which takes 5 ms.")
 
-# A gateway's Envoy enforces the limits with a metric (peerd/gateway/envoy_*.py).
+# A gateway's Envoy enforces the following limits (peerd/gateway/envoy_*.py). Each names its metric.
 GATEWAY_CONNECTIONS = Limit("gateway_connections", 20_000, "connections",
     "New connections are closed.",
-    "All ports of one replica. The ztunnels of 10,000 nodes open one or two connections each.",
+    "Counts all ports of one replica. The ztunnels of 10,000 nodes open one or two connections each.",
     "`envoy_listener_downstream_global_cx_overflow`")
 GATEWAY_STREAMS = Limit("gateway_streams", 1_000, "tunnels",
     "The caller opens another connection.",
@@ -390,19 +393,19 @@ GATEWAY_HANDSHAKE_S = Limit("gateway_handshake", 10, "s",
     "`envoy_listener_downstream_cx_transport_socket_connect_timeout`")
 GATEWAY_HEAD_S = Limit("gateway_head", 10, "s",
     "The tunnel is refused.",
-    "All headers of a CONNECT, which are one frame. A slower client is an attack (slow loris).",
+    "The headers of a CONNECT fit in one frame. A slower client is an attack (slow loris).",
     "`envoy_http_downstream_rq_header_timeout`")
 GATEWAY_IDLE_TUNNEL_S = Limit("gateway_idle_tunnel", 3_600, "s",
     "The tunnel is closed.",
-    "The time without a byte in either direction. Applications know the same limit from Istio's proxies.",
+    "The time without a byte in either direction. Istio's proxies have the same limit.",
     "`envoy_http_downstream_rq_idle_timeout`")
 GATEWAY_IDLE_CONNECTION_S = Limit("gateway_idle_connection", 900, "s",
     "The connection is closed.",
-    "The time without a tunnel on the connection. An idle one costs its buffers, a new one a handshake.",
+    "The time without a tunnel. An idle connection holds buffers, but a new one needs a handshake.",
     "`envoy_http_downstream_cx_idle_timeout`")
 GATEWAY_WINDOW_BYTES = Limit("gateway_window_bytes", 4 * _MIB, "bytes",
     "The sender waits.",
-    "Unread data of one tunnel; a connection has four times as much. It allows 40 MB/s at 100 ms.",
+    "Unread data of one tunnel; a connection has four times as much. It allows 40 MB/s at 100 ms latency.",
     "none: flow control")
 GATEWAY_BUFFER_BYTES = Limit("gateway_buffer_bytes", _MIB, "bytes",
     "The sender waits.",

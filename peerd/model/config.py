@@ -1,7 +1,8 @@
 """The settings of `peerd serve`: each annotated field of `ServeConfig` is one setting.
 
-From a field and its `Setting` come the flag, the variable `PEERD_...`, the key of the configuration file, the
-text of `--help` and the row in docs/settings.md (`make docs`). peerd/cli/config.py reads the values.
+A field and its `Setting` define the flag, the variable `PEERD_...` and the key in the configuration file.
+They also give the text of `--help` and the row in docs/settings.md (`make docs`). peerd/cli/config.py reads
+the values.
 """
 
 from typing import Annotated, Literal
@@ -16,7 +17,7 @@ class Setting(Record, frozen=True):
     """The description of one setting. `SETTINGS` fills in the values derived from the field."""
 
     metavar: str
-    """The form or unit of the value, as `--help` shows it. Empty with `choices`."""
+    """The form or unit of the value, as `--help` shows it. Empty if `choices` is set."""
     help: str
     example: str = ""
     default: str = ""
@@ -75,7 +76,7 @@ class ServeConfig(Record, frozen=True):
             "How peerd runs with an istiod. standalone: peerd serves ztunnels; there is no istiod. beside: an"
             " istiod serves everything; peerd writes the services of other clusters into this cluster. split:"
             " peerd serves ztunnels; istiod serves waypoints, ingress gateways and sidecars. both: like"
-            " beside, and peerd serves ztunnels too, while they move from one to the other.",
+            " beside, and peerd serves ztunnels too, while they migrate between the two.",
             choices=("standalone", "split", "beside", "both"),
         ),
     ] = "standalone"
@@ -240,7 +241,9 @@ class ServeConfig(Record, frozen=True):
     http_addr: Annotated[
         str,
         Setting(
-            "HOST:PORT", "Serve /ready and /metrics, and to authorised callers / and /debug.", kind="address"
+            "HOST:PORT",
+            "Serve /ready and /metrics. Authorised callers also get / and /debug.",
+            kind="address",
         ),
     ] = ":15014"
     kiali_addr: Annotated[
@@ -282,7 +285,7 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "FILE",
-            "The certificates of the authorities that may certify that Prometheus.",
+            "The CA certificates for the TLS connection to that Prometheus.",
             default="those of the system",
             form=forms.PATH,
         ),
