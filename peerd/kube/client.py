@@ -35,7 +35,7 @@ class KubeClient:
     ) -> list[dict[str, Any]]:
         """Return all objects that match the selectors *labels* and *fields*, read in pages of *page*.
 
-        The API server has the first page in memory, and reads later ones from its database, which takes
+        The API server has the first page in memory. It reads later pages from its database, and that takes
         seconds.
         """
         items: list[dict[str, Any]] = []

@@ -1,4 +1,4 @@
-"""Requests to an API server over HTTP/1.1: the `ApiTransport` outside of tests, on aiohttp (D44)."""
+"""The real `ApiTransport`: it sends requests to an API server over HTTP/1.1, with aiohttp (D44)."""
 
 import asyncio
 import os
@@ -25,7 +25,7 @@ _BUFFER_BYTES = 64 << 10  # the library's 2 MiB do not fit into the processor's 
 _PODS = "/api/v1/pods"
 _HEADERS = {
     "Accept": "application/json",
-    # Compression costs the API server more than a cluster's network does.
+    # Compression would cost the API server more than it saves on the cluster's network.
     "Accept-Encoding": "identity",
     "User-Agent": f"peerd/{__version__}",
 }
@@ -41,9 +41,9 @@ class _WithoutRoots(ssl.SSLContext):
 
 
 def _import_aiohttp() -> ModuleType:
-    """Import aiohttp, which loads the root certificates of this machine twice: that takes 130 ms.
+    """Import aiohttp without loading the root certificates of this machine.
 
-    An API server has a CA of its own, so its connections do not need them.
+    aiohttp would load them twice, which takes 130 ms. They are not needed: an API server has its own CA.
     """
 
     def leave_out(context: ssl.SSLContext) -> None:
@@ -57,7 +57,7 @@ def _import_aiohttp() -> ModuleType:
 
 
 class _LateModule(ModuleType):
-    """Takes the place of a module until somebody uses it."""
+    """A placeholder that imports the real module at its first use."""
 
     def __getattr__(self, name: str) -> Any:
         return getattr(import_module(self.__name__), name)
@@ -67,8 +67,8 @@ def _import_loaders() -> tuple[Any, Any, Any]:
     """Import only the credential loaders of kubernetes_asyncio.
 
     The library's packages import 850 generated modules: that takes half a second and 40 MB. So empty packages
-    take their places meanwhile. Whoever imports the library later gets all of it. It also imports urllib3 for
-    one function, which we do not use.
+    replace them during this import. A later import gets the whole library. urllib3 is replaced too, because
+    the library needs it only for a function that we do not use.
     """
     library = find_spec("kubernetes_asyncio")
     assert library is not None  # noqa: S101 (a dependency)
@@ -109,15 +109,15 @@ else:
 
 
 class CredentialsError(Exception):
-    """No usable configuration. The message says where peerd looked, and what is wrong there."""
+    """There is no usable configuration. The message says where peerd looked, and what is wrong there."""
 
 
 class Credentials:
     """The address and credentials of one API server, and an HTTP session that uses them.
 
     They come from the service account of the Pod, whose token is read again every minute. With *kubeconfig*
-    they come from that file and its *context* (empty: the current one), with everything that kubectl
-    supports: certificates, tokens, exec plugins, proxies. Both are read again when the server refuses them.
+    they come from that file and its *context* (empty: the current one). As in kubectl, certificates, tokens,
+    exec plugins and proxies work. The credentials are read again when the server refuses them.
     """
 
     def __init__(self, kubeconfig: str = "", context: str = "") -> None:
@@ -132,8 +132,7 @@ class Credentials:
     async def load(self) -> None:
         """Read the configuration; raises CredentialsError."""
         configuration = Configuration()
-        # Python 3.13 refuses CAs without key identifiers by default, such as that of EKS. kubectl accepts
-        # them.
+        # By default, Python 3.13 refuses CAs without key identifiers. EKS has such a CA; kubectl accepts it.
         configuration.disable_strict_ssl_verification = True
         try:
             if self._kubeconfig:
@@ -155,14 +154,14 @@ class Credentials:
             previous = self._rest
             try:
                 self._rest = RESTClientObject(configuration, maxsize=0)
-            except OSError as error:  # ssl.SSLError among them
+            except OSError as error:  # includes ssl.SSLError
                 raise CredentialsError(f"{self._origin}: unusable certificates: {error}") from error
             self._session_inputs = inputs
             if previous is not None:
                 await previous.close()
 
     async def renew(self) -> None:
-        """Read the configuration again after a refusal. Callers at the same time share one read."""
+        """Read the configuration again after a refusal. Concurrent callers share one read."""
         called_at = asyncio.get_running_loop().time()
         async with self._loading:
             if called_at - self._loaded_at >= _RELOAD_SECONDS:
@@ -200,7 +199,7 @@ class Credentials:
         return socket
 
     async def _prepare(self, options: dict[str, Any]) -> tuple[aiohttp.ClientSession, dict[str, Any]]:
-        """Return the session, and *options* of a request with token, proxy and server name."""
+        """Return the session, and the request *options* with token, proxy and server name added."""
         rest = self._rest
         if rest is None:
             raise ApiUnreachableError(f"{self._origin}: not loaded")
@@ -226,9 +225,9 @@ class Credentials:
 
 
 def _check(kubeconfig: str) -> None:
-    """Raise an error if the file is missing or no kubeconfig: the library would only log it.
+    """Raise an error if the file is missing or is not a kubeconfig. The library would only log that.
 
-    As for kubectl, it may be a list of files, of which some may be missing.
+    As in kubectl, *kubeconfig* may be a list of files. Some of them may be missing.
     """
     files = [Path(each).expanduser() for each in kubeconfig.split(os.pathsep) if each]
     for file in [each for each in files if each.exists()] or files:
@@ -262,7 +261,7 @@ class HttpTransport:
         query: Mapping[str, str] | None = None,
         body: bytes = b"",
         content_type: str = "application/json",
-        timeout: float = 30.0,  # noqa: ASYNC109 (that of ApiTransport)
+        timeout: float = 30.0,  # noqa: ASYNC109 (as in ApiTransport)
     ) -> Response:
         headers = {**_HEADERS, "Content-Type": content_type} if body else _HEADERS
         limits = aiohttp.ClientTimeout(total=timeout, sock_connect=_CONNECT_SECONDS)
@@ -366,7 +365,7 @@ async def _lines(pieces: AsyncIterator[bytes], path: str) -> AsyncIterator[list[
 
 
 async def _frames(pieces: AsyncIterator[bytes], path: str) -> AsyncIterator[list[bytes]]:
-    """Split a stream of protobuf messages, each after its length in four bytes, as `_lines` does."""
+    """Like `_lines`, but for protobuf messages. Each message has a length prefix of four bytes."""
     begun = b""
     async for piece in pieces:
         begun += piece

@@ -1,10 +1,10 @@
 """The Lease that names the one replica that writes (decision D16).
 
-Every replica connects, serves and computes what to write; one writes. The holder renews the Lease every 3 s.
-The others take it 9 s after the last renewal, and the holder stops writing 2 s before that. So two replicas
-never write at once. Wall clocks do not matter: each replica measures with its monotonic clock, from when it
-saw the Lease change. A replica that stops properly releases the Lease at once. One that is killed is replaced
-after at most 13 s.
+Every replica connects, serves and computes what to write, but only one writes. The holder renews the Lease
+every 3 s. The others take it 9 s after the last renewal, and the holder stops writing 2 s before that. So two
+replicas never write at once. Wall clocks do not matter: each replica measures with its monotonic clock, from
+when it saw the Lease change. A replica that stops properly releases the Lease at once. One that is killed is
+replaced after at most 13 s.
 """
 
 import asyncio
@@ -78,11 +78,11 @@ class Lease:
 
     Args:
         client: the API server.
-        namespace, name: of the Lease, which is created if it does not exist.
-        identity: of this replica, different from all others.
-        clock: monotonic time for durations, wall time for what the Lease shows.
+        namespace, name: identify the Lease. It is created if it does not exist.
+        identity: the unique name of this replica.
+        clock: monotonic time for durations, wall time for the timestamps in the Lease.
         source: spreads attempts, so that replicas do not send them at once.
-        changed: receives whether this replica writes, when that changes.
+        changed: called with True when this replica starts writing, and with False when it stops.
     """
 
     def __init__(
@@ -215,7 +215,7 @@ class Lease:
         await self._client.replace(LEASE, {"metadata": metadata, "spec": spec}, manager=FIELD_MANAGER)
 
     def _log_once(self, event: str, reason: str) -> None:
-        """Log a new reason only, because there is an attempt every three seconds."""
+        """Log *reason* only if it has changed, because there is an attempt every three seconds."""
         if reason != self._problem:
             self._problem = reason
             log.warning(event, lease=f"{self._namespace}/{self._name}", reason=reason)

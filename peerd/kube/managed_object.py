@@ -1,6 +1,6 @@
 """One object that the writer keeps as requested: a state machine without time, queue or network of its own.
 
-Each method takes one thing that happened. Most return the `Step` that the writer must take next:
+Each method handles one event. Most return the `Step` that the writer must take next:
 
     request   a part of peerd requests a state      WRITE; DONE if the object has that state;
                                                     FORGET if it is absent and should be absent
@@ -140,7 +140,7 @@ class ManagedObject:
     def written(
         self, manifest: bytes, sent: Mapping[str, Any], answer: Mapping[str, Any], now: float
     ) -> Step:
-        """Receive the *answer* to a write of *manifest*, which was *sent* with times and replicas."""
+        """Receive the *answer* to a write. *sent* is *manifest* with transition times and replicas added."""
         reported = "" if self.live is None else self.live.resource_version
         self.live, self.is_read, self.edits = live_object(answer), True, ()
         version = self.live.resource_version
@@ -168,9 +168,9 @@ class ManagedObject:
     def decode(self, manifest: bytes, live: Mapping[str, Any] | None) -> dict[str, Any]:
         """Return *manifest* as it is applied to the object *live*.
 
-        An autoscaler sets the replicas of a Deployment whose manifest has none: it keeps its number. Leaving
-        the field out would set it to 1 if peerd applied it before. The version of *live* goes with the
-        number, so that the API server refuses an outdated one.
+        If a Deployment's manifest has no `replicas`, an autoscaler sets them, so copy the number from *live*.
+        Leaving the field out would set it to 1 if peerd applied it before. Also copy the version of *live*,
+        so that the API server refuses an outdated number.
         """
         desired: dict[str, Any] = msgspec.json.decode(manifest)
         spec = desired.get("spec")

@@ -1,6 +1,6 @@
 """Decode the events of a Pod watch that an API server sends as protobuf.
 
-There are more Pods than anything else. As protobuf they cost less than as JSON, here and in the API server.
+Pods are the most common objects. Protobuf is cheaper than JSON, both for peerd and for the API server.
 """
 
 from datetime import UTC, datetime
@@ -43,7 +43,7 @@ def read_pod_event(message: bytes) -> Event:
             ends_list = dict(map(_pair, pod.metadata.annotations)).get(_ENDS_LIST) == "true"
             return Event(event.type, ObjectVersion(ObjectKey("", ""), "", version), ends_list)
         return _event(event.type, pod)
-    except (DecodeError, ValueError, LookupError, ArithmeticError, OSError) as error:  # OSError: of a time
+    except (DecodeError, ValueError, LookupError, ArithmeticError, OSError) as error:  # OSError: a bad time
         raise MalformedResponseError(f"an event of a Pod that cannot be read ({error})") from error
 
 
@@ -57,7 +57,7 @@ def _event(type_: str, pod: pb.Pod) -> Event:
 
 
 def read_status(raw: bytes) -> bytes:
-    """Return the Status of an error as JSON, and anything else as it is."""
+    """Convert a protobuf Status to JSON. Return any other bytes unchanged."""
     try:
         status = pb.StatusEnvelope.FromString(raw.removeprefix(_MAGIC)).raw
     except DecodeError:
@@ -74,9 +74,9 @@ def read_status(raw: bytes) -> bytes:
 
 def _pod(pod: pb.Pod) -> core.Pod:
     meta, spec, status = pod.metadata, pod.spec, pod.status
-    # To copy a repeated field with `[:]` is faster than to iterate over it.
+    # Copying a repeated field with `[:]` is faster than iterating over it.
     # In an encoded message, the first text begins at the third byte, after tag and length.
-    # Most annotations are for others.
+    # peerd does not read most annotations, so skip them before decoding.
     annotations = tuple([each for each in meta.annotations[:] if each[2 : 2 + each[1]] in _ANNOTATIONS])
     return core.Pod(
         ObjectMeta(
@@ -127,7 +127,7 @@ def _ports(ports: tuple[bytes, ...]) -> tuple[core.ContainerPort, ...]:
 
 
 def _type_and_status(condition: bytes) -> bytes:
-    """Cut off the times after type and status, which change often. Return a long condition unchanged."""
+    """Keep only type and status, because the times change often. Return a long condition unchanged."""
     end = 4 + condition[1]
     is_short = condition[1] < 128 and condition[end - 1] < 128  # so that each length has one byte
     return condition[: end + condition[end - 1]] if is_short else condition
@@ -167,12 +167,12 @@ def _pair(entry: bytes) -> tuple[str, str]:
 
 
 def _text(value: str | bytes) -> str:
-    """Return a text as in JSON. If a text is not UTF-8, protobuf returns its bytes."""
+    """Return *value* as a string. Protobuf returns bytes for a text that is not valid UTF-8."""
     return value.decode(errors="replace") if isinstance(value, bytes) else value
 
 
 @_recent
 def _time(time: bytes) -> str:
-    """Return a time as in JSON; empty if there is none."""
+    """Return a time in RFC 3339, as the JSON API does; empty if there is none."""
     seconds = pb.Time.FromString(time).seconds
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%SZ}" if seconds else ""

@@ -2,14 +2,14 @@
 
 The handler receives every change once. Rules:
 
-1. An object is gone if the server says so, or if a complete list lacks it *and* the API server still holds
-   the same cluster (peerd/kube/cluster_uid.py). A failed request never removes an object.
+1. An object is gone if the server says so. It is also gone if a complete list from the same cluster lacks it
+   (peerd/kube/cluster_uid.py). A failed request never removes an object.
 2. A kind is gone if its CustomResourceDefinition is gone. A 404 alone may come from a server that is still
    starting.
-3. A broken watch continues from its last version. If the server no longer knows that version (410, as status
-   or as event), if it went back in time, or if events cannot be put in order, the reflector lists everything
-   again. The same if a watch fails repeatedly at an event that cannot be read. The handler keeps the known
-   objects meanwhile and receives only the differences.
+3. A broken watch continues from its last version. The reflector lists everything again if the server no
+   longer knows that version (410, as status or as event) or went back in time. It also does so if events
+   cannot be ordered, or if a watch keeps failing at an unreadable event. Meanwhile the handler keeps the
+   known objects. It receives only the differences.
 4. Lists are streamed if the server supports that (`sendInitialEvents`), and paged otherwise.
 """
 
@@ -65,15 +65,15 @@ ABSENT_SECONDS = (5.0, 10.0)
 """How often to look for the CustomResourceDefinition of an absent kind."""
 _CANNOT_STREAM = frozenset({400, 422})  # how servers refuse `sendInitialEvents`
 _PAGED_AFTER = 3
-"""Failures in a row after which a list is read in pages, because an event may be unreadable."""
+"""After this many failures in a row, a list is read in pages, because an event may be unreadable."""
 _REPORTED_AFTER = 3  # failures in a row before the handler receives the problem
 
 
 class Target(Record, frozen=True):
     """What to follow: one resource, in the first of *versions* that the server has.
 
-    An empty `namespace` means all namespaces. `field_selector` is that of the API. `defined` marks a kind
-    that a CustomResourceDefinition defines, so that it may be absent.
+    An empty `namespace` means all namespaces. `field_selector` is the API's `fieldSelector`. `defined` is
+    true if the kind comes from a CustomResourceDefinition. Such a kind may be absent.
     """
 
     versions: tuple[Resource, ...]
@@ -92,7 +92,7 @@ class Handler(Protocol):
     """Receives the changes that a reflector finds. Calls must not block."""
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        """Receive a changed object: *raw* is its JSON, or with *event* a watch line that contains it."""
+        """Receive a changed object: *raw* is its JSON or, if *event* is true, the whole watch event."""
 
     def delete(self, key: ObjectKey) -> None: ...
 
@@ -100,11 +100,11 @@ class Handler(Protocol):
         """Note that every existing object was delivered. Called again after each further list."""
 
     def trouble(self, problem: str) -> None:
-        """Note why the kind cannot be followed now; empty when it can again."""
+        """Note why the kind cannot be followed now. An empty *problem* means that it works again."""
 
 
 class ListAgainError(Exception):
-    """Only a new list helps. The message says why."""
+    """The reflector must list all objects again. The message says why."""
 
 
 class Reflector:
@@ -273,7 +273,7 @@ class Reflector:
         self._handler.listed()
 
     async def _wait_for_kind(self, uid: str) -> None:
-        """Wait until the kind is defined, if the server has none of its versions and no definition of it."""
+        """Handle a kind that the server does not serve. If it has no definition, wait until it has one."""
         if not self._target.defined:
             raise MalformedResponseError(
                 f"the API server does not know {self._target.name}, which every API server has"
@@ -321,8 +321,8 @@ class Reflector:
         except ApiError as error:
             if error.status != FORBIDDEN:
                 raise
-            # Without the right to check: a cluster that lost its history also lost the right to watch this
-            # kind.
+            # We lack the right to check, so just continue. If the cluster lost its history, it also lost our
+            # right to watch this kind, and the watch fails.
         else:
             if went_back:
                 raise ListAgainError("the API server went back in time, or holds another cluster")
@@ -344,7 +344,7 @@ class Reflector:
         return version_number(read_page(response.body).version) < version_number(self._known.version)
 
     async def _watch(self, query: Mapping[str, str], list_uid: str = "") -> None:
-        """Run one watch until it ends. With *list_uid*, the uid of the cluster, it begins with all objects.
+        """Run one watch until it ends. With *list_uid* (the cluster's uid), it first lists all objects.
 
         A watch that ends early and without an event is a failure.
         """
@@ -355,7 +355,7 @@ class Reflector:
         loop = asyncio.get_running_loop()
         began = loop.time()
         slice_end = self._slice_end()
-        active = False  # it brought an event, or a complete list
+        active = False  # the watch delivered an event or a complete list
         path = self._resource.path(self._target.namespace)
         try:
             async with (

@@ -35,7 +35,7 @@ class Right(Record, frozen=True, order=True):
 
 
 class MissingRight(Record, frozen=True, order=True):
-    """A right that peerd lacks, and the first namespace in which it was refused; empty means all."""
+    """A right that peerd lacks, and the first namespace in which it was refused (empty: all namespaces)."""
 
     right: Right
     namespace: str

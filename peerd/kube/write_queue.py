@@ -43,7 +43,7 @@ class WriteQueue:
         return len(self._turns)
 
     def add(self, item: ManagedObject, now: float, wait: float) -> None:
-        """Queue a write for *wait* seconds from now, instead of an earlier queued one."""
+        """Queue a write for *wait* seconds from now. It replaces a queued write of the same object."""
         self.remove(item)
         turn = self._turns[item] = self._next()
         self.idle.clear()
@@ -126,7 +126,7 @@ class WriteQueue:
 
 
 def _rank(item: ManagedObject) -> tuple[bool, bool, int, SortKey]:
-    """Sort first attempts before retries, and writes before deletions, which go in the opposite order.
+    """Sort first attempts before retries, and writes before deletions. Deletions go in reverse `order`.
 
     Retries go in the order in which they are due, so that each gets its turn if lanes are full.
     """

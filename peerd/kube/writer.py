@@ -7,13 +7,12 @@ writer:
 - writes only while this replica holds the Lease (`Permit`), so every replica may make the same requests
 - deletes only on request (`ensure(ref, None)`), and only the object that it saw (uid) with peerd's label;
   `unrequested` lists the other generated objects
-- reverts edits of others and reports them, but leaves an object alone that someone else created under the
-  name
+- reverts edits of others and reports them, but does not touch an object that someone else created
 - retries a failed write after growing waits; a slow or failed write delays no other object
-- limits writes per second, in all (`KUBE_WRITES`) and of one object (`OBJECT_WRITES`)
+- limits writes per second, in total (`KUBE_WRITES`) and for each object (`OBJECT_WRITES`)
 
-What can happen to one object is in managed_object.py, the order of writes in write_queue.py, limits in
-pace.py.
+See managed_object.py for the states of one object, write_queue.py for the order of writes, and pace.py for
+the limits.
 """
 
 import asyncio
@@ -47,8 +46,8 @@ class Writer:
 
     Args:
         client: the API server.
-        clock: monotonic time limits writes, wall time dates conditions.
-        source: draws the jitter of retries.
+        clock: monotonic time for rate limits, wall time for the timestamps of conditions.
+        source: random numbers for the jitter of retries.
         permit: returns how long writes are allowed; call `wake` when that begins.
         notify: receives notices, at most one per change.
         transitioned: receives changed conditions after they were written.
@@ -87,12 +86,12 @@ class Writer:
     ) -> None:
         """Request that *ref* matches *manifest*, or with None that it does not exist.
 
-        `manifest` is an object's JSON: `metadata` with name and namespace, for generated objects also their
-        common label (decision D36), and the fields that peerd owns. The writer adds `apiVersion`, `kind` and
-        the `lastTransitionTime` of conditions. Repeated requests cost nothing. Lower *order* is written first
-        and deleted last. With *exact*, for objects that peerd generates whole, the writer removes fields that
-        others add outside of metadata and status; without it, the API server may add defaults. A status waits
-        until its object exists; without a manifest, the writer removes only what peerd wrote into it.
+        *manifest* is an object's JSON, with name, namespace and the fields that peerd owns. A generated
+        object also has peerd's label (decision D36). The writer adds `apiVersion`, `kind` and the
+        `lastTransitionTime` of conditions. Repeated requests cost nothing. Lower *order* is written first and
+        deleted last. Use *exact* if peerd generates the whole object. The writer then removes fields that
+        others add outside of metadata and status. Without *exact*, the API server may add defaults. A status
+        is written only after its object exists. For a status, None removes only the fields that peerd wrote.
         """
         item = self._item(ref)
         encoded = None if manifest is None else encode(manifest)
@@ -216,7 +215,7 @@ class Writer:
                 done = await self._reconcile(item)
         except TimeoutError:
             if self._permit.remaining() <= 0:
-                self._enqueue(item)  # the replica that holds the Lease now writes it
+                self._enqueue(item)  # this replica lost the Lease; the new holder writes the object
             else:
                 hit(KUBE_WRITE_S)
                 self._failed(item, TimeoutError(f"no answer within {KUBE_WRITE_S.value} s"))

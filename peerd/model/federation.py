@@ -118,7 +118,7 @@ class Root(Record, frozen=True):
     key_sha256: str  # of its public key, as `peerd certs show` prints it
     name: str = ""
     not_after: float = 0.0
-    trust_domain: str = ""  # whose certificates it verifies
+    trust_domain: str = ""  # the root verifies certificates of this trust domain
     since: float = 0.0  # all certificates issued after this time came with this root
 
 
@@ -160,7 +160,7 @@ class PeerInfo(Record, frozen=True):
 
 
 class Member(Record, frozen=True):
-    """Another cluster that links automatically, and all that is needed to link to it (decision D48)."""
+    """Another cluster that links automatically, with the data needed to link to it (decision D48)."""
 
     cluster: str
     network: str
@@ -246,7 +246,7 @@ class RemotePeer(Record, frozen=True):
     created: str = ""
     self_peer: bool = False  # the Gateway describes our own cluster, so we do not connect
     domains: frozenset[str] = frozenset({DEFAULT_DOMAIN})  # allowed domains of the peer's segment
-    announced: tuple[HostPort, ...] = ()  # by the peer: dialled if none of `addresses` answers
+    announced: tuple[HostPort, ...] = ()  # sent by the peer; used if none of `addresses` answers
     outdated: str = ""  # why `addresses` are outdated (decision D46)
     draining: int = 0  # the per cent of its traffic that goes to other clusters (decision D47)
     record: GatewayRecord = GatewayRecord()  # to be kept in the Gateway's status
@@ -255,7 +255,10 @@ class RemotePeer(Record, frozen=True):
 
 
 class Freshness(StrEnum):
-    """How long a peer is silent (D21). Stale: its endpoints weigh a tenth. Expired: they are withdrawn."""
+    """How long a peer has been silent (D21).
+
+    The endpoints of a stale peer have a tenth of their weight. Those of an expired peer are removed.
+    """
 
     FRESH = "fresh"
     STALE = "stale"

@@ -57,7 +57,7 @@ def gateway_group(gateway: str, bind: str) -> str:
 
 
 SIDECAR_CLUSTERS = "sidecars/"
-"""The prefix of clusters that callers choose by SNI, so that no SNI leads to another cluster."""
+"""The prefix of Envoy clusters that callers choose by SNI. It keeps an SNI from matching other clusters."""
 
 
 class GatewayCluster(Record, frozen=True):

@@ -12,7 +12,7 @@ from peerd.model.gateway_history import host_port, host_port_text
 _CURRENT = "peering.peerd.io/current"
 _PREVIOUS = "peering.peerd.io/former"
 _MOST = 16  # entries in `status.addresses`
-_LONGEST = 253  # characters of a value: an API server would refuse the whole status
+_LONGEST = 253  # characters; with a longer value, an API server would refuse the whole status
 
 Entry = tuple[str, str]
 """Type and value of an address."""

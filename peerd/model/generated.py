@@ -31,7 +31,7 @@ def is_generated(metadata: Mapping[str, Any]) -> bool:
     """Return whether peerd generated the object with this `metadata` (JSON).
 
     True if peerd applied more than the object's status, even if a user removed the label. Also true if the
-    object has the label and a generated name: it is then taken as a restored backup.
+    object has the label and a generated name: peerd then assumes that it was restored from a backup.
     """
     if any(
         isinstance(entry, Mapping) and entry.get("manager") == FIELD_MANAGER and not entry.get("subresource")
@@ -117,17 +117,17 @@ class GeneratedWorkloadEntry(Record, frozen=True):
     locality: str = ""  # `region/zone/subzone`
     service_account: str = ""
     sidecar: bool = False  # it accepts Istio's older mutual TLS, not HBONE
-    ports: tuple[tuple[str, int], ...] = ()  # port names of ServiceEntries, where the endpoint's port differs
+    ports: tuple[tuple[str, int], ...] = ()  # by port name, if the port differs from the ServiceEntry's
 
 
 class GeneratedServiceImport(Record, frozen=True):
-    """A service that ServiceExports export, as a ServiceImport with its name (KEP-1645)."""
+    """The ServiceImport of a service that has ServiceExports. It has the service's name (KEP-1645)."""
 
     namespace: str
     name: str
     addresses: tuple[str, ...]  # none if it is headless
     ports: tuple[FederatedPort, ...]
-    clusters: tuple[str, ...]  # that export it
+    clusters: tuple[str, ...]  # the clusters that export it
     headless: bool = False
     affinity_seconds: int = 0
     distribution: str = ""

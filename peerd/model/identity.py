@@ -37,10 +37,10 @@ def parse_spiffe_id(uri: str) -> SpiffeId:
 class CallerKind(StrEnum):
     """How a caller authenticated. It decides what the caller may request (identity/authorisation.py)."""
 
-    WORKLOAD = "workload"  # by the token of a service account; ztunnels are recognised by their account
-    GATEWAY = "gateway"  # by client certificate: an east-west gateway of our own trust domain
-    PEER = "peer"  # by client certificate: the control plane of another cluster
-    LOOPBACK = "loopback"  # no authentication: the plaintext port on the loopback address
+    WORKLOAD = "workload"  # has the token of a service account; ztunnels are recognised by their account
+    GATEWAY = "gateway"  # an east-west gateway of our own trust domain, with a client certificate
+    PEER = "peer"  # the control plane of another cluster, with a client certificate
+    LOOPBACK = "loopback"  # uses the plaintext port on the loopback address, without authentication
 
 
 class Caller(Record, frozen=True):
@@ -78,12 +78,12 @@ def check_peer(
     Args:
         uris: the URI names of the certificate.
         issuer: SHA-256 (hex) of the public key of the CA that issued it.
-        accepted: the control plane that a Gateway names, if we connect; all that may connect, if we serve.
+        accepted: the allowed control planes. If we connect, this is only the one that the Gateway names.
         pins: the issuers that are accepted; empty: all. Pins distinguish clusters of one trust domain.
 
     Raises:
-        PeerRefusedError: the certificate has no or several URI names or no SPIFFE id, or its identity or
-            issuer is not accepted.
+        PeerRefusedError: the certificate does not have exactly one URI name, or that name is not a SPIFFE
+            id. Also raised if the identity or the issuer is not accepted.
     """
     if len(uris) != 1:
         names = ", ".join(uris) or "none"

@@ -88,8 +88,8 @@ class Frame(Record, frozen=True):
 
     nonce: str
     message: bytes
-    # The revision of a client that applied this frame and the earlier ones of the same response. A response
-    # beyond the size limit of a message has several frames.
+    # A client is at this revision after it applies this frame and the earlier frames of the response. A
+    # response has several frames if it is too large for one message.
     revision: int
     resources: int  # number of resources in the message
     removals: int  # number of removed names in the message

@@ -9,5 +9,5 @@ Both sources send the same records to a sink (`base.py`). An object becomes a re
 4. `decode.py` turns the object into a record. `faulty_policies.py` makes a policy with faults safe first.
 5. `defaults.py` fills in what an API server would have set, for objects from files.
 
-`istiod.py` is no source of objects: it watches the settings of an istiod in the same cluster.
+`istiod.py` is not a source of objects: it watches the settings of an istiod in the same cluster.
 """

@@ -1,8 +1,8 @@
-"""Policies with faults: read them so that they allow only callers that the intended policy allows.
+"""Read a faulty policy safely: it must never allow a caller that the intended policy would refuse.
 
 The intended content of a faulty field is unknown: it may be another selector, another action, or one more
-condition. So the rest of the policy is read in the way that allows the fewest callers, and marked `doubtful`
-for derivation, which does the same.
+condition. So the rest of the policy is read in the way that allows the fewest callers. The policy is marked
+`doubtful`, so that derivation follows the same rule.
 """
 
 import re
@@ -34,7 +34,7 @@ def restrict(kind: str, tree: Tree, faults: Iterable[Fault]) -> tuple[Tree, str]
         return tree, ""
     spec = tree.get("spec")
     spec = spec if isinstance(spec, dict) else {}
-    # Any field with a fault inside may have another meaning. Only rules are judged one by one.
+    # Drop each field that contains a fault, because its meaning is unknown. Rules are checked one by one.
     faulty = {_faulty_field(fault.path) for fault in faults}
     spec = {name: value for name, value in spec.items() if name not in faulty}
     if kind == PEER_AUTHENTICATION.name:
@@ -68,11 +68,11 @@ def _restrict_authorization(spec: Tree, faults: list[Fault]) -> tuple[Tree, str]
         # The selector, the action or the rules may be misspelt or misplaced.
         selector = {"selector": spec["selector"]} if _has_selector(spec) else {}
         if action == "DENY" and rules:
-            effect = f"its rules deny all that they may mean {_affected(spec)}"
+            effect = f"every caller that its rules might match is refused {_affected(spec)}"
             return {**selector, "action": "DENY", "rules": widened}, effect
         return {**selector, "action": "DENY", "rules": [{}]}, f"every caller is refused {_affected(spec)}"
     if action == "DENY":
-        return {**spec, "rules": widened}, "the rules with these fields deny all that they may mean"
+        return {**spec, "rules": widened}, "the rules with these fields deny all callers they might match"
     faulty = {fault.path[2] for fault in faults}
     good = [rule for index, rule in enumerate(rules) if index not in faulty]
     return {**spec, "rules": good}, "the rules with these fields allow no caller"

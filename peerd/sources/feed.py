@@ -74,7 +74,7 @@ class FeedSource:
             sink.synced()
 
     def _compare(self, documents: Sequence[Any]) -> tuple[Manifest, Manifest, list[ObjectChange]]:
-        """Return the manifest of *documents*, that manifest with the last good objects, and the changes."""
+        """Return the manifest of *documents*, a copy with the last good objects added, and the changes."""
         before = self._manifest
         collected = collect(self._name, documents, self._clock.time(), before.created)
         after = with_last_good_objects(collected, before)

@@ -36,7 +36,7 @@ class KubernetesSource:
     Args:
         transport: the API server.
         system_namespace: has the mesh configuration. Its uid identifies the cluster.
-        revision: its ConfigMap is followed besides the default one (decision D6).
+        revision: peerd watches the ConfigMap of this revision and the default one (decision D6).
         random: spreads time-outs and retries.
         events: receives a counter of events for each kind.
         installed: receives the names of the kinds that the server has.
@@ -333,5 +333,5 @@ def _diagnostic(problem: str) -> Diagnostic:
         "(API server)",
         "(list and watch)",
         f"{problem}; known objects stay",
-        "allow peerd's account to list and watch what its ClusterRole names, and check the API server",
+        "let peerd's account list and watch the resources in its ClusterRole, and check the API server",
     )

@@ -96,7 +96,7 @@ def collect(
 
 
 def with_last_good_objects(manifest: Manifest, previous: Manifest) -> Manifest:
-    """Return *manifest* with the previous state of its broken objects, if that was good."""
+    """Return *manifest* with each broken object replaced by its last good state, if it has one."""
     good = {
         key: previous.objects[key]
         for key in manifest.broken

@@ -79,9 +79,9 @@ def check_names(metadata: Mapping[str, Any]) -> Iterator[Fault]:
 
 
 def check_fields(kind: str, tree: dict[Any, Any]) -> tuple[dict[str, Any], list[Fault]]:
-    """Return an object with corrected values and without nulls and unknown fields, and its faults.
+    """Return the corrected object and its faults. Nulls and unknown fields are removed.
 
-    *tree* does not change. It is returned itself if there is nothing to correct.
+    *tree* is not modified. If there is nothing to correct, the result is *tree* itself.
     """
     # Pods in files describe Pods that already run, so fields such as a container's image may be missing.
     checker = _Checker(kind, check_required=kind != POD.name)

@@ -60,7 +60,7 @@ def _stored_uuid(path: Path, make: Callable[[], uuid.UUID]) -> str:
         raise StateError(
             path,
             f"holds {text[:40]!r}, which is not a UUID",
-            "restore it from a backup; deleting it makes peers take this for another cluster",
+            "restore it from a backup; if you delete it, peers treat this cluster as a new one",
         ) from error
 
 

@@ -214,7 +214,7 @@ class Journal:
                 raise StateError(
                     self.path,
                     f"is corrupt at byte {position} ({record}); {len(self._loaded)} good records precede it",
-                    "restore it from a backup, or move it away to start without what it holds",
+                    "restore it from a backup, or move it away to start without its data",
                 )
             self._loaded.append(record)
             position += _HEADER.size + len(record)

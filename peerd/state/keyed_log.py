@@ -260,8 +260,8 @@ class Table:
     def flush(self, *, sync: bool = True) -> None:
         """Write the changes since the last flush, and compact the file if most records are outdated.
 
-        Raises StateError: if `dirty`, nothing was written and the changes stay pending. Otherwise the changes
-        are written, but a crash of the machine before the next flush may lose them.
+        Raises StateError: if `dirty` is still true, nothing was written and the changes stay pending.
+        Otherwise the changes are written, but a crash of the machine before the next flush may lose them.
         """
         self._log.flush(sync=sync)
         if self._log.mostly_history:

@@ -31,7 +31,7 @@ log = structlog.get_logger("peerd.ads")
 Authenticate = Callable[[Stream], Awaitable[Caller]]
 Allowed = Callable[[Caller, str], bool]
 
-_SWEEP_SECONDS = 5.0  # an ACK is overdue after 30 s; a shorter interval would cost as much as a push
+_SWEEP_SECONDS = 5.0  # an ACK is overdue after 30 s; more frequent sweeps would cost as much as a push
 _LARGE_ANSWER = 64 * 1024  # bytes; smaller first answers are not limited
 
 
@@ -79,7 +79,7 @@ class AdsService:
         ready: the reason why streams are not served yet, empty when they are.
         resident: the memory in use, in bytes.
         window_seconds: the length of the merge window, if not the default.
-        sweep_seconds: how often slow clients are looked for.
+        sweep_seconds: the time between two checks for slow clients.
     """
 
     def __init__(
@@ -209,7 +209,7 @@ class AdsService:
 
     @property
     def followed(self) -> int:
-        """How many names, aliases and groups on-demand subscriptions follow."""
+        """The number of names, aliases and groups in on-demand subscriptions."""
         return len(self.interest)
 
     async def _serve(self, stream: Stream, caller: Caller) -> None:

@@ -10,8 +10,8 @@ from peerd.xds.core.collection import Published
 from peerd.xds.core.names import Interest
 from peerd.xds.core.store import ResourceStore
 
-_BATCH = 200  # streams; then other tasks run
-_REMEMBERED = 256  # windows whose opening time is known, to measure how long changes take
+_BATCH = 200  # wake this many streams, then let other tasks run
+_REMEMBERED = 256  # keep the opening times of this many windows, to measure how long changes take
 _AT_ONCE = 2_000  # names; publishing them takes 5 ms, and more are published in slices
 
 
@@ -55,7 +55,7 @@ class MergeWindow:
             self._closing = None
 
     def age(self, revision: int) -> float | None:
-        """Return the seconds since the first change of the window *revision*, or None for an old one."""
+        """Return the seconds since the first change of the window *revision*, or None if it is too old."""
         opened = self._opening_times.get(revision)
         return None if opened is None else self._now() - opened
 
@@ -94,7 +94,7 @@ class MergeWindow:
         self._wake(iter(list(self._streams())))
 
     def _opened(self) -> None:
-        self._now = asyncio.get_running_loop().time  # to find the loop takes a system call
+        self._now = asyncio.get_running_loop().time  # cached: finding the loop takes a system call
         self._opened_at = self._now()
         self._start_timer()
 

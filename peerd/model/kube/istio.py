@@ -171,7 +171,7 @@ class PeerAuthenticationSpec(KubeRecord, frozen=True):
 
 
 class PeerAuthentication(KubeObject, frozen=True):
-    """Whether plaintext is accepted."""
+    """Decides whether workloads accept plaintext."""
 
     spec: PeerAuthenticationSpec = PeerAuthenticationSpec()
 

@@ -29,7 +29,7 @@ class Annotations(Record, frozen=True):
     )
     draining_weight: str = msgspec.field(name="solo.io/draining-weight", default="")
     data_plane: str = msgspec.field(name="peering.solo.io/data-plane-service-type", default="")
-    # Ours, on istio-remote Gateways (docs/peering.md).
+    # peerd's own annotations, on istio-remote Gateways (docs/peering.md).
     peer_service_account: str = msgspec.field(name="peering.peerd.io/service-account", default="")
     peer_namespace: str = msgspec.field(name="peering.peerd.io/system-namespace", default="")
     peer_issuer: str = msgspec.field(name="peering.peerd.io/issuer-sha256", default="")
@@ -97,7 +97,7 @@ class StatusCondition(KubeRecord, frozen=True):
 
 
 class ConditionsStatus(KubeRecord, frozen=True):
-    """A status of which only the conditions are read."""
+    """A status. peerd reads only its conditions."""
 
     conditions: tuple[StatusCondition, ...] = ()
 

@@ -18,4 +18,4 @@ class ServiceExport(KubeObject, frozen=True):
 
 
 class ServiceImport(KubeObject, frozen=True):
-    """A global service in a cluster that can call it. peerd writes it, and reads nothing of it."""
+    """A global service in a cluster that can call it. peerd writes it, but reads none of its fields."""

@@ -1,9 +1,9 @@
 """Encodes Workload and Service records as `istio.workload.Address`, and decodes them.
 
-The bytes are the same as istiod's, so that versions are equal, too (decision D11). For that, GatewayAddress
-needs care: Go writes the members of a oneof after the other fields, protobuf for Python writes all fields by
-number. So each message is encoded in pieces around its GatewayAddress fields, and the pieces are joined; in
-protobuf this gives the encoding of the whole message.
+The bytes are the same as istiod's, so that versions are equal, too (decision D11). GatewayAddress needs
+special handling. Go writes the members of a oneof after the other fields, but Python writes all fields in the
+order of their numbers. So each message is encoded in pieces around its GatewayAddress fields. In protobuf,
+the joined pieces are the encoding of the whole message.
 """
 
 import re
@@ -67,9 +67,9 @@ _shared_by_workloads = lru_cache(maxsize=WORKLOAD_FIELDS.value)
 def encode_address(record: Workload | Service, name: str = "") -> Resource:
     """Encode a record as a resource with the name `uid` or `<namespace>/<hostname>` (wire-contract §2.2).
 
-    A caller can pass this *name* to share the string. Aliases are `<network>/<ip>[/<length>]` for each
-    address. Workloads on the host network have none, because ztunnel never looks them up by IP (§3.2). Groups
-    are `node/<node>` and `service/<namespace>/<hostname>`.
+    A caller that already has this *name* can pass it, to save a copy. Aliases are `<network>/<ip>[/<length>]`
+    for each address. Workloads on the host network have none, because ztunnel never looks them up by IP
+    (§3.2). Groups are `node/<node>` and `service/<namespace>/<hostname>`.
 
     Raises:
         EncodeError: a value does not fit its field (a port of more than 32 bits, a surrogate in a string).
@@ -116,7 +116,7 @@ def _encode_service(record: Service, name: str) -> Resource:
     version = version_of(payload)
     balancing = record.load_balancing
     # ztunnel drops unhealthy endpoints of a service that accepts only healthy ones (wire-contract §3.2). If
-    # the service accepts all of them later, they must be sent again.
+    # the service later accepts all endpoints, they must be sent again.
     accepts_all = balancing is not None and balancing.health_policy is HealthPolicy.ALLOW_ALL
     resend_group = f"service/{name}" if accepts_all else ""
     return Resource(
@@ -239,7 +239,7 @@ def _fields_24_to_27(locality: Locality | None, network_mode: NetworkMode, capac
 
 
 def _service_bytes(record: Service) -> bytes:
-    """Encode fields 1 to 6, waypoint, 8 to 12, weighted_waypoints, 14."""
+    """Encode a service in five pieces: fields 1 to 6, waypoint, 8 to 12, weighted_waypoints, and 14."""
     before_waypoint = pb.Service(
         name=record.name,
         namespace=record.namespace,
@@ -426,20 +426,20 @@ def _port_record(message: pb.Port) -> Port:
 _VERSION = re.compile(r"v?(\d+)\.(\d+)")
 _PASSTHROUGH_SINCE = (1, 28)
 _PASSTHROUGH = pb.LoadBalancing.Mode.PASSTHROUGH
-# Each of our encoded services with this mode contains these bytes: it always has this health policy.
+# Our services with mode PASSTHROUGH always have this health policy, so they all contain these bytes.
 _MARK = pb.LoadBalancing(
     mode=_PASSTHROUGH, health_policy=pb.LoadBalancing.HealthPolicy.ALLOW_ALL
 ).SerializeToString()
 
 
 def rejects_passthrough(version: str) -> bool:
-    """Return whether a ztunnel of Istio *version* rejects mode PASSTHROUGH; assume not if it is unknown."""
+    """Return whether a ztunnel of Istio *version* rejects mode PASSTHROUGH. False for an unknown version."""
     match = _VERSION.match(version)
     return match is not None and (int(match[1]), int(match[2])) < _PASSTHROUGH_SINCE
 
 
 def without_passthrough(message: bytes) -> bytes:
-    """Return a response of Address resources with mode PASSTHROUGH replaced by no mode.
+    """Remove mode PASSTHROUGH from all services in a response of Address resources.
 
     Such services had no mode before PASSTHROUGH existed. Their versions stay the same.
     """

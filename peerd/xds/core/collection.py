@@ -16,7 +16,7 @@ _ALIASES = 4  # of Resource
 
 
 class FrameWriter:
-    """Writes the responses of one type. Longer answers than *limit* bytes are split into several messages."""
+    """Writes the responses of one type. Answers longer than *limit* bytes are split into several messages."""
 
     def __init__(self, type_url: str, instance: str, limit: int) -> None:
         self._type = numbered_field(_TYPE_URL, type_url.encode())
@@ -64,7 +64,7 @@ def with_aliases(resource: Resource) -> bytes:
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
 
-_SLICE = 1_000  # names; takes 2 ms, then other tasks run
+_SLICE = 1_000  # process this many names (2 ms), then let other tasks run
 
 
 class Published(Record, frozen=True):
@@ -101,7 +101,7 @@ class Collection:
         self._current: dict[str, Resource] = {}
         self._index: VersionIndex | None = None  # exists while clients resume
         self._asked = False  # `compare` was used since the last `forget_frames`
-        # An entry with one name, the usual case, has no set: that would need more memory than the resource.
+        # Most entries have one name and store it directly. A set would need more memory than the resource.
         self._aliases: dict[Alias, set[str] | str] = {}
         self._groups: dict[str, set[str] | str] = {}
         self._frames: dict[tuple[str, int, int], tuple[Frame, ...]] = {}
@@ -189,7 +189,7 @@ class Collection:
     ) -> tuple[Published, ...]:
         """Publish a prepared *window*, and return the changes in order.
 
-        *coming* are changes that were staged or committed since; they stay in the indexes.
+        *coming* are changes that were staged or committed after the window. They stay in the indexes.
         """
         if window.current is None:
             _remove(self._current, window.removed)
@@ -241,7 +241,7 @@ class Collection:
         return self._frames[key]
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return a response with the removals in (since, until] not changed later. Streams share it.
+        """Return a response that removes the names from `gone`. Streams share it.
 
         Raises:
             BehindHorizonError: the log no longer reaches back to *since*.
@@ -253,7 +253,7 @@ class Collection:
         return self._frames[key]
 
     def gone(self, since: int, until: int) -> tuple[str, ...]:
-        """Return the names in `removals`. Raises BehindHorizonError."""
+        """Return the names removed in (since, until] and not changed later. Raises BehindHorizonError."""
         return self.log.gone(since, until)
 
     def net(self, since: int) -> Span:
@@ -291,7 +291,7 @@ class Collection:
     def compare(self, versions: Iterable[bytes]) -> Generator[None, None, Difference]:
         """Compare a client's *versions* (map entries) with the published resources, in slices.
 
-        The result may or may not include what is published meanwhile; the change log has it.
+        The result may miss changes that are published meanwhile. The change log has them.
 
         Raises:
             MalformedVersionsError: *versions* has an invalid map entry.
@@ -304,7 +304,7 @@ class Collection:
         return (yield from index.compare(versions))
 
     def digest(self) -> str:
-        """Return a digest of sorted names and versions, equal on all replicas with the same content (D18)."""
+        """Return a digest of names and versions. Replicas with the same content get the same digest (D18)."""
         if self._digest is None:
             self._digest = digest((name, resource.version) for name, resource in self._current.items())
         return self._digest
@@ -320,7 +320,7 @@ class Collection:
         self._asked = False
 
     def _revived(self, changes: Iterable[Published], pending: Mapping[str, Resource | None]) -> Iterator[str]:
-        """Yield unchanged names that must be sent again, because a changed resource has their group."""
+        """Yield unchanged names that must be sent again, because they are in a new `resend_group`."""
         for change in changes:
             group = change.new.resend_group if change.new is not None else ""
             if group and (change.old is None or change.old.resend_group != group):

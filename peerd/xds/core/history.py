@@ -133,7 +133,7 @@ class ChangeLog:
                 del self._removed_at[name]
 
 
-_SLICE = 1_000  # entries; takes at most a millisecond, then other tasks run
+_SLICE = 1_000  # process this many entries (at most 1 ms), then let other tasks run
 _INVERT = bytes((1, 0)) + bytes(254)  # for `bytes.translate`: swaps 0 and 1
 
 
@@ -153,10 +153,10 @@ class Difference(Record, frozen=True):
 class VersionIndex:
     """Finds quickly how a client's `initial_resource_versions` differ from the published ones (decision D4).
 
-    For each resource the index has the map entry that a client with the current version sends, and gives it a
-    place. A comparison marks the places of the client's entries in a byte array; unmarked ones are lacking.
-    Run `making` first, which enters *names*, and then pass every later change to `publish`. A comparison that
-    is running does not need later changes, because the client gets them from the change log.
+    For each resource, the index stores the map entry that an up-to-date client would send. Each entry has a
+    place. A comparison marks the places of the client's entries in a byte array; the client lacks the
+    unmarked ones. First run `making` to add *names*. Then pass every later change to `publish`. A
+    comparison that is running does not need later changes, because the client gets them from the change log.
     """
 
     def __init__(self, names: Iterable[str], get: Callable[[str], Resource | None]) -> None:

@@ -230,7 +230,7 @@ def _node(node: discovery.Node) -> Node:
         hit(NODE_METADATA_BYTES)
         raise LimitExceededError(
             f"the node's metadata have {size} bytes, the limit is {NODE_METADATA_BYTES.value};"
-            " take settings ISTIO_META_… from the client"
+            " remove some ISTIO_META_… settings from the client"
         )
     try:
         return Node(node.id, node.cluster, MessageToDict(node.metadata))

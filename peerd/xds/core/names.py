@@ -135,7 +135,7 @@ class Names:
         """Return requested names, and changes to followed ones."""
         source = subscription.source
         puts: dict[str, None] = {}
-        # Names that a resuming client has and that were gone when it was compared. Some may exist again.
+        # A resuming client has these names, but they were gone at the comparison. Some may exist again.
         removals = {name: None for name in subscription.removals if subscription.get(name) is None}
         puts.update(dict.fromkeys(name for name in subscription.removals if name not in removals))
         subscription.removals = ()
@@ -179,7 +179,7 @@ class Names:
                     puts[name] = None
 
     def _with_members(self, subscription: Subscription, puts: dict[str, None]) -> None:
-        """Note that the client gets *puts*, and add the members of the names that are new to it."""
+        """Note that the client gets *puts*. For each new name, add the members of its groups."""
         source, held = subscription.source, subscription.held
         waiting = list(puts)
         while waiting:

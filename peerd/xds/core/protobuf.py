@@ -153,6 +153,6 @@ def decode_frame(data: bytes) -> DecodedFrame:
     except Exception as error:
         raise DecodeError(f"not a DeltaDiscoveryResponse: {error}") from error
     if len(resources) != 1:
-        raise DecodeError(f"{len(resources)} resources in what should be the frame of one")
+        raise DecodeError(f"{len(resources)} resources in a frame, expected one")
     resource = resources[0]
     return DecodedFrame(resource.name, resource.version, resource.resource.type_url, resource.resource.value)

@@ -86,7 +86,7 @@ class Resuming:
                 unversioned.append(name)
             elif not self._holds(subscription, name, version):
                 removals.append(name)
-        # A ztunnel up to 1.30 sends no versions at all. Then assume that it has each name that is no alias.
+        # A ztunnel up to 1.30 sends no versions at all. Then assume that it has all names except aliases.
         says_versions = len(unversioned) < len(versions)
         may_ask = not subscription.rules.own_only
         for index, name in enumerate(unversioned):

@@ -73,11 +73,11 @@ class TypeRules(Record, frozen=True, gc=True):
     """
 
     waits_for_ack: bool = True
-    """Send the next wildcard response after the ACK of the last one. Changes meanwhile are merged into it."""
+    """Send the next wildcard response after the ACK of the last one. Changes are merged until then."""
     puts_after: str = ""
     """A type whose resources of the same revision are sent first (decision D8)."""
     removals_after: str = ""
-    """Send removals separately, after the client has ACKed the changes of this type that caused them (D8)."""
+    """Another type. Removals are sent separately, after the ACK of its changes that caused them (D8)."""
     patience: float = 1.0
     """Seconds to wait for the type in `puts_after` or `removals_after` if the client has not requested it."""
     own_groups: Callable[[Node], tuple[str, ...]] | None = None
@@ -89,6 +89,6 @@ class TypeRules(Record, frozen=True, gc=True):
     withheld: Withheld = NOTHING_WITHHELD
     """Changes that clients do not receive for now (decision D13)."""
     resume: Resume | None = None
-    """How clients resume by digest; only peers do."""
+    """How clients resume by digest. Only peers resume in this way."""
     view: Callable[[Node], View | None] | None = None
     """How requested resources look to a client; None for unchanged. `DeltaServer.review` notices changes."""

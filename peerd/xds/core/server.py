@@ -96,7 +96,7 @@ class DeltaServer:
         self._ordered: tuple[Subscription, ...] = ()
         self._unserved: dict[str, bool] = {}  # types that we do not serve -> whether an answer is due
         self._writing: tuple[Subscription | None, str] | None = None
-        self.writing_since = 0.0  # when the last response was given out to be written
+        self.writing_since = 0.0  # when the write of the last response began
         self._started = False
         # There is nothing to send at this revision, even after more ACKs: the usual case.
         self._idle_at = -1
@@ -328,7 +328,7 @@ class DeltaServer:
             if name in subscription.subscribed:
                 subscription.subscribed.discard(name)
                 if subscription.wildcard:
-                    # The wildcard still covers it, so xDS requires that its state is sent again.
+                    # The wildcard still covers this name, so xDS requires that we send its state again.
                     subscription.keys[name] = None
                 else:
                     subscription.keys.pop(name, None)

@@ -26,15 +26,15 @@ class Difference(Protocol):
 
     @property
     def differing(self) -> tuple[str, ...]:
-        """Names that it has in another version."""
+        """Names that the client has in another version."""
 
     @property
     def removals(self) -> tuple[str, ...]:
-        """Names that it has but that are not published."""
+        """Names that the client has, but that are not published."""
 
     @property
     def whole(self) -> bool:
-        """Whether it lacks so much that it should get everything, in the shared first answer."""
+        """Whether the client lacks so much that it should get the shared first answer with all resources."""
 
 
 class Newest(Protocol):
@@ -101,7 +101,7 @@ class TypeSource(Protocol):
     def compare(self, versions: Iterable[bytes]) -> Generator[None, None, Difference]:
         """Compare a client's map entries with the published resources, in slices.
 
-        The result may or may not include what is published meanwhile. Raises ValueError for invalid entries.
+        The result may miss changes that are published meanwhile. Raises ValueError for invalid entries.
         """
 
 

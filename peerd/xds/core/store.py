@@ -1,9 +1,9 @@
 """The store of all resources that streams serve.
 
-Changes go through three steps. They are *staged* in slices, *committed* as one revision over all types, and
-*published* when the merge window closes, which the first commit opened (decisions D4, D10). Streams see only
-published resources. So the position of a stream is one revision, its cursor, and streams with the same cursor
-share the same bytes.
+Changes go through three steps. They are *staged* in slices, then *committed* as one revision over all types.
+The first commit opens a merge window, and the changes are *published* when it closes (decisions D4, D10).
+Streams see only published resources. So the position of a stream is one revision, called its cursor. Streams
+with the same cursor share the same bytes.
 """
 
 from collections.abc import Callable, Generator, Iterable, Mapping
@@ -43,7 +43,7 @@ class ResourceStore:
         self._head = 0
         self._closing_head = 0
         self.revision = 0
-        """The revision of the last closed window, which streams see."""
+        """The revision of the last closed window. Streams see this revision."""
         self._response_bytes = response_bytes
         self._on_open: list[Callable[[], None]] = []
 
@@ -112,8 +112,8 @@ class ResourceStore:
     def advance(self, revision: int) -> None:
         """Raise the head to *revision* if it is lower.
 
-        Stores that can replace each other for a client keep the same revision, so that the client never sees
-        a lower one.
+        A client may move from one store to another. Such stores keep the same revision, so that the client's
+        revision never decreases.
         """
         self._head = max(self._head, revision)
 
@@ -124,8 +124,8 @@ class ResourceStore:
     def closing(self) -> Generator[None, None, Mapping[str, tuple[Published, ...]]]:
         """Publish the committed changes: prepare them in slices, then make them visible in one step.
 
-        Run it to its end before the next call. Later commits belong to the next window. Returns the real
-        changes by type; it is empty if no window is open.
+        Run it to its end before the next call. Later commits belong to the next window. Returns the actual
+        changes by type. The result is empty if no window is open.
         """
         self._closing_head = self._head
         self._closing, self._committed = self._committed, {url: {} for url in self._collections}

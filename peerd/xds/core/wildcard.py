@@ -6,11 +6,14 @@ from peerd.model.resource import Frame
 from peerd.xds.core.subscription import Subscription
 
 _REDEFINED = object()
-"""Marks a name whose newest definition the client has. Only a removal of this name is withheld."""
+"""Marks that the client has the newest definition of a name. Only a removal of this name is withheld."""
 
 
 def withhold(subscription: Subscription, names: Iterable[str]) -> frozenset[str]:
-    """Withhold changes of *names*, as the rules say, from a client that has other versions. Return them."""
+    """Withhold the changes of *names* that the rules select, and return these names.
+
+    The client already has these resources, in other versions.
+    """
     rule = subscription.rules.withheld
     if not rule.active():
         return frozenset()
