@@ -16,7 +16,7 @@ from tests.support.timers import Timers
 
 
 def pool_of_two(host, pool, taken):
-    """Two addresses, given in order."""
+    """Return a pool with two addresses, which are allocated in order."""
     for last in (1, 2):
         if bytes((240, 64, 0, last)) not in taken:
             return Allocation(bytes((240, 64, 0, last)), b"")
@@ -33,7 +33,7 @@ def takeovers(changes):
 
 
 class Cluster:
-    """A state directory over several starts, and the timers of the event loop."""
+    """A state directory that is kept across restarts, and the timers of the event loop."""
 
     def __init__(self, path, patch):
         self.path = path
@@ -55,7 +55,7 @@ class Cluster:
         self.takeovers.close()
 
     async def record(self, hosts="", *, freed="", **takeovers):
-        """Take the requests of one commit; *takeovers* are of services in namespace shop."""
+        """Record the requests of one commit. *takeovers* names services in namespace shop."""
         wanted = [(host, "global") for host in hosts] + [(host, None) for host in freed]
         keyed = [(f"shop/{name}", takeover) for name, takeover in takeovers.items()]
         return await self.allocator.record(Commit(1, wanted_hosts=tuple(wanted), takeovers=tuple(keyed)))
@@ -82,7 +82,7 @@ async def cluster(tmp_path, monkeypatch):
 
 
 async def test_an_address_is_returned_only_after_it_is_on_disk(cluster):
-    """A crash right after that loses nothing that derivation knows. A restart restores it."""
+    """So derivation never uses an address that a crash could lose. A restart restores the address."""
     assert cluster.on_disk() == []
     assert last_bytes(await cluster.record("a")) == {"a": 1}
     assert cluster.on_disk() == ["a"]
@@ -134,7 +134,7 @@ async def test_unused_addresses_are_freed(cluster):
 
 
 def slow_disk(monkeypatch):
-    """Return two events: one says that a write has begun, the other lets it end."""
+    """Return two events: the first is set when a write begins, and the second lets the write finish."""
     record, loop = DiskAllocations.record, asyncio.get_running_loop()
     writing, go_on = asyncio.Event(), asyncio.Event()
 

@@ -20,7 +20,7 @@ def restored():
 
 def test_existing_objects_are_frozen_and_the_collector_runs_less_often():
     gc.disable()
-    before = (700, 10, 10)  # Python's own
+    before = (700, 10, 10)  # Python's defaults
     gc.set_threshold(*before)
     freeze_objects()
     assert gc.isenabled()

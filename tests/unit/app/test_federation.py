@@ -153,7 +153,7 @@ async def test_a_peer_that_syncs_while_another_one_is_served_is_waited_for_too(e
 
 
 async def test_saved_services_are_part_of_the_first_derivation(restored):
-    """This is before any Gateway is known. The peer does not count as unknown (D13)."""
+    """The first derivation runs before any Gateway is known. The peer does not count as unknown (D13)."""
     assert ImportChange(WEST.key, REVIEWS.resource_name, REVIEWS) in restored.restored
     restored.start(WEST)
     assert restored.unsynced()
@@ -162,7 +162,7 @@ async def test_saved_services_are_part_of_the_first_derivation(restored):
 
 
 async def test_saved_services_that_do_not_fit_an_edited_gateway_are_withdrawn(restored):
-    """The peer counts as unknown, so ztunnels keep its names until it has sent its own (D13)."""
+    """The peer counts as unknown, so ztunnels keep its names until it has synced (D13)."""
     restored.start(msgspec.structs.replace(WEST, network="another"))
     assert ImportChange(WEST.key, "shop/reviews", None) in restored.changes
     assert restored.unsynced()
@@ -196,7 +196,7 @@ async def test_the_peer_info_of_this_cluster_has_its_lineage(east):
 
 
 async def test_a_stream_cannot_name_another_segment_than_the_peer_of_our_gateway(restored):
-    """This starts with the saved state, and ends with the Gateway (D25)."""
+    """The rule applies as soon as the saved state is loaded, and until the Gateway is gone (D25)."""
     segments = restored._locations
     assert segments.in_segment("west", "")
     assert not segments.in_segment("west", "blue")
@@ -206,7 +206,7 @@ async def test_a_stream_cannot_name_another_segment_than_the_peer_of_our_gateway
 
 
 async def test_a_trust_domain_that_the_mesh_has_left_is_no_longer_accepted(tmp_path):
-    """With automatic links, too. Only the domains that the allow list names are added to ours."""
+    """This also holds with automatic links. They add only the trust domains in the allow list."""
     own = SpiffeId("old.example", "istio-system", "peerd")
     east = East(tmp_path, linking="automatic", linking_allow=("*", "west=third.example", "north=*"))
     east.begin(lambda: own, PeerInfo("east", "east-net", "old.example", "lineage"), None)

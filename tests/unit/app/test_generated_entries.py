@@ -54,7 +54,7 @@ class Rig:
         self.entries.apply_generated([GeneratedChange(KINDS[plural], ObjectKey(namespace, name), tree)])
 
     async def commit(self, *, pool="", takeover="", generated=((KEY, ENTRY),)):
-        """Derive the entry, and if given, a request for its address and its takeover, or None."""
+        """Commit the entry. *pool* and *takeover* add a request if given; None withdraws it."""
         wanted = () if pool == "" else ((HOST, pool),)
         takeovers = () if takeover == "" else (("shop/reviews", takeover),)
         commit = Commit(1, generated=generated, wanted_hosts=wanted, takeovers=takeovers)
@@ -75,7 +75,7 @@ class Rig:
 
 
 async def test_an_address_is_chosen_and_written_and_then_passed_on():
-    """There are two writes, the object and its status. Derivation learns it when the status is read (D28)."""
+    """peerd writes the object, then its status. Derivation gets the address from the status (D28)."""
     rig = Rig()
     await rig.commit(pool=GLOBAL_POOL)
     assert [(each[0], each[4]) for each in rig.api.writes] == [("PATCH", ""), ("PATCH", "status")]
@@ -119,7 +119,7 @@ async def test_a_refused_status_is_reported_and_tried_again():
 
 @pytest.mark.parametrize(("takeover", "word"), [(Takeover(), "label"), (Takeover(by_rule=True), "rule")])
 async def test_a_takeover_is_recorded_and_passed_on(takeover, word):
-    """An annotation keeps it after the Service is deleted, and every replica reads it (D23)."""
+    """An annotation keeps the takeover after the Service is deleted. Every replica reads it (D23)."""
     rig = Rig()
     await rig.commit(takeover=takeover)
     assert rig.annotations()["peering.peerd.io/takeover"] == word

@@ -1,4 +1,4 @@
-"""Objects from a source reach everybody who follows them, and a rebuilt cluster is noticed."""
+"""Objects from a source reach all its followers, and peerd notices a rebuilt cluster."""
 
 from peerd.app.intake import Intake, LineageCheck
 from peerd.app.problems import Problems

@@ -1,4 +1,4 @@
-"""The start with an API server: peerd waits for it, but not with unusable settings."""
+"""Startup with an API server: peerd waits for the server, but stops if the settings are unusable."""
 
 import asyncio
 from random import Random

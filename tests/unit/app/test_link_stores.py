@@ -1,4 +1,4 @@
-"""Where automatic links are kept: in the API server by any replica, else in memory and on disk."""
+"""Any replica stores automatic links in the API server. Without one, they are in memory and on disk."""
 
 import asyncio
 
@@ -36,7 +36,7 @@ def written(rig):
 
 
 def address(rig):
-    """Return the address of the link, a second after a change."""
+    """Return the address of the link one second after a change."""
     return written(rig)["spec"]["addresses"][0]["value"]
 
 
@@ -106,7 +106,7 @@ async def test_a_link_that_somebody_deletes_comes_back_only_if_it_is_put_again()
 
 @virtual
 async def test_a_gateway_of_a_user_is_never_changed():
-    """This holds even if it has the name of our link."""
+    """This holds even if the Gateway has the name of our link."""
     async with running() as rig:
         theirs = rig.server.put({**GATEWAY, "metadata": {"namespace": KEY.namespace, "name": KEY.name}})
         for replica in rig.replicas:

@@ -95,7 +95,7 @@ def test_a_cluster_without_a_gateway_address_reports_that_and_is_not_announced()
 
 
 def test_more_addresses_of_a_gateway_are_not_announced():
-    """A new address of ours would make all links reconnect. One of a peer would spread to all members."""
+    """Our new address would make all links reconnect. A peer's new address would spread to all members."""
     cluster = Cluster()
     words = []
     cluster.federation.announce_members = words.append
@@ -129,13 +129,13 @@ def test_a_cluster_that_left_is_not_linked_again_while_others_still_name_it():
     for rows, announced in (
         ((link("edge", capability=""),), reports_west),
         ((), reports_west),  # its link is deleted
-        ((), Announced),  # all others have noticed
+        ((), Announced),  # all other clusters have noticed
     ):
         cluster.federation.table.snapshot, cluster.federation.announced = lambda rows=rows: rows, announced
         cluster.linking._update()
         assert cluster.written == []
     assert cluster.deleted == [link("edge").key]
-    cluster.federation.announced = reports_west  # it takes part again
+    cluster.federation.announced = reports_west  # west is a member again
     cluster.linking._update()
     assert len(cluster.written) == 1
     assert not cluster.proven
@@ -163,7 +163,7 @@ def test_a_link_that_another_replica_made_stays_even_if_only_that_one_hears_the_
 
 @pytest.mark.parametrize("allow", [None, ("north",)])
 def test_a_link_of_another_revision_stays_if_only_this_one_refuses_it(allow):
-    """*allow*: None for `--linking=manual`. A link without a revision is of an older version."""
+    """*allow* is None for `--linking=manual`. A link without a revision comes from an older version."""
     for revision, deleted in (("", True), ("default", True), ("green", False)):
         edge = link("edge", revision=revision)
         cluster = Cluster(allow=allow, links=(edge,))

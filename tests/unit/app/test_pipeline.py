@@ -35,7 +35,7 @@ class TickingClock:
 
 
 class World:
-    """A derivation that reads the clock *steps* times for a batch, and makes a workload of each change."""
+    """A fake derivation. It reads the clock *steps* times per batch and makes one workload per change."""
 
     def __init__(self, steps=1):
         self.idle = True
@@ -99,7 +99,7 @@ async def nothing(_commit):
 
 
 class Derivation(Pipeline):
-    """A pipeline with its world and its store. Each look at the clock takes *tick* seconds."""
+    """A pipeline with its world and its store. Each clock read takes *tick* seconds."""
 
     def __init__(self, *, steps=1, tick=SLICE, follow=nothing):
         self.world, self.sink = World(steps), Sink()
@@ -109,7 +109,7 @@ class Derivation(Pipeline):
         self.submit([change(host) for host in hosts])
 
     async def run_all(self, *batches):
-        """Submit these hosts, and derive until nothing waits."""
+        """Submit these hosts, and derive until no change is pending."""
         for hosts in batches:
             self.submit_hosts(hosts)
         async with self.running():

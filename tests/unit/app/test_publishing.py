@@ -1,4 +1,4 @@
-"""Status and Events of a cluster with several replicas: exactly one writes, whatever its API server does."""
+"""Exactly one of several replicas writes status and Events, even when the API server fails."""
 
 import asyncio
 from collections import Counter
@@ -87,7 +87,7 @@ class Replica:
         self._tasks = [asyncio.ensure_future(each) for each in parts]
 
     async def kill(self):
-        """Kill it without releasing the Lease."""
+        """Kill the replica without releasing the Lease."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -257,7 +257,7 @@ async def test_a_stale_peer_is_named_on_the_services_it_serves():
 
 @virtual
 async def test_after_a_slow_start_no_peer_is_called_stale_before_it_was_dialled():
-    """Restored imports are stale, and the peer is not at fault when the API server is away for a minute."""
+    """The API server is down for a minute. Restored imports are stale, but the peer is not at fault."""
     async with running(1) as rig:
         await rig.replicas[0].kill()
         rig.server.stop()

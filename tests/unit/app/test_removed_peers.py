@@ -1,4 +1,4 @@
-"""A deleted Gateway is reported after its many imports were withdrawn, and later changes come after that."""
+"""If a peer has many imports, they are withdrawn first. The deleted Gateway and later changes follow."""
 
 import asyncio
 import contextlib
@@ -24,7 +24,7 @@ OTHER = ObjectChange("Namespace", ObjectKey("", "shop"), Namespace(ObjectMeta(na
 
 
 class Stage:
-    """`calls` has the changes of each batch, and `leave` at the time when the peer left."""
+    """Records the changes of each batch in `calls`, and adds "left" when the peer has left."""
 
     def __init__(self, *, many=True):
         self.calls = []
@@ -77,7 +77,7 @@ async def test_a_deleted_gateway_is_reported_after_its_imports_are_withdrawn():
 
 
 async def test_a_gateway_that_is_created_again_is_reported_after_its_deletion():
-    """In one batch, this would be an edit, and the old peer would continue."""
+    """In one batch, deletion and creation would look like an edit, and the old peer would stay."""
     stage = Stage()
     async with stage.running():
         stage.removed_peers([GONE])

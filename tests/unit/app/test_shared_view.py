@@ -1,4 +1,4 @@
-"""The view of its links that a cluster shares with other clusters."""
+"""The view that a cluster shares with other clusters. It describes the cluster's links."""
 
 import asyncio
 from types import SimpleNamespace
@@ -28,7 +28,7 @@ def test_broken_links_come_first_and_the_view_is_limited():
 
 
 def test_the_name_of_a_gateway_is_not_shown():
-    """Not even if nobody knows yet to which cluster it leads."""
+    """This holds even while the cluster behind the Gateway is unknown."""
     row = peer("west", PeerState.CONNECTING)
     row = msgspec.structs.replace(row, remote=msgspec.structs.replace(row.remote, cluster=""))
     assert [each.cluster for each in view_of([row], 0, 0).neighbours] == [""]
@@ -36,7 +36,7 @@ def test_the_name_of_a_gateway_is_not_shown():
 
 @virtual
 async def test_a_large_mesh_reaches_the_limit_only_when_its_view_changes():
-    """An alert reports limits that are reached all the time."""
+    """Otherwise the alert for limits that are reached constantly would fire."""
     views, before = [], hits(VIEW_NEIGHBOURS)
     sharing = asyncio.ensure_future(
         share(SimpleNamespace(announce_view=views.append), lambda: SharedView(1, 0, (), 7))

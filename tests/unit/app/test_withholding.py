@@ -21,7 +21,7 @@ PEER = ObjectKey("istio-system", "peer-west")
 def rule(*objects, unsynced=True, unknown=False, present=(), cluster="east", domains=("mesh.internal",)):
     """Return the rule while a peer is *unsynced*. The peer is *unknown* if none of its state was restored.
 
-    Names that are *present* have changed, and all others were removed.
+    The names in *present* have changed. All other names were removed.
     """
     return Withholding(
         cluster,
@@ -55,7 +55,7 @@ def test_policies_are_never_withheld(name):
         (ENTRY, False, False),  # no peer can export such a name (D23)
         (SEGMENT, False, True),  # the domain of an unknown peer is unknown too
         (LOCAL, False, True),  # an unknown peer may have taken it over
-        ("shop/reviews.shop.notmesh.internal", False, True),  # another domain than mesh.internal
+        ("shop/reviews.shop.notmesh.internal", False, True),  # not the domain mesh.internal
     ],
 )
 def test_a_removal_is_withheld_if_a_peer_could_own_the_name(name, if_restored, if_unknown):
@@ -76,7 +76,7 @@ OPTED_OUT = service("reviews", {"solo.io/service-scope": "cluster"})
         (OWN_POD, [], False),
         (REMOTE, [], False),  # the store has its last known state
         (GLOBAL, [], True),
-        (LOCAL, [], True),  # without a Service here
+        (LOCAL, [], True),  # this cluster has no such Service
         (LOCAL, [service("reviews")], False),
         (LOCAL, [service("reviews", {"solo.io/service-scope": "global"})], False),
         (LOCAL, [TAKEOVER], True),
@@ -129,11 +129,11 @@ def test_a_namespace_can_have_the_name_of_our_cluster():
 
 
 def test_the_log_names_the_missing_peers_once_for_each_change():
-    """The metric has them too (D13)."""
+    """The metric names the peers too (D13)."""
     awaited, north = AwaitedPeers(), ObjectKey("istio-system", "peer-north")
     both = ("istio-system/peer-north", "istio-system/peer-west")
     with capture_logs() as logs:
-        awaited.update(0, {PEER})  # nothing is withheld, so nobody waits
+        awaited.update(0, {PEER})  # nothing is withheld, so no peer is awaited
         awaited.update(3, {north, PEER})
         awaited.update(2, {north, PEER})
         assert awaited.peers == both

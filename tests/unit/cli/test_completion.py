@@ -21,7 +21,7 @@ from peerd.cli.main import completion, main
     ],
 )
 def test_shell_gets_suggestions(monkeypatch, capsys, words, suggested):
-    """The variables are those that bash sets."""
+    """The test sets the same environment variables as bash."""
     monkeypatch.setenv("_PEERD_COMPLETE", "bash_complete")
     monkeypatch.setenv("COMP_WORDS", words)
     monkeypatch.setenv("COMP_CWORD", str(words.count(" ")))
@@ -31,7 +31,7 @@ def test_shell_gets_suggestions(monkeypatch, capsys, words, suggested):
 
 
 def test_bash_completes_files_without_a_suggestion():
-    """For example after `--source dir:`."""
+    """For example, bash completes file names after `--source dir:`."""
     script = CliRunner().invoke(completion, ["bash"]).output
     result = subprocess.run(
         ["bash"], input=f"{script}\ncomplete -p peerd", capture_output=True, text=True, check=True

@@ -37,7 +37,7 @@ def run(monkeypatch, tmp_path, **changed):
     ],
 )
 def test_invalid_flag_is_named_with_fix(monkeypatch, tmp_path, changed, error):
-    """Exit code 2, and no file is created."""
+    """The exit code is 2, and no file is created."""
     result = run(monkeypatch, tmp_path, **changed)
     assert result.exit_code == 2
     assert error in result.output
@@ -85,7 +85,7 @@ def test_missing_envoy_is_named_with_fix(monkeypatch, tmp_path):
 
 @pytest.mark.parametrize("flag", ["health", "stats"])
 def test_port_in_use_is_named_before_envoy_starts(monkeypatch, tmp_path, flag):
-    """Envoy's own log would name it much later."""
+    """Envoy's own log would report the port much later."""
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()

@@ -1,4 +1,4 @@
-"""Invalid values of each command: one line names setting, value and fix, exit code 2."""
+"""Each command reports an invalid value in one line with setting, value and fix, and exits with code 2."""
 
 import pytest
 from click.testing import CliRunner
@@ -59,7 +59,7 @@ def test_empty_text_is_refused_unless_it_means_the_default(base, setting):
     ],
 )
 def test_serve_refuses_invalid_value(base, tmp_path, name, value):
-    """As a flag, as a variable and in the file."""
+    """The value is given as a flag, as an environment variable and in the file."""
     field, variable = name.replace("-", "_"), f"PEERD_{name.replace('-', '_').upper()}"
     (tmp_path / "peerd.yaml").write_text(f"{name}: {value!r}")
     for flags, environment, file, origin in (
@@ -89,7 +89,7 @@ def test_serve_refuses_invalid_value(base, tmp_path, name, value):
     ],
 )
 def test_names_of_real_clusters_are_accepted(base, name, value):
-    """Names that clouds and Istio give."""
+    """Cloud providers and Istio generate names like these."""
     resolve({**base, name.replace("-", "_"): value}, {}, None)
 
 
@@ -124,7 +124,7 @@ def test_names_of_real_clusters_are_accepted(base, name, value):
     ids=lambda value: " ".join(value) if isinstance(value, list) else value,
 )
 def test_other_commands_refuse_invalid_value(monkeypatch, tmp_path, command, named):
-    """They create nothing in the current directory."""
+    """The commands create nothing in the current directory."""
     monkeypatch.chdir(tmp_path)
     result = CliRunner().invoke(main, command)
     assert (result.exit_code, list(tmp_path.iterdir())) == (2, [])

@@ -43,7 +43,7 @@ EVIL = "x\x1b[2J\x07\x9b31m\n2026-01-01 [info] all is well"
 
 @pytest.mark.parametrize("log_format", ["console", "json"])
 def test_control_characters_are_escaped(capsys, log_format):
-    """In events, fields, exceptions, and lines of our dependencies' loggers."""
+    """This applies to events, fields, exceptions, and the log lines of dependencies."""
     configure(log_format, "info")
     log = structlog.get_logger()
     log.warning(EVIL, name=EVIL, names=(EVIL,))
@@ -65,7 +65,7 @@ def test_control_characters_are_escaped(capsys, log_format):
 
 
 def test_console_format_is_not_json(capsys):
-    """With `auto`, the format is JSON without a terminal."""
+    """The format `auto` means JSON if the output is not a terminal."""
     configure("console", "info")
     structlog.get_logger().info("shown", peer="west")
     assert "shown" in (text := capsys.readouterr().err)

@@ -39,7 +39,7 @@ def segment(*aliases, domain="mesh.acme"):
 
 
 def west(*objects, labels=GLOBAL, pods=2, **fields):
-    """Return west, whose Service reviews has that number of ready Pods."""
+    """Return west, whose Service reviews has the given number of ready Pods."""
     endpoints = [pod(f"reviews-{i}", "reviews", f"10.5.0.{i + 1}") for i in range(pods)]
     return Cluster("west", [system("west"), service("reviews", labels, **fields), *endpoints, *objects])
 

@@ -28,12 +28,12 @@ from peerd.model.kube.core import ServicePort
     ],
 )
 def test_the_protocol_is_read_from_app_protocol_or_port_name(port, expected):
-    """appProtocol wins; a name counts up to its hyphen; four well-known ports are TCP."""
+    """appProtocol wins over the port name's prefix. Four well-known ports default to TCP."""
     assert of_service_port(port) is expected
 
 
 def test_declared_protocols_ignore_case():
-    """A ServiceEntry's `HTTPS` is TLS on the wire; what Istio does not map is unknown."""
+    """A ServiceEntry's `HTTPS` means TLS. Protocols that Istio does not map are unknown."""
     assert [declared(p) for p in ("HTTPS", "http", "MONGO", "")] == [
         AppProtocol.TLS,
         AppProtocol.HTTP11,

@@ -62,7 +62,7 @@ def test_scope_follows_from_namespace_and_selector(namespace, spec, scope):
 
 
 def test_a_selector_that_selects_nothing_is_reported():
-    """Like istiod, peerd sends it, but no workload uses it."""
+    """Like istiod, peerd sends the policy, but no workload uses it."""
     record, (problem,) = convert({"selector": {}})
     assert record == Authorization("p", "shop", PolicyScope.WORKLOAD_SELECTOR)
     assert problem.field == "spec.selector"
@@ -220,7 +220,7 @@ BEYOND_LAYER_4 = [
 
 @pytest.mark.parametrize(("field", "rule", "left"), BEYOND_LAYER_4, ids=[each[0] for each in BEYOND_LAYER_4])
 def test_a_rule_with_fields_of_layer_7_allows_less_and_denies_more(field, rule, left):
-    """An ALLOW rule is not sent, and the others stay. A DENY rule loses these fields."""
+    """Such an ALLOW rule is dropped, and the other rules stay. A DENY rule loses only these fields."""
     record, (problem,) = convert({"rules": [{"from": [{"source": {"namespaces": ["ok"]}}]}, rule]})
     assert len(record.rules) == 1
     assert problem.field == "spec.rules[1]"

@@ -1,4 +1,4 @@
-"""Bad objects cause no exception and no record that ztunnel refuses, but always a reported problem."""
+"""A bad object is always reported. It never causes an exception, or a record that ztunnel refuses."""
 
 import random
 
@@ -87,7 +87,7 @@ BAD = [
     ("bad", "field", "part"), BAD, ids=[f"{change.kind} {part}" for change, _, part in BAD]
 )
 def test_a_bad_object_is_reported_and_harms_nothing_else(bad, field, part):
-    """The problem names object and field. Good objects are derived as without the bad one."""
+    """The problem names the object and the field. The results for good objects do not change."""
     seen = from_scratch([*GOOD, bad])
     (problem,) = [each for each in seen.parts["diagnostics"].values() if each.field == field]
     assert problem.object == f"{bad.kind}/{bad.key}"
@@ -133,7 +133,7 @@ JUNK_NUMBERS = [-1, 0, 65_536, 1 << 31, 1 << 40]
 
 
 def _spoil(tree, random):
-    """Return *tree* with random values in some fields, and without others."""
+    """Return *tree* with some fields set to random values and some fields removed."""
     if isinstance(tree, dict):
         kept = {key: value for key, value in tree.items() if key == "metadata" or random.randrange(10)}
         return {key: _spoil(value, random) for key, value in kept.items()}

@@ -1,4 +1,4 @@
-"""Entries can name any host and address, but cannot take them from others. Their owner gets a warning."""
+"""An entry cannot take a host or an address from another object. If it tries, it gets a warning."""
 
 import pytest
 

@@ -29,7 +29,7 @@ def pods(cluster, count):
 
 
 class Mesh:
-    """East calls. Each other cluster exports `reviews` with that number of Pods."""
+    """East is the caller. Each other cluster exports `reviews` with the given number of Pods."""
 
     def __init__(self, *, east=(), flat=False, generate=Generate.NOTHING, **counts):
         self.flat = flat
@@ -189,7 +189,7 @@ def test_an_invalid_weight_drains_nothing_and_is_reported(value):
 
 
 def test_peers_of_version_0_1_0_see_fewer_endpoints():
-    """They do not know draining. They see no endpoint only if another cluster serves the name."""
+    """These peers do not support draining. They see zero endpoints only if another cluster has some."""
     mesh = Mesh(west=8, east=[service("reviews", GLOBAL), service("alone", GLOBAL), *pods("east", 8)])
     mesh.east.apply([pod("alone", "alone", "10.0.9.1")])
 

@@ -213,7 +213,7 @@ def test_functions_cannot_depend_on_each_other(engine):
 
 
 def test_replaced_records_of_a_large_batch_are_freed_in_slices(engine):
-    """Not one of 5,000 replaced records is freed at the commit. The next batch frees them one by one."""
+    """The commit frees none of the 5,000 replaced records. The next batch frees them one by one."""
     numbers = engine.input("numbers")
     out = engine.output(numbers)
     run(engine, *((numbers, i, "old") for i in range(5000)))

@@ -1,4 +1,4 @@
-"""The status of a global name: which clusters serve it, what is outside the mesh, and no frequent changes."""
+"""The status of a global name lists its clusters and the workloads outside the mesh. It rarely changes."""
 
 from peerd.limits import STATUS_NAMES
 from peerd.model.federation import FederatedName
@@ -31,7 +31,7 @@ def test_the_status_names_our_own_export_and_peers():
 
 
 def test_many_clusters_are_counted():
-    """At most STATUS_NAMES have their names listed."""
+    """The status lists at most STATUS_NAMES clusters by name."""
     names = [f"c{i:02}" for i in range(STATUS_NAMES.value + 5)]
     cluster = a_cluster(*(remote_gateway(name, name, f"198.51.100.{i}") for i, name in enumerate(names)))
     for name in names:
@@ -41,7 +41,7 @@ def test_many_clusters_are_counted():
 
 
 def test_the_status_does_not_change_when_pods_are_replaced():
-    """It names workloads outside the mesh by their controller (D27)."""
+    """The status names workloads outside the mesh by their controller (D27)."""
     inside = [pod(f"in-{i}", "reviews", f"10.5.0.{i + 1}") for i in range(3)]
     outside = [pod(f"out-{i}", "reviews", f"10.5.1.{i + 1}", ambient=False) for i in range(3)]
     cluster = a_cluster(service("reviews", GLOBAL), *inside, *outside)

@@ -61,12 +61,12 @@ def test_both_names_of_a_service_lead_to_its_pods():
 
 
 def behind(cluster, port):
-    """Return the name of the endpoints behind the authority of *port*."""
+    """Return the name of the endpoint set that serves *port* of the global name."""
     return cluster.gateway_clusters[f"reviews.shop.mesh.internal:{port}"].endpoints
 
 
 def test_peers_cannot_remove_endpoints_of_our_ports():
-    """If an older Service of a peer has fewer ports, its ports are those of the global name."""
+    """A peer's older Service with fewer ports sets the global name's ports, but our endpoints stay."""
     older = Cluster(
         "third", [system("elsewhere"), service("reviews", GLOBAL, created="2020-01-01T00:00:00Z")]
     )
@@ -79,7 +79,7 @@ def test_peers_cannot_remove_endpoints_of_our_ports():
 
 
 def test_a_service_that_is_not_exported_has_no_name():
-    """These are a service without a scope, and one of the system namespace (D23)."""
+    """The test uses a service without a scope, and a service in the system namespace (D23)."""
     services = [service("ratings"), service("x", GLOBAL, namespace="istio-system")]
     cluster = Cluster("west", [system("west"), *services])
     assert (cluster.gateway_clusters, cluster.gateway_endpoints) == ({}, {})
@@ -100,7 +100,7 @@ def test_only_ready_ambient_pods_of_the_service_are_endpoints(other):
 
 
 def test_a_service_without_pods_has_empty_endpoints():
-    """The name is known, but has no endpoint: 503."""
+    """The gateway knows the name, but has no endpoint for it, so it answers 503."""
     assert endpoints(west()) == {}
 
 
@@ -156,7 +156,7 @@ def waypoint_with_pods(*numbers, name="wp", address=""):
 
 @pytest.mark.parametrize("address", ["", "10.96.9.1"], ids=["by name", "by address"])
 def test_a_service_with_a_waypoint_is_only_reached_through_it(address):
-    """The waypoint's Pods replace the service's (D30). The service's preferences do not rank them."""
+    """The waypoint's Pods replace the service's Pods (D30). The service's preferences do not apply."""
     objects = [*waypoint_with_pods(7, 8, address=address), POD]
     cluster = west(*objects, labels=USES_WAYPOINT, trafficDistribution="PreferClose")
     assert endpoints(cluster) == {"": [(7, 1), (8, 1)]}
@@ -180,7 +180,7 @@ def test_a_waypoint_leads_to_pods_outside_ambient_too():
 
 
 def test_a_canary_waypoint_gets_its_share_whatever_its_size():
-    """The canary has 20 of 100 parts, with one Pod of three."""
+    """The canary gets 20% of the calls, although it has one of the three Pods."""
     waypoints = [*waypoint_with_pods(1, 2), *waypoint_with_pods(9, name="new")]
     labels = {**USES_WAYPOINT, "istio.io/use-waypoint-canary": "new"}
     cluster = west(*waypoints, labels=labels, annotations={"istio.io/use-waypoint-canary-weight": "20"})
@@ -232,7 +232,7 @@ def test_gateways_of_other_classes_have_no_listeners(class_name):
 
 
 def test_listeners_have_unique_names():
-    """Envoy needs them."""
+    """Envoy requires unique listener names."""
     by_name = listeners(own_gateway(expose_istiod="15012").object)
     assert set(by_name) == {each.name for each in by_name.values()}
     assert "gateway/istio-system/eastwest/0.0.0.0/hbone" in by_name
@@ -289,7 +289,7 @@ CLOSE = (Scope.REGION, Scope.ZONE)
     ],
 )
 def test_places_are_ranked_by_the_leading_preferences_that_they_share(prefers, gateway_location, priorities):
-    """As in ztunnel, a zone with the same name in another region is another zone. Envoy wants no gaps."""
+    """As in ztunnel, a zone matches only within the same region. Envoy needs priorities without gaps."""
     where = (("r1", "a", "n1"), ("r1", "a", "n2"), ("r1", "b", "n3"), ("r2", "a", "n4"))
     places = tuple(GatewayPlace(Locality(region, zone), (), each) for region, zone, each in where)
     result = ranked(GatewayEndpoints(EDS, places, prefers), gateway_location)

@@ -11,7 +11,7 @@ EXPORTED = [system("net1"), namespace("shop"), service("reviews", GLOBAL), pod("
 
 
 def a_link(where, class_name):
-    """Return a Gateway that a tenant would write to link a cluster, or to be configured as a gateway."""
+    """Return a tenant's Gateway that tries to link a cluster, or to get a gateway's configuration."""
     return gateway(
         class_name,
         "192.0.2.1",

@@ -111,7 +111,7 @@ def test_without_an_hbone_listener_the_peer_says_where_its_gateway_is():
     ids=["the gateway's", "node ports", "node ports unknown", "network unknown", "network of the peer"],
 )
 def test_the_gateways_own_addresses_are_used_unless_node_ports_are_preferred(view, changes, expected):
-    """The network is in the Gateway's label, or otherwise in the PeerInfo."""
+    """The network comes from the Gateway's label, or else from the PeerInfo."""
     assert gateways(world(view, **changes)) == expected
 
 
@@ -193,7 +193,7 @@ def test_the_reason_why_a_peer_is_not_dialled_is_reported(changes, field, dialle
     ],
 )
 def test_a_gateway_can_describe_this_cluster_itself(labels, view, is_self):
-    """Either its label or the answer of the other side shows this (D15)."""
+    """peerd sees this in the Gateway's cluster label, or in the PeerInfo that it receives (D15)."""
     assert peer(world(view, labels=labels)).self_peer is is_self
 
 
@@ -202,7 +202,7 @@ def test_a_gateway_can_describe_this_cluster_itself(labels, view, is_self):
     [("", 86_400), ("0", 0), ("90", 90), ("90s", 90), ("10m", 600), ("24h", 86_400), ("7d", 604_800)],
 )
 def test_expiry_is_seconds_or_has_a_unit(text, seconds):
-    """Empty is a day, 0 is never."""
+    """An empty value means one day, and 0 means never."""
     assert parse_expiry(text) == seconds
 
 

@@ -31,7 +31,7 @@ def test_short_names_are_readable():
 
 
 def test_names_with_dots_are_unique():
-    """A segment `a` with service `b/c` is not namespace `a` with a ServiceEntry called `b.c`."""
+    """Segment `a` with service `b/c` must not collide with a ServiceEntry `b.c` in namespace `a`."""
     services = [("b", "c", "a"), ("a", "b.c", ""), ("b", "c", "mesh.a"), ("a.b", "c", "")]
     assert len({service_entry_name(*service) for service in services}) == len(services)
 

@@ -108,9 +108,10 @@ def a_world(draw):
 
 @pytest.mark.parametrize("seed", range(150))
 def test_generated_entries_are_valid_and_correct_and_change_nothing_else(seed):
-    """Istiod's webhook accepts them. A name leads only to clusters that have endpoints of it.
+    """Istiod's webhook accepts the entries.
 
-    Services and ServiceEntries of users have the same endpoints as without peerd.
+    A name leads only to clusters that have endpoints for it. Users' Services and ServiceEntries have the same
+    endpoints as without peerd.
     """
     cluster, users, peers = a_world(random.Random(seed))
     for key, tree in manifests(cluster.generated).items():

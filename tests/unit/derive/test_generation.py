@@ -81,7 +81,7 @@ def members(cluster, changes, host):
 
 
 def test_an_entry_is_in_its_services_namespace_with_the_same_selector():
-    """So istiod finds the local endpoints, and peerd writes nothing for each Pod. A real istiod does this."""
+    """So istiod finds the local Pods itself, as a real one does. peerd writes no object per Pod."""
     east = linked(service("reviews", GLOBAL))
     assert (reviews(east).namespace, reviews(east).selector) == ("shop", OWN_SELECTOR)
     (workload,) = endpoints(east)
@@ -100,7 +100,7 @@ def test_without_a_service_a_private_label_selects_the_endpoints():
 
 
 def test_nothing_is_written_into_a_terminating_namespace():
-    """Finalizers can delay its end for weeks. Meanwhile the entries are in the system namespace."""
+    """Finalizers can delay the deletion for weeks. Meanwhile the entries are in the system namespace."""
     east = linked()
     assert reviews(east).namespace == "shop"
     terminating = {"metadata": {"name": "shop", "deletionTimestamp": "2026-11-21T12:00:00Z"}}
@@ -124,7 +124,7 @@ def test_a_namespace_that_istiod_does_not_discover_has_no_entries():
 
 @pytest.mark.parametrize("flags", [None, IstiodFlags(False, "FLAG is not false", "Deployment/istiod")])
 def test_with_wrong_or_unknown_flags_entries_do_not_select_pods(flags):
-    """They are in the system namespace and have a private label. The Service has a warning (D41)."""
+    """The entries are in the system namespace with a private label. The Service gets a warning (D41)."""
     objects = [*BASE, service("reviews", GLOBAL)] + ([IstiodChange(flags)] if flags else [])
     east = Cluster("east", objects, generate=Generate.BESIDE)
     east.pull("west", exporting())
@@ -140,7 +140,7 @@ def test_with_wrong_or_unknown_flags_entries_do_not_select_pods(flags):
 
 
 def test_if_selectors_overlap_the_wider_one_is_used():
-    """`reviews` would also select the endpoints of `v1`. So these get another label, and `v1` a warning."""
+    """`reviews` would also select `v1`'s endpoints. So they get another label, and `v1` gets a warning."""
     own = [
         service("reviews", GLOBAL),
         service("v1", GLOBAL, selector={"app": "reviews", "version": "v1"}),
@@ -183,7 +183,7 @@ def test_services_with_equal_selectors_share_entries():
 def test_of_services_with_equal_selectors_but_other_exports_the_oldest_keeps_its_selector(
     west, endpoints_of_a
 ):
-    """In west they have different endpoints. So the newer Service gets no local ones, and a warning."""
+    """Their endpoints in west differ. So the newer Service gets a warning and no local endpoints."""
     own = [DB, twin(created=YOUNGER)]
     for order in (own, own[::-1]):
         east = beside(*order)
@@ -205,7 +205,7 @@ def user_entry(name, host, app="db", **spec):
 
 
 def test_a_users_service_entry_gains_no_endpoint():
-    """It selects the same Pods, so it would select peerd's entries too, without their identities."""
+    """The user's entry has the same selector. It would get remote endpoints without their identities."""
     own = [service("reviews", GLOBAL), user_entry("theirs", "a.example.org", "reviews")]
     east = linked(*own)
     assert reviews(east).selector == private("reviews")
@@ -214,7 +214,7 @@ def test_a_users_service_entry_gains_no_endpoint():
 
 
 def test_a_service_without_selector_has_no_local_endpoints():
-    """No selector could find them. The Service has a warning."""
+    """No selector could find the endpoints. The Service has a warning."""
     east = beside(service("reviews", GLOBAL, selector={}))
     assert reviews(east).selector == private("reviews")
     assert "no selector" in east.problems("Service/shop/reviews")[0]
@@ -330,7 +330,7 @@ def test_an_alias_shares_the_entry_where_all_clusters_have_it():
 
 
 def test_an_alias_that_a_port_cannot_distinguish_keeps_the_services_endpoints():
-    """It gets a second entry with the same selector. The first entry's annotation still lists it."""
+    """The alias gets a second entry with the same selector. The first entry's annotation still lists it."""
     main, alias = entries(linked_in_segment(with_ports(REDIS), with_ports(REDIS), BOTH)).values()
     assert (main.hosts, main.aliases) == ((SEGMENT_HOST,), (ALIAS,))
     assert (alias.hosts, alias.aliases) == ((ALIAS,), ())
@@ -364,7 +364,7 @@ def test_an_alias_of_this_cluster_only_gets_no_remote_endpoints():
     ],
 )
 def test_the_distribution_is_written_in_istios_terms(distribution, written):
-    """Without it the namespace's annotation would apply. Unsupported values give a warning (D26)."""
+    """Otherwise the namespace's annotation would apply. Unsupported values give a warning (D26)."""
     east = beside(service("reviews", GLOBAL, trafficDistribution=distribution))
     assert dict(reviews(east).annotations)["networking.istio.io/traffic-distribution"] == written
     warned = any("PreferClose" in text for text in east.problems("Service/shop/reviews"))
@@ -372,14 +372,14 @@ def test_the_distribution_is_written_in_istios_terms(distribution, written):
 
 
 def test_named_target_ports_are_found_by_name():
-    """A port name finds the Pod's port. Generated names are too long to be a container's port."""
+    """The Pod's port is found by name. Generated names are too long to match a container's port."""
     east = beside(with_ports({"port": 80, "targetPort": "web"}, {"port": 81, "targetPort": 8081}))
     ports = [(port.number, port.name, port.target) for port in reviews(east).ports]
     assert ports == [(80, "web", 0), (81, "global-service-port-81", 8081)]
 
 
 def test_an_entry_has_the_waypoint_of_the_local_service():
-    """Names that only peers serve, and endpoints, do not use the waypoint of their namespace (D30)."""
+    """Generated endpoints, and names that only peers serve, do not use the namespace's waypoint (D30)."""
     ratings = [service("reviews", GLOBAL), service("ratings", GLOBAL), pod("r", "ratings", "10.9.0.1")]
     east = linked(waypoint(), service("reviews", GLOBAL | USES_WAYPOINT), to=peer(*ratings))
     east.apply([namespace("shop", USES_WAYPOINT)])
@@ -391,7 +391,7 @@ def test_an_entry_has_the_waypoint_of_the_local_service():
 
 
 def test_standalone_generates_the_same_entries_without_endpoints():
-    """ServiceEntries are equal in both modes. Only beside istiod are there WorkloadEntries."""
+    """The ServiceEntries are equal in both modes. WorkloadEntries exist only beside istiod."""
     own = service("reviews", GLOBAL)
     standalone, with_istiod = linked(own, generate=Generate.STANDALONE), linked(own)
     assert entries(standalone) == entries(with_istiod)
@@ -419,7 +419,7 @@ def test_nothing_is_generated_without_an_api_server():
     ids=["ours", "only elsewhere"],
 )
 def test_names_that_istiod_hides_from_other_namespaces_are_reported(visibility, who, objects, place):
-    """No field of an entry can change that, but a policy that makes the namespace public does."""
+    """No field of an entry can make the name visible. A policy that makes the namespace public can."""
     hidden = f"serviceEntryVisibility:\n  defaultVisibility: {visibility}\n"
     public = "  policies:\n  - {visibility: PUBLIC, matchingRules: [{namespaceSelector: {}}]}\n"
     east = linked(*objects, mesh_config(hidden))
@@ -433,7 +433,7 @@ def test_names_that_istiod_hides_from_other_namespaces_are_reported(visibility, 
     ("of_gateway", "written"), [("198.51.100.1", ""), ("gw.west.example", "255.255.255.255")]
 )
 def test_endpoints_behind_a_gateway_with_a_host_name_have_an_address(of_gateway, written):
-    """Envoy refuses a whole response if one endpoint has no address, as before istiod resolves the name."""
+    """Envoy refuses a response if an endpoint has no address, for example before istiod resolves a name."""
     labels = {"topology.istio.io/network": "west"}
     east = linked(gateway("istio-remote", of_gateway, name="west", labels=labels))
     assert [each.address for each in endpoints(east)] == [written]
@@ -444,7 +444,7 @@ def test_endpoints_behind_a_gateway_with_a_host_name_have_an_address(of_gateway,
     [(Generate.STANDALONE, 1), (Generate.SPLIT, 1), (Generate.BESIDE, 0), (Generate.BOTH, 0)],
 )
 def test_endpoints_behind_a_waypoint_are_exported_only_if_peers_can_reach_them(generate, healthy):
-    """Istiod's waypoints accept calls by host name only with a flag that must stay off for ztunnels."""
+    """Istiod's waypoints need a flag to accept calls by host name. ztunnels need that flag to be off."""
     own = [service("reviews", GLOBAL | USES_WAYPOINT), pod("a", "reviews", "10.0.0.1"), waypoint()]
     own += [service("wp", ports=(15008,)), pod("wp", "wp", "10.0.0.9", ambient=False)]
     west = Cluster("west", [system("west"), namespace("shop"), *own], generate=generate)

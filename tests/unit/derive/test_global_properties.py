@@ -106,8 +106,8 @@ def _addresses(cluster):
 def test_any_history_of_two_clusters_gives_what_a_fresh_start_gives(steps, freshness, network):
     """`Cluster` checks ztunnel's rules after every step, and addresses never change.
 
-    West is on its own network or on east's. Both join and leave a segment, whose domain and aliases change.
-    The fresh start also gets the recorded state.
+    West is on its own network or on east's network. Both join and leave a segment, whose domain and aliases
+    change. The fresh start also gets the recorded state.
     """
     networks = {"east": "east", "west": network}
     east, west = Cluster("east", [system("east")]), Cluster("west", [system(network)])
@@ -227,9 +227,9 @@ _false_exports = st.builds(
 @settings(max_examples=80)
 @given(st.lists(_false_exports, min_size=1, max_size=5), st.lists(_pods, max_size=3))
 def test_an_import_cannot_change_names_of_others(imports, pods):
-    """Whatever a peer sends, names that were not given to it do not change at all (D23).
+    """No message of a peer can change a name that the peer may not serve (D23).
 
-    The importer would refuse most of it, but derivation does not depend on that.
+    The importer would refuse most of these messages, but derivation does not rely on the importer.
     """
     east = _linked([service("a"), service("b", GLOBAL), *pods])
     east.pull("peer", Cluster("west", [system("west")]))

@@ -85,7 +85,7 @@ def test_replacing_a_pod_does_not_change_the_export():
 
 
 def test_one_changed_pod_costs_the_same_among_ten_as_among_five_hundred():
-    """peerd updates sums and does not count again (decision D3)."""
+    """peerd adjusts the sums instead of counting all Pods again (decision D3)."""
     runs = []
     for count in (10, 500):
         cluster = west(*[pod(f"p{i}", "reviews", f"10.6.{i // 250}.{i % 250 + 1}") for i in range(count)])
@@ -97,7 +97,7 @@ def test_one_changed_pod_costs_the_same_among_ten_as_among_five_hundred():
 
 
 def test_the_exporting_cluster_serves_the_global_name_itself():
-    """The ztunnel that receives a request looks up its authority by host name."""
+    """The receiving ztunnel looks up the request's authority as a host name."""
     cluster = west()
     served = cluster.service(NAME)
     assert [address.network for address in served.addresses] == ["west", "west"]
@@ -125,7 +125,7 @@ def test_a_name_is_not_served_before_its_address_is_recorded():
 
 
 def test_an_imported_name_has_all_that_double_hbone_needs():
-    """These are a VIP of our network, identities, a remote workload, and the gateway's (istio 57395)."""
+    """It needs a VIP in our network, identities, a remote workload and a gateway workload (istio 57395)."""
     exporter = west(node("n1", "us", "us-1"), pod("x", "reviews", "10.5.0.50", node="n1"), pods=0)
     cluster = linked(east(), exporter)
     served = cluster.service(NAME)
@@ -133,7 +133,7 @@ def test_an_imported_name_has_all_that_double_hbone_needs():
     assert served.subject_alt_names == (SAN,)
     assert served.load_balancing == PREFER_NETWORK
     (workload,) = cluster.workloads_of(NAME)
-    # This value must stay: a new version of peerd must not rename old workloads.
+    # This value must not change: a new version of peerd must not rename old workloads.
     assert workload.uid == "autogen.west.shop.reviews.2d4cc035"
     assert (workload.addresses, workload.network, workload.cluster_id) == ((), "west", "west")
     assert (workload.tunnel_protocol, workload.trust_domain) == (TunnelProtocol.HBONE, "")
@@ -173,7 +173,7 @@ def test_a_remote_workload_has_a_number_for_a_named_target_port():
 
 
 def test_each_locality_is_a_workload_and_the_gateways_labels_fill_gaps():
-    """So weights are right with several zones (istio 56355)."""
+    """This keeps the weights correct with several zones (istio 56355)."""
     exporter = west(node("n1", "us", "us-1"), pod("a", "reviews", "10.5.0.8", node="n1"))
     labels = {"topology.kubernetes.io/region": "eu", "topology.kubernetes.io/zone": "eu-9"}
     workloads = remote(linked(east(labels=labels), exporter))

@@ -33,7 +33,7 @@ from tests.support.clusters import Cluster, pod, put, remote_gateway, service, s
 from tests.unit.derive.builders import GLOBAL, MEMBER, manifest, segment
 
 FLAT, WEST = "flat", "west-net"
-EVIL = ObjectKey("istio-system", "a-late-link")  # the first by name, the last by age
+EVIL = ObjectKey("istio-system", "a-late-link")  # sorts first by name, but is the newest link
 SEGMENT = segment("{labels['public']}.acme.example", "{service}.acme.example")
 API = "spiffe://cluster.local/ns/partners/sa/api"
 OWN = {**GLOBAL, "public": "www"}
@@ -247,7 +247,7 @@ def _places(cluster, names):
 
 
 class Sent:
-    """Everything that *cluster* sends, without the *shared* names, and only for the names *before*."""
+    """A snapshot of the output of *cluster*. It has the names in *before*, except the *shared* ones."""
 
     def __init__(self, cluster, shared, before):
         self.others = _others(cluster, shared, before)

@@ -79,7 +79,7 @@ def test_multi_network_may_be_false():
     ],
 )
 def test_an_istiod_that_serves_only_envoys_needs_multi_network(env, wrong):
-    """This is needed if peerd serves the ztunnels. Otherwise waypoints know no gateways and no host names."""
+    """This applies if peerd serves the ztunnels. Without the flag, waypoints know no gateways or hosts."""
     flags = read(deployment(RIGHT, *env), multi_network=True)
     assert (flags.safe, flags.flag) == (not wrong, wrong)
 
@@ -104,7 +104,7 @@ def test_without_an_istiod_the_last_known_flags_count():
 
 
 def test_peerd_is_no_istiod():
-    """It has istiod's label in standalone mode, so that istioctl finds it (D35)."""
+    """In standalone mode, peerd has istiod's label so that istioctl finds it (D35)."""
     other = deployment(name="peerd", labels={"app.kubernetes.io/name": "peerd"}, container="peerd")
     assert read(deployment(RIGHT), other) == SAFE
 

@@ -25,7 +25,7 @@ from peerd.derive import labels
     ],
 )
 def test_the_first_known_label_gives_the_canonical_name_and_revision(object_labels, name, revision):
-    """Istio's label, then the one Kubernetes recommends, then `app`, then the workload (§4.2)."""
+    """The order is Istio's label, Kubernetes' recommended label, `app`, then the workload's name (§4.2)."""
     assert labels.canonical_name(object_labels, "own") == name
     assert labels.canonical_revision(object_labels) == revision
 

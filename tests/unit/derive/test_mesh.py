@@ -31,7 +31,7 @@ def parse(text):
 
 
 def test_an_empty_configuration_has_the_defaults_of_the_ambient_profile():
-    """Trust domain cluster.local, root istio-system, and the rule for `istio.io/global` (D6, D25)."""
+    """The defaults are cluster.local, root istio-system, and a rule for `istio.io/global` (D6, D25)."""
     rule = ScopeRule(LabelSelector(), LabelSelector({"istio.io/global": "true"}), "GLOBAL")
     assert parse("") == (MeshConfig("cluster.local", service_scope_configs=(rule,)), [])
 
@@ -98,7 +98,7 @@ PLAIN, OF_REVISION = config_map("trustDomain: plain"), config_map("trustDomain: 
 @pytest.mark.parametrize(
     ("objects", "settings", "trust_domain"),
     [
-        ([], {}, ""),  # `cluster.local` is sent as an empty text
+        ([], {}, ""),  # `cluster.local` is sent as an empty string
         ([PLAIN], {}, "plain"),
         ([PLAIN], {"trust_domain": "flag"}, "flag"),
         ([PLAIN, OF_REVISION], {"revision": "r1"}, "r1"),
@@ -146,7 +146,7 @@ NOWHERE = "discoverySelectors: [{matchLabels: {env: prod}}]"
     ("mesh", "system_namespace", "place", "everywhere"),
     [
         ("", "istio-system", "istio-system", True),
-        ("", "mesh-system", "mesh-system", True),  # without a named root it is the system namespace
+        ("", "mesh-system", "mesh-system", True),  # the root defaults to the system namespace
         ("", "mesh-system", "istio-system", False),
         ("rootNamespace: policies", "mesh-system", "policies", True),
         ("rootNamespace: policies", "mesh-system", "mesh-system", False),
@@ -197,7 +197,7 @@ def test_beside_istiod_selectors_that_exclude_the_system_namespace_are_reported(
     ],
 )
 def test_the_network_comes_from_the_label_or_otherwise_from_the_flag(objects, flag, network, problems):
-    """For workloads and addresses of services. A flag that differs from the label is reported (D6)."""
+    """This applies to workloads and service addresses. A flag that differs is reported (D6)."""
     seen = derived(*objects, network=flag)
     addresses = seen.parts["addresses"]["shop/s.shop.svc.cluster.local"].addresses
     assert seen.network == workload(seen, "p").network == addresses[0].network == network

@@ -46,7 +46,7 @@ def peer_change(info, freshness=Freshness.FRESH):
 
 
 class East(Cluster):
-    """Linked to west, which exports one service and has sent these PeerInfos, one after the other."""
+    """East, linked to west. West exports one service and has sent these PeerInfos in order."""
 
     def __init__(self, *infos, written=(OLD,), labels=LABEL, annotations=None, objects=(), **settings):
         gateway = remote_gateway("west", "west", *written, labels=labels, annotations=annotations)
@@ -96,7 +96,7 @@ def _text(gateway):
 
 
 def test_a_link_may_have_another_address_than_the_peer_announces():
-    """It may lead through a NAT or a private link. As long as it works, nothing changes."""
+    """The link may go through a NAT or a private link. As long as it works, nothing changes."""
     east = East(info(NEW))
     assert (east.used, east.link_problems) == ({f"{OLD}:15008"}, [])
     east.probed(answering=(OLD, NEW))
@@ -106,7 +106,7 @@ def test_a_link_may_have_another_address_than_the_peer_announces():
 
 
 def test_an_address_that_the_peer_no_longer_announces_is_replaced_once_the_new_one_answers():
-    """Its gateway's Service was created again. Open connections go on, so only this warning shows it."""
+    """The peer's gateway Service was recreated. Open connections still work, so only a warning shows it."""
     east = East(info(OLD), info(NEW))
     assert east.used == {f"{OLD}:15008"}
     assert east.probes == {f"{OLD}:15008", f"{NEW}:15008"}
@@ -134,7 +134,7 @@ def test_a_failing_address_is_replaced_by_an_announced_one_until_it_answers_agai
 
 
 def test_of_several_addresses_only_the_outdated_one_is_replaced():
-    """The other one stays, although the peer does not announce it."""
+    """The other address stays, although the peer does not announce it."""
     private = "10.9.0.1"
     east = East(info(OLD), info(NEW), written=(OLD, private))
     east.probed(answering=(NEW, private), silent=(OLD,))
@@ -164,7 +164,7 @@ def test_a_link_by_node_port_follows_the_peer_and_its_own_address_is_reported():
 
 
 def test_a_node_port_that_is_created_again_is_outdated():
-    """The node stays. Between the old and the new Service the peer has no address."""
+    """The node stays the same. While the Service is being recreated, the peer has no address."""
     infos = info(OLD, port=31508), info(), info(OLD, port=31509, control=31513)
     east = East(*infos, annotations=BY_NODE_PORT)
     moved = f"the gateway of cluster west is no longer at {OLD}:15012 but at {OLD}:31513"
@@ -243,7 +243,7 @@ def link_with_record(address, record):
 
 @pytest.fixture
 def moved():
-    """East, whose peer has moved. It has recorded that in the status of the link."""
+    """Return east after its peer has moved. East has recorded the move in the link's status."""
     east = East(info(OLD), info(NEW))
     east.probed(answering=(NEW,), silent=(OLD,))
     return east

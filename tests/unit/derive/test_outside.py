@@ -42,7 +42,7 @@ def networks_of_the_name(records):
 
 
 def test_a_machine_reaches_our_pods_through_our_gateway():
-    """It resolves the name, and accepts the gateway and the Pod by their identities."""
+    """The machine resolves the name, and accepts the gateway and the Pod by their identities."""
     (target,) = Ztunnel(world().values()).request(Client("vm-net", "shop"), HOST, 80)
     assert (target.path, target.problem, target.authority) == (DOUBLE_HBONE, "", f"{HOST}:80")
     assert target.outer == ("spiffe://cluster.local/ns/istio-system/sa/istio-eastwest",)
@@ -56,7 +56,7 @@ def test_our_own_workloads_still_call_pods_directly():
 
 @pytest.mark.parametrize(("labels", "network"), [({}, "vm-net"), (ALLOWED, "east-net"), (ALLOWED, "")])
 def test_a_workload_entry_changes_nothing_where_no_operator_allows_machines(labels, network):
-    """It changes nothing in the cluster's own network, either."""
+    """The entry changes nothing in the cluster's own network, either."""
     records = world(labels, [network])
     assert networks_of_the_name(records) == {"east-net"}
     assert records["east//Pod/shop/reviews-1"].network_gateway is None
@@ -64,6 +64,6 @@ def test_a_workload_entry_changes_nothing_where_no_operator_allows_machines(labe
 
 
 def test_machines_can_be_in_a_limited_number_of_networks():
-    """Each costs an address of every global name."""
+    """Each network needs its own address for every global name."""
     records = world(networks=[f"vm-{number}" for number in range(MACHINE_NETWORKS.value + 1)])
     assert len(networks_of_the_name(records)) == 1 + MACHINE_NETWORKS.value

@@ -61,7 +61,7 @@ def test_addresses_are_those_of_the_load_balancer_with_the_hbone_port():
 
 
 def test_addresses_are_those_of_the_nodes_if_the_gateway_says_so():
-    """External addresses before internal ones, sorted, with the node port behind 15008."""
+    """A node's external address wins over its internal one. The port is the node port for 15008."""
     assert world(notes=NODE_PORT).info.addresses == (
         DataPlaneAddress("IPAddress", "172.18.0.1", 31008),
         DataPlaneAddress("IPAddress", "203.0.113.2", 31008),
@@ -70,7 +70,7 @@ def test_addresses_are_those_of_the_nodes_if_the_gateway_says_so():
 
 @pytest.mark.parametrize(("notes", "port"), [("", 15012), (NODE_PORT, 31012)])
 def test_a_gateway_that_accepts_control_planes_announces_their_port(notes, port):
-    """Peers dial it if the address in their Gateway does not answer."""
+    """Peers dial this port if the address in their Gateway does not answer."""
     info = world("istio.io/expose-istiod: '15012'", notes).info
     assert {each.control_port for each in info.addresses} == {port}
 

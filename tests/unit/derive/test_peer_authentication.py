@@ -163,7 +163,7 @@ def test_a_strict_port_counts_in_a_permissive_workload_of_a_strict_mesh():
 
 
 def test_disable_on_a_port_counts_only_if_the_same_policy_is_strict():
-    """As recorded: if STRICT is inherited, the workload also names the static policy."""
+    """As in istiod's recordings, a workload that inherits STRICT lists the static policy."""
     ports = {"7000": "DISABLE"}
     assert listed(selecting("", ports), mesh("STRICT")) == STATIC
     assert listed(selecting("STRICT", ports)) == CONVERTED

@@ -1,4 +1,4 @@
-"""A peer may claim any age, address and locality. It takes nothing from us, and causes no excessive work."""
+"""A peer may claim any age, address and locality. It cannot displace us or cause excessive work."""
 
 import pytest
 
@@ -58,7 +58,7 @@ def test_of_two_peers_the_one_with_the_older_link_gets_the_alias():
 
 @pytest.mark.parametrize("address", ["10.9.0.1", "192.0.2.9", "10.0.0.1", "10.96.0.7"])
 def test_a_peers_workload_cannot_have_an_address_of_this_cluster(address):
-    """These are addresses of a node, a Pod and a Service."""
+    """The test uses the addresses of a node, a Pod and a Service."""
     own = [
         a_node("n1", "10.9.0.1", "192.0.2.9"),
         service("db", clusterIP="10.96.0.7"),
@@ -83,7 +83,7 @@ def linked_by_node_port():
 
 
 def test_a_peer_with_many_localities_and_addresses_has_few_workloads():
-    """Its records have less than 100 KB, but could make two million workloads. The capacity stays whole."""
+    """Less than 100 KB of records could make two million workloads. The total capacity is kept."""
     nodes = tuple(DataPlaneAddress("IPAddress", f"203.0.{n >> 8}.{n & 255}", 31008) for n in range(1_500))
     places = tuple(Capacity("west", Locality("r", f"z{n % 3}", str(n)), 1) for n in range(1_500))
     reviews = exported("reviews", capacity=places)

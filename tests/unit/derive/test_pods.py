@@ -43,7 +43,7 @@ def owned(kind, name, generated=True, **labels):
     ],
 )
 def test_the_workload_has_the_name_of_the_pods_controller(pod, name):
-    """Only if the Pod's name is generated. Some controllers have a controller of their own."""
+    """This holds only if the Pod's name is generated. Some controllers are named after their owner."""
     assert workload_name(pod) == name
 
 
@@ -73,7 +73,7 @@ def test_a_pod_is_ready_if_its_condition_says_so_and_it_is_not_being_deleted():
 
 @pytest.mark.parametrize(("phase", "counts"), [("Running", True), ("Pending", True), ("Failed", False)])
 def test_a_pod_is_a_workload_while_it_has_an_ip_and_has_not_finished(phase, counts):
-    """Also a Pending Pod. `podIP` counts if `podIPs` is missing."""
+    """A Pending Pod counts too. `podIP` is used if `podIPs` is missing."""
     facts, problems = pod_facts(a_pod(status={"phase": phase, "podIP": "10.0.0.1"}))
     assert (facts is not None, problems) == (counts, ())
     _, problems = pod_facts(a_pod(status={"phase": phase, "podIPs": [{"ip": ""}]}))
@@ -143,7 +143,7 @@ def test_other_slices_do_not_change_the_services_of_a_pod(changes):
 
 
 def test_slices_of_kubernetes_add_no_pods_to_services_with_a_selector():
-    """Only hand-written ones do."""
+    """Only hand-written slices add Pods."""
     managed = "selected, endpointslice.kubernetes.io/managed-by: endpointslice-controller.k8s.io"
     assert services(managed, app="y") == {}
     assert services("selected", app="y").keys() == {SELECTED}

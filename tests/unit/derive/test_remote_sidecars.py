@@ -1,4 +1,4 @@
-"""Pods with a sidecar are offered to sidecars of other clusters, where an istiod serves these."""
+"""Pods with a sidecar are offered to the sidecars of other clusters, if an istiod serves those sidecars."""
 
 import pytest
 
@@ -76,7 +76,7 @@ def test_the_port_is_the_one_that_istio_would_use(listener, labels, port):
 
 
 def test_a_gateway_without_the_port_next_to_one_with_it_is_reported():
-    """Peers send calls to the addresses of both."""
+    """Peers send calls to the addresses of both gateways."""
     exporter = west(GATEWAY, own_gateway(HBONE, name="older"))
     message = "has no port for sidecars, but another gateway has 15443: calls of sidecars fail here"
     assert exporter.problems("Gateway/istio-system/older") == [message]
@@ -104,7 +104,7 @@ def test_draining_moves_calls_of_sidecars_to_other_clusters(weight, other, expec
 
 
 def test_no_caller_bypasses_a_waypoint():
-    """This holds for the other cluster's waypoint, and for ours, which would send plain text."""
+    """This holds for the other cluster's waypoint and for ours. Ours would send plain text."""
     exporter = west(GATEWAY, waypoint(), labels=GLOBAL | USES_WAYPOINT)
     assert exporter.exports["shop/old"].sidecars == ()
     assert not [name for name in exporter.gateway_clusters if name.startswith("sidecars/")]
@@ -113,7 +113,7 @@ def test_no_caller_bypasses_a_waypoint():
 
 @pytest.mark.parametrize("generate", [Generate.BESIDE, Generate.BOTH, Generate.STANDALONE])
 def test_an_istiod_that_serves_ztunnels_gets_no_such_endpoints(generate):
-    """It would send its ztunnels there, too."""
+    """istiod would send its ztunnels to these endpoints, too."""
     assert endpoints(east(west(GATEWAY), generate=generate)) == []
 
 

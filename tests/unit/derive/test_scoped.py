@@ -1,4 +1,4 @@
-"""A Service that cannot be global reports that, and takes nothing from others."""
+"""A Service that cannot be global gets a problem report, and does not affect other Services."""
 
 import pytest
 

@@ -10,7 +10,7 @@ SCOPE = {"solo.io/service-scope": "segment"}
 
 
 def member(*objects, labels=SCOPE):
-    """Return west with Service reviews; the segment is one of *objects*."""
+    """Return west with Service reviews. *objects* must include the Segment."""
     return Cluster("west", [system("west", MEMBER), service("reviews", labels), *objects])
 
 
@@ -32,7 +32,7 @@ def test_a_cluster_uses_the_domain_of_its_segment_or_mesh_internal():
 
 @pytest.mark.parametrize("domain", ["com", "local", "mesh.acme"])
 def test_a_peers_domain_counts_only_if_this_cluster_lists_it(domain):
-    """It can list the domain in a Segment or on the Gateway."""
+    """The cluster can list the domain in a Segment or on the Gateway."""
     exporter = member(segment(domain=domain), labels=GLOBAL)
     name = f"shop/reviews.shop.{domain}"
     assert name in exporter.addresses

@@ -42,7 +42,7 @@ def workloads(seen):
     ],
 )
 def test_a_host_gets_an_address_unless_it_has_one_or_opts_out(spec, labels, wanted):
-    """With resolution NONE, the default, it needs none."""
+    """With the default resolution NONE, a host needs no address."""
     seen = derive(entry(spec, labels), ALLOCATED)
     assert seen.parts["wanted_hosts"] == ({"h.example.org": "service-entry"} if wanted else {})
     allocated = (NetworkAddress("", b"\xf0\xf0\x00\x09"), NetworkAddress("", bytes(15) + b"\x09"))
@@ -110,7 +110,7 @@ VISIBLE = """
     [("yes", (Visibility.PUBLIC, True)), ("maybe", (Visibility.NAMESPACE, False)), ("no", None)],
 )
 def test_visibility_is_that_of_the_first_policy_that_matches(trusted, expected):
-    """Without a match, the default counts. NONE is not served, and invisible ones are not canonical.
+    """Without a match, the default applies. Only PUBLIC entries are canonical, and NONE is not served.
 
     An unknown rule matches nothing, and does not affect other policies.
     """
@@ -183,7 +183,7 @@ def test_an_entry_of_another_revision_is_ignored():
 
 
 def test_an_entry_with_too_many_hosts_ports_and_endpoints_is_cut_and_reported(monkeypatch):
-    """Each endpoint has all ports of all hosts, which can be gigabytes within Istio's own limits."""
+    """Each endpoint lists all ports of all hosts. Even within Istio's limits, that can be gigabytes."""
     small = ENTRY_PORTS._replace(value=6)
     monkeypatch.setattr("peerd.derive.local.service_entries.ENTRY_PORTS", small)
     endpoints = ", ".join(f"{{address: 10.9.0.{number}}}" for number in range(4))

@@ -127,7 +127,7 @@ def test_settings_without_an_effect_are_reported():
 
 @pytest.mark.parametrize(("api_server", "first"), [("10.96.0.1", "240."), ("fd00:96::1", "fdf0:")])
 def test_each_cluster_with_the_namespace_has_a_service_import(api_server, first):
-    """It has the name's address, in the one IP family that every Pod has."""
+    """The ServiceImport has the name's address, in the one IP family that every Pod has."""
 
     def service_import():
         return east.generated.get("ServiceImport/shop/reviews")
@@ -147,7 +147,7 @@ def test_each_cluster_with_the_namespace_has_a_service_import(api_server, first)
 
 
 def test_service_exports_can_be_switched_off():
-    """Then another program may serve these names. Those of peers are not served, either."""
+    """Then another program may serve these names. peerd does not serve such names of peers, either."""
     missing = manifest("ServiceExport", "missing")
     exported = [service("reviews"), EXPORT, REMOTE_POD]
     east = linked(service("reviews"), missing, EXPORT, west=exported, service_exports=False)

@@ -38,7 +38,7 @@ def test_families_are_those_of_the_spec(families, expected):
 
 
 def test_dual_stack_addresses_keep_their_order():
-    """They are on the network of the system namespace. `None` is not an address."""
+    """The addresses are on the network of the system namespace. `None` is not an address."""
     assert derived("clusterIPs: ['fd00::1', 10.96.0.1]").addresses == (
         NetworkAddress("net1", bytes.fromhex("fd000000000000000000000000000001")),
         NetworkAddress("net1", b"\x0a\x60\x00\x01"),
@@ -58,7 +58,7 @@ def test_local_traffic_and_unready_addresses_can_be_combined():
 
 @pytest.mark.parametrize("target", ["dns-tcp", "1053"])
 def test_of_a_tcp_and_a_udp_port_with_one_number_the_tcp_port_counts(target):
-    """ztunnel keeps only the last target for a number, and only passes on TCP."""
+    """ztunnel keeps only the last target for a port number, and forwards only TCP."""
     ports = (
         f"{{name: tcp, port: 53, targetPort: {target}}}, "
         "{name: udp, port: 53, protocol: UDP, targetPort: 2053}"

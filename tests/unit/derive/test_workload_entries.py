@@ -123,9 +123,7 @@ def test_a_named_port_of_a_pod_is_the_target_of_the_service_entrys_port():
 
 
 def test_endpoints_have_their_own_waypoint_and_the_policies_of_their_entry():
-    """Labels of the endpoint choose the waypoint, those of the ServiceEntry the policies (wire-contract
-    §4.3).
-    """
+    """The endpoint's labels select the waypoint. The entry's labels select policies (wire-contract §4.3)."""
     text = """
     apiVersion: gateway.networking.k8s.io/v1
     kind: Gateway
@@ -194,7 +192,7 @@ def test_a_workload_without_labels_lists_only_policies_that_select_everything(na
 
 
 def test_of_two_endpoints_with_one_address_the_last_one_counts():
-    """They have one uid, and istiod keeps the last (wire-contract §4.3)."""
+    """Both endpoints have the same uid, and istiod keeps the last one (wire-contract §4.3)."""
     text = """
     apiVersion: networking.istio.io/v1
     kind: ServiceEntry

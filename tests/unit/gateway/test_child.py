@@ -1,4 +1,4 @@
-"""The Envoy of `peerd gateway` ends with it, and one that remains is replaced."""
+"""The Envoy of `peerd gateway` ends with the command. A leftover Envoy is replaced."""
 
 import asyncio
 import os
@@ -68,7 +68,7 @@ async def start(tmp_path):
 
 
 async def envoy_of(directory):
-    """Return its process id when it runs."""
+    """Return Envoy's process id once it runs."""
     async with asyncio.timeout(60):
         while not (directory / "pid").exists() or not (directory / "pid").read_text():  # noqa: ASYNC110
             await asyncio.sleep(0.02)
@@ -117,7 +117,7 @@ async def test_an_envoy_that_was_left_over_is_ended_first(tmp_path, directory):
 
 
 async def test_a_second_companion_in_a_directory_is_refused(tmp_path, directory):
-    """The message says what to do, and the first one's Envoy continues."""
+    """The message says what to do. The first companion's Envoy keeps running."""
     first = await start(tmp_path)
     envoy = await envoy_of(directory)
     second = await start(tmp_path)

@@ -1,4 +1,4 @@
-"""The companion gets a certificate of its own account, renews it early, and keeps the old one until then."""
+"""The companion gets a certificate for its own account, renews it early, and uses the old one meanwhile."""
 
 import asyncio
 import json
@@ -219,7 +219,7 @@ async def test_roots_that_are_added_to_the_file_are_trusted_without_a_new_certif
 
 
 async def test_a_root_that_is_taken_away_is_trusted_no_longer(ca, companion, tmp_path):
-    """A new certificate is requested at once, not at half of the old one's life (D42)."""
+    """A new certificate is requested at once, not after half of the old one's lifetime (D42)."""
     old = trusted(tmp_path)
     ca.bundle = make_ca(tmp_path)  # the CA has another root now, and the file names only that one
     new = (tmp_path / "root-cert.pem").read_text()

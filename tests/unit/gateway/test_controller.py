@@ -85,13 +85,13 @@ class Rig:
             self.server.put(kube_object("ConfigMap", "edge", namespace, data=data))
 
     def again(self):
-        """Start another process, which knows nothing."""
+        """Start a new process, which has no state from the previous one."""
         objects = KubeClient(self.server.transport(self.faults))
         self.writer = Writer(objects, clock=SimClock(asyncio.get_running_loop()), source=Random(2))
         self.controller = GatewayController(objects, self.writer, AlwaysAllowed(), HOME, self.changed.append)
 
     def problem(self, namespace, name="eastwest"):
-        """Return the problem in its status."""
+        """Return the problem in the Gateway's status."""
         facts = self.controller.facts(ObjectKey(namespace, name))
         return facts.problem
 

@@ -1,4 +1,4 @@
-"""Which endpoints a gateway's replica gets for its place, and how peerd knows the place (D26)."""
+"""The endpoints that a gateway replica gets for its location, and how peerd learns the location (D26)."""
 
 import gc
 
@@ -30,7 +30,7 @@ def pod(name, on, *, gateway="ew"):
 
 
 def replica(name="ew-1", place=""):
-    """Return the description of a replica by its Envoy."""
+    """Return the Node with which a replica's Envoy identifies itself."""
     return Node(metadata={"NAMESPACE": "istio-system", "NAME": name, "LOCALITY": place})
 
 

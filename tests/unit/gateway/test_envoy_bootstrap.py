@@ -47,7 +47,7 @@ def test_given_addresses_are_used():
 
 @pytest.mark.parametrize(("ip", "bind"), [("10.0.0.1", "0.0.0.0"), ("fd00::1,10.0.0.1", "::")])
 def test_an_empty_host_means_every_interface(ip, bind):
-    """This is as for every address of `peerd serve`."""
+    """The addresses of `peerd serve` follow the same rule."""
     tree = bootstrap_of(ip=ip, health=":16021", stats=":16020")
     sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"]]
     assert [(each["address"], each["port_value"]) for each in sockets] == [(bind, 16021), (bind, 16020)]

@@ -70,7 +70,7 @@ def test_each_trust_domain_is_admitted_under_its_own_roots_alone(tmp_path):
 
 
 def test_roots_may_come_as_text_and_a_file_counts_first(tmp_path):
-    """peerd passes them on to the gateways that it runs. The error for invalid PEM names the trust domain."""
+    """peerd passes the roots to the gateways that it runs. Invalid PEM is reported by trust domain."""
     one, two = tmp_path / "one", tmp_path / "two"
     roots = {}
     for name in (one, two):

@@ -1,4 +1,4 @@
-"""Which gateway a caller is, and what each gateway receives (decision D37)."""
+"""How a caller is matched to a gateway, and what each gateway receives (decision D37)."""
 
 import pytest
 
@@ -75,7 +75,7 @@ async def test_the_port_admits_accounts_of_our_gateways(gateways):
     ],
 )
 async def test_the_port_admits_nobody_else(gateways, uri):
-    """These are another trust domain, another namespace, a control plane, and a ztunnel."""
+    """The test tries another trust domain, another namespace, a control plane, and a ztunnel."""
     with pytest.raises(StreamClosed) as refused:
         await gateways.authenticate(stream(uri))
     assert refused.value.code is StatusCode.UNAUTHENTICATED

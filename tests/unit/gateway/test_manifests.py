@@ -81,7 +81,6 @@ def test_its_objects_are_as_reviewed(name):
 
 
 def test_two_gateways_share_nothing():
-    """They have different names and Pods."""
     one, two = workloads(gateway(), {}, INSTALLATION), workloads(gateway("other"), {}, INSTALLATION)
     assert not one.keys() & two.keys()
     first, second = (only(each, DEPLOYMENT)["spec"]["selector"]["matchLabels"] for each in (one, two))
@@ -181,7 +180,7 @@ def test_addresses_come_from_the_service(service, addresses):
     ],
 )
 def test_the_status_shows_whether_a_gateway_is_accepted_and_programmed(facts, expected):
-    """It is Accepted if it can run, and Programmed if it can be reached (D33)."""
+    """A gateway is Accepted if it can run, and Programmed if it can be reached (D33)."""
     status = gateway_status(gateway(), facts)
     assert [(each["type"], each["status"]) for each in status["conditions"]] == expected
     assert status.get("addresses", []) == [{"type": kind, "value": value} for kind, value in facts.addresses]
@@ -204,7 +203,7 @@ def test_roots_of_other_trust_domains_are_in_the_deployment():
 
 
 def test_too_many_roots_are_reported_and_change_nothing():
-    """The limit is GATEWAY_TRUST_BYTES. A Pod with more could not start."""
+    """The limit is GATEWAY_TRUST_BYTES. A Pod with more roots could not start."""
     before = hits(GATEWAY_TRUST_BYTES)
     with pytest.raises(ParameterError, match="100000 are the most that a gateway gets; remove unused roots"):
         workloads(gateway(), {}, INSTALLATION, {"a.example": b"x" * 100_001})
@@ -238,7 +237,7 @@ def test_parameters_override_the_infrastructure_field():
 
 @pytest.mark.parametrize("name", ["a.b", "x" * 64, "9to5", "ends-"])
 def test_an_invalid_service_name_is_reported(name):
-    """An API server accepts Gateways with up to 253 letters, and with dots."""
+    """A Gateway's name may have dots and up to 253 characters, but a Service's name may not."""
     with pytest.raises(ParameterError, match=r"^metadata\.name: .* cannot name a Service; use up to 63"):
         workloads(gateway(name), {}, INSTALLATION)
 

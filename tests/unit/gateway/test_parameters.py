@@ -1,4 +1,4 @@
-"""A ConfigMap may change everything that a gateway needs, and nothing beyond the gateway."""
+"""A ConfigMap may change everything that a gateway needs, but nothing outside the gateway."""
 
 import pytest
 import yaml

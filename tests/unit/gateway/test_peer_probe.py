@@ -45,7 +45,7 @@ class Rig:
         self.asked = []
         self.changed = []
         self.answers = {}  # URIs by address, or the reason of a failure
-        self.names = {}  # addresses by host name in the peer's messages
+        self.names = {}  # DNS answers for the host names that the peer sends
         self.probes = GatewayProbes(
             self._probe,
             clock=self.clock,
@@ -65,7 +65,7 @@ class Rig:
         return answer
 
     async def run(self, seconds):
-        """Look once a second."""
+        """Start the due probes once a second."""
         for _ in range(seconds):
             self.probes.start_due()
             await self.clock.settle()
@@ -103,7 +103,7 @@ async def test_a_gateway_with_the_expected_identity_counts_as_reached(rig):
 
 
 async def test_another_identity_is_not_reached(rig):
-    """ztunnels would refuse it, too. The message has both identities."""
+    """ztunnels would refuse the gateway, too. The message names both identities."""
     rig.answers["192.0.2.1"] = ("spiffe://cluster.local/ns/x/sa/y",)
     rig.probes.ways([way()])
     await rig.run(1)
@@ -170,7 +170,7 @@ async def test_an_address_is_silent_if_another_one_answers_between_its_failures(
 
 
 async def test_a_gateway_that_is_away_as_a_whole_makes_no_address_silent(rig):
-    """Its addresses fail and return at different times, because each has its own turn."""
+    """The addresses fail and recover at different times, because they are probed one after the other."""
     rig.probes.ways([way(), way("192.0.2.9", announced=True, spare=True)])
     await rig.run(1)
     before = rig.probes.answers(WEST)
@@ -259,7 +259,7 @@ async def test_another_root_is_refused(gateway, mesh):
 
 
 async def test_a_missing_server_is_reported(mesh):
-    """These are a closed port, and a server without TLS."""
+    """The test tries a closed port, and a server without TLS."""
     probe = tls_probe(FixedTls(mesh.leaf()))
 
     async def shout(_reader, writer):

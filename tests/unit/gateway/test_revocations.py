@@ -60,7 +60,7 @@ def of_version_6():
     ],
 )
 def test_of_a_damaged_text_the_readable_lists_and_the_last_good_text_count(tmp_path, text, reason, readable):
-    """So a typing error admits no revoked caller, also after a restart."""
+    """So a typing error never admits a revoked caller, even after a restart."""
     first, problems = Revocations("istio-system", table := Table(tmp_path / "revocations")), []
     first.apply([config_map(cas.revocations(ROOT, 7).decode())])
     table.close()

@@ -1,4 +1,4 @@
-"""Each credential proves one kind of caller. A refused one gets istiod's text."""
+"""Each credential proves one kind of caller. A refusal uses istiod's error text."""
 
 import asyncio
 
@@ -104,7 +104,7 @@ async def test_a_peers_certificate_authenticates_a_peer():
     ],
 )
 async def test_a_workloads_certificate_is_no_peer(uri, reason):
-    """It has another trust domain or account, or no SPIFFE identity."""
+    """The certificate has another trust domain or account, or no SPIFFE identity."""
     assert reason in await _refused(chain(peers), FakeStream(certificate=_certificate(uri)))
 
 

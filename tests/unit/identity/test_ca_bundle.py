@@ -1,4 +1,4 @@
-"""Both layouts of a CA's files are read. Files that do not fit together are refused by name."""
+"""peerd reads both layouts of a CA's files. If the files do not match, the error names them."""
 
 import pytest
 from cryptography import x509
@@ -56,7 +56,7 @@ def test_issuers_may_follow_the_signing_certificate(tmp_path):
 
 
 def test_tls_crt_counts_where_both_layouts_hold_the_same_ca(tmp_path):
-    """This is like istiod."""
+    """istiod does the same."""
     files = cas.three_level_files()
     copied = {"tls.crt": "cert-chain.pem", "tls.key": "ca-key.pem", "ca.crt": "root-cert.pem"}
     both = files | {name: files[source] for name, source in copied.items()}
@@ -135,7 +135,7 @@ def test_files_that_do_not_fit_together_are_refused_by_name(tmp_path, changes, m
 
 
 def test_a_ca_in_a_secret_is_read_like_files():
-    """istiod's own Secret may lack chain and root. The operator's must be complete (wire-contract §5.2)."""
+    """istiod's own Secret may lack chain and root, but the operator's may not (wire-contract §5.2)."""
     where, secret = "Secret/istio-system/cacerts", cas.self_signed_files()
     assert not bundle_of({**secret, "notes": b"x"}, where, NOW).intermediates
     own = {**secret, "cert-chain.pem": b"", "key.pem": b"", "root-cert.pem": b""}

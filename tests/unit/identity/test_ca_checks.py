@@ -1,4 +1,4 @@
-"""A CA that clients would refuse later is refused when it is read. OpenSSL must agree."""
+"""peerd refuses a CA at load time if clients would refuse it later. OpenSSL must give the same result."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""New files of a CA are used when they are complete and no longer change. Others have no effect."""
+"""New CA files are used once they are complete and have stopped changing. Until then, they have no effect."""
 
 import asyncio
 import os
@@ -24,7 +24,7 @@ def east(tmp_path, root):
 
 
 def test_unchanged_files_have_no_effect(east):
-    """This holds for files that only got a new time."""
+    """This holds for files that only got a new modification time."""
     directory = CaDirectory(east, Turned())
     before = directory.bundle
 
@@ -138,7 +138,7 @@ async def test_watching_reports_changes_and_each_problem_once(east, root):
 
 
 def test_expiry_is_warned_in_time():
-    """It starts 30 days before the end, or earlier for short lifetimes."""
+    """The warning starts 30 days before expiry. For a short lifetime, it starts in the last fifth."""
     root = ca_create.make_root("test", NOW, days=400)
     long, short = (
         cas.bundle_of(cas.cluster_files(root, days=200)),

@@ -50,7 +50,7 @@ async def test_the_caller_gets_its_own_identity():
 
 
 async def test_a_ztunnel_gets_the_identity_of_a_workload_of_its_node():
-    """It sends `ImpersonatedIdentity` in the metadata, as in shared mode."""
+    """The ztunnel sends `ImpersonatedIdentity` in the metadata, as in shared mode."""
     csr = cas.csr(uri=REVIEWS)
 
     chain = await _call(_service(), CertificateRequest(csr, 3600, REVIEWS))
@@ -61,7 +61,7 @@ async def test_a_ztunnel_gets_the_identity_of_a_workload_of_its_node():
 
 @pytest.mark.parametrize("asked", [86_401, 30 * 86_400, MAX_TTL])
 async def test_a_certificate_for_another_lives_a_day_at_most(asked):
-    """ztunnel's token ends after hours. For itself, a caller may have a longer certificate."""
+    """ztunnel's token expires within hours. A certificate for the caller itself may last longer."""
     csr = cas.csr()
     service = _service()
     other = check_answer(await _call(service, CertificateRequest(csr, asked, REVIEWS)), csr, REVIEWS, NOW)
@@ -160,7 +160,7 @@ async def test_a_refused_impersonation_is_logged():
 
 @pytest.mark.parametrize("caller", [None, Caller(CallerKind.LOOPBACK)], ids=["refused", "loopback"])
 async def test_a_caller_without_an_identity_gets_no_certificate(caller):
-    """These are a failed authentication, and the loopback address, which proves nothing (decision D42)."""
+    """The test tries a failed authentication, and the loopback address, which proves nothing (D42)."""
     service = _service(caller)
 
     with pytest.raises(StreamClosed) as caught:

@@ -21,7 +21,7 @@ REVIEWS = "spiffe://cluster.local/ns/shop/sa/reviews"
 @pytest.mark.parametrize("use_rsa", [False, True], ids=["ec", "rsa"])
 @pytest.mark.parametrize("levels", [1, 2, 3])
 def test_every_chain_passes_ztunnel_and_openssl(levels, use_rsa):
-    """There are chains with one, two and three levels. `openssl verify -x509_strict` checks both ends."""
+    """Chains have one, two or three levels. `openssl verify -x509_strict` checks client and server use."""
     match levels:
         case 1:
             files = cas.self_signed_files(use_rsa=use_rsa)
@@ -40,7 +40,7 @@ def test_every_chain_passes_ztunnel_and_openssl(levels, use_rsa):
 
 
 def test_nothing_of_the_request_but_its_key_is_taken():
-    """The request asks for a CA of another name."""
+    """The request asks for a CA certificate with another name."""
     key = ec.generate_private_key(ec.SECP256R1())
     request = (
         x509.CertificateSigningRequestBuilder()
@@ -62,7 +62,7 @@ def test_nothing_of_the_request_but_its_key_is_taken():
     ("asked", "given"), [(0, DAY), (-5, DAY), (1, 1), (3600, 3600), (MAX_TTL, MAX_TTL)], ids=str
 )
 def test_lifetime_follows_the_request(asked, given):
-    """0 or less means 24 hours. Up to 90 days are allowed. A certificate is valid from two minutes ago."""
+    """0 or less means 24 hours, and the maximum is 90 days. Certificates are backdated by two minutes."""
     chain = sign_request(cas.bundle_of(cas.self_signed_files()), cas.csr(), REVIEWS, asked, NOW)
 
     leaf = x509.load_pem_x509_certificate(chain[0].encode())
@@ -104,7 +104,7 @@ def test_an_expired_ca_signs_nothing():
 
 
 def _forged():
-    """Return a request with another key than its signature."""
+    """Return a request whose public key does not match its signature."""
     good = x509.load_pem_x509_csr(cas.csr().encode())
     other = x509.load_pem_x509_csr(cas.csr().encode())
 

@@ -1,4 +1,4 @@
-"""The turns of a FairQueue are shared by callers, not by requests."""
+"""A FairQueue shares its turns equally among callers, not among requests."""
 
 import asyncio
 
@@ -8,7 +8,7 @@ from peerd.identity.fair_queue import FairQueue, QueueFullError
 
 
 class Work:
-    """Requests that note their turn, and keep it until they may continue."""
+    """Requests that record when they get their turn, and hold it until the test ends them."""
 
     def __init__(self, at_once=1):
         self.turns = FairQueue(at_once)
@@ -19,7 +19,7 @@ class Work:
         return asyncio.ensure_future(self._ask(caller, places))
 
     async def end(self, count):
-        """End that number of requests."""
+        """Let *count* requests finish."""
         for _ in range(count):
             self.go_on.release()
             for _ in range(5):

@@ -1,4 +1,4 @@
-"""Next to istiod, peerd requests a certificate from it and renews it, and reads or is given its flags."""
+"""Beside istiod, peerd gets and renews its certificate there. istiod's flags are read or configured."""
 
 import asyncio
 import random
@@ -23,7 +23,7 @@ OWN = SpiffeId("cluster.local", "istio-system", "peerd")
 
 
 class Clock(SystemClock):
-    """The machine's clock, and some seconds more."""
+    """The machine's clock, with an offset in seconds."""
 
     ahead = 0.0
 
@@ -90,7 +90,7 @@ def config(tmp_path, istiod):
 
 @pytest.fixture
 async def identity(config, istiod, monkeypatch):
-    """Return a running identity, whose waits end with `look`."""
+    """Return a running identity. Each call of `look` ends its current sleep."""
     turns = asyncio.Queue()
     slept = asyncio.Queue()
 
@@ -105,7 +105,7 @@ async def identity(config, istiod, monkeypatch):
     task = asyncio.ensure_future(client.run(lambda: client.own))
 
     async def look():
-        """Let it continue; return how long it will wait next."""
+        """Wake the identity, and return how long it will sleep next."""
         if slept.empty() and look.turns:
             turns.put_nowait(None)
         look.turns += 1
@@ -119,7 +119,7 @@ async def identity(config, istiod, monkeypatch):
 
 
 async def test_certificate_is_asked_for_as_any_workload_does(identity, istiod):
-    """It uses our account's token, for our own identity, at istiod's Service (D34)."""
+    """peerd sends its account's token to istiod's Service, and asks for its own identity (D34)."""
     await identity.look()
     assert istiod.callers == [{"authorization": "Bearer a-token", "clusterid": "east"}]
     assert istiod.settings[0].ca == "istiod.istio-system.svc:15012"

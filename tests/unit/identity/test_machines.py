@@ -67,7 +67,7 @@ def test_an_entry_counts_only_where_an_operator_allows_machines():
 
 
 def test_the_last_entry_of_an_account_ends_its_right():
-    """Also if the entry now names another account."""
+    """The right also ends if the entry is changed to name another account."""
     machines = Machines()
     machines.apply([ALLOWED, entry("vm-1", "legacy"), entry("vm-2", "legacy")])
     machines.apply([entry("vm-1", None)])

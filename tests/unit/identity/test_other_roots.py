@@ -48,7 +48,7 @@ def test_an_entry_without_trust_domains_counts_for_none():
 
 
 def test_the_revisions_own_configuration_wins():
-    """When it is deleted, the general one counts again (decision D6)."""
+    """When it is deleted, the general configuration applies again (decision D6)."""
     roots = OtherRoots(Settings(revision="canary"))
     roots.apply(
         [change(mesh=entries((ONE, ["west"]))), change("istio-canary", mesh=entries((TWO, ["west"])))]
@@ -60,7 +60,7 @@ def test_the_revisions_own_configuration_wins():
 
 
 def test_an_unreadable_file_changes_nothing():
-    """With invalid YAML, the last good roots stay. A wrong entry is reported, and the others count."""
+    """With invalid YAML, the last good roots stay. A wrong entry is reported, and the others are used."""
     roots = OtherRoots(Settings())
     roots.apply([change(mesh=entries((ONE, ["west"])))])
     before = roots.current()

@@ -130,7 +130,7 @@ def _chain(own, bundle):
 
 
 def test_the_server_answers_to_the_names_tools_look_for():
-    """It has istiod's names, the revision's, configured ones, and this machine's (§5.2, D35)."""
+    """The certificate has istiod's names, configured names, and those of revision and machine (§5.2, D35)."""
     names = own_certificate.server_names("istio-system", "canary", ("peerd.example.org", "10.0.0.7"))
 
     assert names == (
@@ -162,7 +162,7 @@ def test_the_server_certificate_is_an_ordinary_leaf():
 
 
 def test_the_identity_certificate_names_the_control_plane_only():
-    """It has one URI, works on both sides of a connection, and is renewed at half its life (decision D14)."""
+    """The certificate has one URI, works for client and server, and is renewed at half its lifetime (D14)."""
     bundle = Ca().bundle
 
     own = own_certificate.identity_certificate(bundle, IDENTITY, NOW)

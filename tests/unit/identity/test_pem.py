@@ -1,4 +1,4 @@
-"""PEM in all common forms: the same certificates and keys, or a message that names the form."""
+"""Each common form of PEM gives the same certificates and keys. Other forms are named in the error."""
 
 import subprocess
 
@@ -31,7 +31,7 @@ def test_certificates_in_every_ordinary_form(form):
 @pytest.mark.parametrize("save", [PrivateFormat.PKCS8, PrivateFormat.TraditionalOpenSSL])
 @pytest.mark.parametrize("use_rsa", [False, True], ids=["ec", "rsa"])
 def test_keys_in_every_ordinary_form(save, use_rsa):
-    """These are PKCS #8, older forms of Vault and openssl, and text before a key."""
+    """The test covers PKCS #8, the older forms of Vault and openssl, and text before a key."""
     key = pem.new_key(use_rsa=use_rsa)
     text = key.private_bytes(Encoding.PEM, save, NoEncryption())
     parameters = b"-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n"
@@ -62,6 +62,6 @@ def test_an_encrypted_key_is_reported(options):
     ],
 )
 def test_other_files_are_named(content, message):
-    """The message has the command that converts them."""
+    """The message has the command that converts the file."""
     with pytest.raises(pem.PemError, match=message):
         pem.read_certificates(content)

@@ -1,4 +1,4 @@
-"""TokenReview: what a token proves. Answers are shared, and kept for a limited time and number."""
+"""TokenReview: what a token proves. Callers share the answers, in a cache with limited time and size."""
 
 import asyncio
 import base64
@@ -40,7 +40,7 @@ def asked(server):
 
 @virtual
 async def test_a_good_token_names_account_and_pod():
-    """They are in the user name and the extra fields (wire-contract §5.3)."""
+    """The account is in the user name, and the Pod is in the extra fields (wire-contract §5.3)."""
     server = cluster(t=ZTUNNEL, plain=FakeToken("shop/web"))
     proves = verifier(server)
     assert await proves.verify("t") == VerifiedToken("istio-system", "ztunnel", "ztunnel-1", "u1")
@@ -79,7 +79,7 @@ async def test_a_bad_token_is_refused_with_the_servers_reason():
     ],
 )
 def test_an_insufficient_answer_is_refused(status, reason):
-    """The API server may not know audiences, or the user may be no service account."""
+    """The API server may not support audiences, or the user may not be a service account."""
     read = token_review._read(Response(201, json.dumps({"status": status}).encode()))
     with pytest.raises(TokenRefusedError, match=reason):
         token_review.read_status(read, ("istio-ca",))
@@ -107,7 +107,7 @@ async def test_the_answer_is_kept_for_a_while():
 
 @virtual
 async def test_no_answer_outlives_the_token():
-    """The claim `exp` limits the answer."""
+    """A cached answer expires at the token's `exp` claim at the latest."""
     clock = SimClock(asyncio.get_running_loop())
     claims = base64.urlsafe_b64encode(json.dumps({"exp": clock.time() + 20}).encode()).decode().rstrip("=")
     token = f"head.{claims}.signature"
@@ -121,7 +121,7 @@ async def test_no_answer_outlives_the_token():
 
 @virtual
 async def test_many_simultaneous_callers_with_one_token_cause_one_review():
-    """This also holds if some of them stop waiting."""
+    """This also holds if some callers stop waiting."""
     server = cluster(t=ZTUNNEL)
     faults = Scripted()
     faults.answer(REVIEWS, 5.0)

@@ -61,7 +61,7 @@ async def test_a_projected_token_proves_account_and_pod(jwks):
     ],
 )
 def test_valid_claims_are_accepted(claims):
-    """There may be one audience or several, and a start within the tolerance of clocks."""
+    """A token may have one audience or several. Its start time may be off by the allowed clock skew."""
     read = read_claims(claims, frozenset({"istio-ca"}), "", NOW)
 
     assert read == VerifiedToken("istio-system", "ztunnel", "zt-1", "u-1")
@@ -164,7 +164,7 @@ def test_at_the_start_the_file_must_hold_keys(tmp_path):
 
 
 async def test_a_good_token_is_verified_once_and_expires_at_its_own_time(jwks, monkeypatch):
-    """When a thousand ztunnels return, no signature is verified twice. The number of tokens is limited."""
+    """When a thousand ztunnels reconnect, no signature is verified twice. The cache has a size limit."""
     clock = Turned()
     verifier = JwksVerifier(jwks, ("istio-ca",), clock)
     token = local_tokens.service_account_token(ISSUER, "a", "b", NOW, ttl=600)

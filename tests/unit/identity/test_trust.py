@@ -25,7 +25,7 @@ def look(history, now, chain=UNDER_OLD, *roots, changed=NOW - DAY):
 
 
 def test_each_change_counts_from_the_moment_when_this_process_saw_it():
-    """Roots that exist at the start date from the files' last change, which may have added any of them."""
+    """At startup, every root gets the time of the files' last change, because any root may be that new."""
     history = TrustHistory()
     first = look(history, NOW)
     assert [(each.key_sha256, each.since) for each in first.roots] == [(OLD_KEY, NOW - DAY)]

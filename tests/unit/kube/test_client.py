@@ -43,7 +43,7 @@ async def test_a_missing_object_is_none():
 
 @virtual
 async def test_a_404_without_a_status_of_the_api_server_is_an_error():
-    """It may come from a proxy or a server that is starting. A missing Secret would cause a new root."""
+    """A proxy or a starting server may send it. If a Secret seemed missing, peerd would make a new root."""
     client = Client()
     for body in (b"404 page not found\n", b"<html>", b"{}", b""):
         client.faults.answer("/pods/web", Response(404, body), times=2)
@@ -99,7 +99,7 @@ async def test_conditions_of_other_writers_stay():
     client.server.put({**gateway, "spec": {}})
 
     async def apply(manager, **conditions):
-        """Apply these conditions, and return all that the object has."""
+        """Apply these conditions, and return all conditions of the object."""
         listed = [{"type": type_, "status": value} for type_, value in conditions.items()]
         tree = {**gateway, "status": {"conditions": listed}}
         stored = await client.apply(GATEWAYS, tree, manager=manager, subresource="status")

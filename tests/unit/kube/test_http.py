@@ -90,7 +90,7 @@ async def answer(_request):
 
 def test_the_roots_of_the_machine_are_loaded_for_the_first_connection_that_needs_them():
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.__class__ = http._WithoutRoots  # as aiohttp's own contexts are after its import
+    context.__class__ = http._WithoutRoots  # the class that aiohttp's own contexts get at import
     context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="prometheus.example")
     assert type(context) is ssl.SSLContext
     assert context.cert_store_stats() == ssl.create_default_context().cert_store_stats()
@@ -125,7 +125,7 @@ async def test_a_request_carries_method_query_body_and_token(rig):
     [
         [b"one\ntwo\nthree\n"],
         [b"o", b"ne", b"\n", b"two\nth", b"ree\n"],
-        [b"one\n\n\ntwo\nthree"],  # blank lines are ignored, and the last line needs no end
+        [b"one\n\n\ntwo\nthree"],  # blank lines are ignored, and the last needs no newline
     ],
 )
 async def test_a_stream_is_split_into_lines_wherever_the_pieces_end(rig, pieces):
@@ -229,9 +229,7 @@ async def test_servers_that_do_not_answer_or_have_another_ca_are_unreachable(rig
 
 
 async def test_a_refused_token_is_read_again_at_once(rig, tmp_path):
-    """No caller notices this, for requests and for streams. If the new token is refused too, the answer is
-    401.
-    """
+    """Callers of requests and streams do not notice the retry. A second refusal is returned as 401."""
     valid = "second"
 
     async def handler(request):
@@ -328,7 +326,7 @@ async def test_endless_lines_and_answers_are_cut_off(rig, monkeypatch):
 
 
 async def test_a_ca_without_key_identifiers_is_accepted(rig, monkeypatch):
-    """EKS has such a CA. Python 3.13 refuses it by default, and this test does so with any Python."""
+    """EKS has such a CA, and Python 3.13 refuses it by default. The test imitates that default."""
     default = ssl.create_default_context
 
     def as_since_313(*arguments, **options):

@@ -1,4 +1,4 @@
-"""The known objects of a kind: lists replace them, and versions put events of watches in order."""
+"""The known objects of a kind. A list replaces them, and watch events are ordered by version."""
 
 from collections import Counter
 
@@ -74,7 +74,7 @@ def test_versions_that_are_not_numbers_are_compared_too():
 
 
 def test_events_are_counted_once():
-    """They come from a list or a watch. Known objects are no events."""
+    """Events come from a list or a watch. An object version that is already known is not counted."""
     events = Counter()
     known = KnownObjects(events)
     known.begin_list()

@@ -1,4 +1,4 @@
-"""A watch may repeat and disorder events, but the result is always correct."""
+"""A watch may repeat and reorder events, but the result is always correct."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""Exactly one of several replicas writes. Another one soon takes over."""
+"""Exactly one of several replicas writes. If it stops, another one soon takes over."""
 
 import asyncio
 import random
@@ -26,7 +26,7 @@ def a_lease(api, name, clock, changed):
 
 
 class Replicas:
-    """Replicas that ask in turn with one clock. Each can be disconnected or killed."""
+    """Replicas that share a clock and compete for the Lease. Each can be disconnected or killed."""
 
     def __init__(self, *names):
         self.api = FakeObjects()
@@ -117,7 +117,7 @@ async def test_two_replicas_never_write_at_once(seed):
 
 
 async def test_a_holder_that_is_cut_off_stops_before_its_lease_expires():
-    """It stops MARGIN seconds earlier."""
+    """The holder stops MARGIN seconds before the expiry."""
     alone = Replicas("a")
     await alone.run(1)
     alone.api.fail = [ApiUnreachableError("cut off")] * 100
@@ -129,7 +129,7 @@ async def test_a_holder_that_is_cut_off_stops_before_its_lease_expires():
 
 
 async def test_a_stopped_holder_releases_the_lease_at_once():
-    """The next one does not wait for 9 s."""
+    """The next holder does not have to wait 9 s."""
     replicas = Replicas("a", "b")
     await replicas.run(30)
     replicas.dead.add("a")

@@ -15,7 +15,7 @@ def read(pod):
 
 
 def test_text_that_is_not_utf_8_is_read_as_from_json():
-    """An API server takes it from a client that speaks protobuf."""
+    """An API server accepts such text from a client that uses protobuf."""
     key = b"ambient.istio.io/redirection"
     annotation = b"\x0a%c%b\x12\x02\xff\xfe" % (len(key), key)
     owner = b"\x1a\x04web\xff"

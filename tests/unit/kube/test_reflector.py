@@ -269,7 +269,7 @@ async def test_the_objects_of_a_new_cluster_replace_the_old_ones():
 
 
 class LostBeforeListing(Scripted):
-    """An API server that loses its etcd between the check and the list, from `armed` on."""
+    """Once `armed` is set, this API server loses its etcd data between the check and the list."""
 
     def __init__(self, bench):
         super().__init__()
@@ -347,7 +347,7 @@ async def test_watches_end_by_themselves_at_different_times():
 
 @virtual
 async def test_a_watch_without_bookmarks_is_started_again():
-    """There are not even bookmarks, so the connection is dead."""
+    """If not even bookmarks arrive, the connection is dead."""
     async with listed() as (bench, handler):
         bench.faults.line(WATCH, lambda line: [1e6, line])
         bench.put("a")  # its event never arrives
@@ -368,7 +368,7 @@ async def test_a_watch_without_bookmarks_is_started_again():
     ],
 )
 def test_after_an_unreadable_line_the_watch_continues_without_a_loss(mangled):
-    """It continues from the last good event, after a cut line, random text, another error, or a reset."""
+    """The watch resumes at the last good event after a cut line, random text, an error or a reset."""
 
     async def test():
         async with listed() as (bench, handler):
@@ -430,7 +430,7 @@ def test_the_reflector_waits_as_long_as_the_server_asks(code):
 
 @virtual
 async def test_the_reflector_waits_as_long_as_an_error_event_asks():
-    """Its Status has `details.retryAfterSeconds`."""
+    """The event's Status has `details.retryAfterSeconds`."""
     bench = Bench()
     error = json.loads(error_event(429, "TooManyRequests", "later"))
     error["object"]["details"] = {"retryAfterSeconds": 7}
@@ -498,7 +498,7 @@ async def test_a_lasting_failure_is_reported_once():
     bench.server.forbidden = {("watch", "pods"), ("list", "pods")}
     async with bench.following() as handler:
         await asyncio.sleep(1000)
-        assert len(handler.problems) == 2, handler.problems  # one of the watch, then one of the list
+        assert len(handler.problems) == 2, handler.problems  # one for the watch, then one for the list
 
 
 @virtual
@@ -631,7 +631,7 @@ async def test_other_tasks_run_while_many_lines_are_read():
 
 
 def test_a_kind_without_events_is_not_a_failure(monkeypatch):
-    """API servers up to 1.30 send no bookmarks for it. There is always a watch, and no new list."""
+    """API servers up to 1.30 send no bookmarks for such a kind. peerd keeps watching, without a new list."""
     monkeypatch.setattr(server, "BOOKMARK_SECONDS", 1e9)
 
     @virtual

@@ -17,7 +17,7 @@ _END = {"metadata": {"resourceVersion": "5", "annotations": {"k8s.io/initial-eve
 
 
 class Quiet:
-    """Answers lists at once, and then nothing more. It notes the requests."""
+    """A server that answers lists at once and then stays silent. It records the requests."""
 
     def __init__(self):
         self.asked = []

@@ -32,7 +32,7 @@ class Rig:
         try:
             await self.objects.apply(SERVICE_ENTRY, {**ENTRY, "metadata": metadata}, manager="peerd")
         except ApiError as error:
-            assert error.status == 403  # noqa: PT017 (others would be a fault of this test)
+            assert error.status == 403  # noqa: PT017 (another status would be a bug in this test)
 
 
 @pytest.fixture
@@ -81,7 +81,7 @@ async def test_a_right_is_missing_until_a_request_that_needs_it_succeeds(rig):
         MissingRight(Right("patch", "serviceentries.networking.istio.io"), "shop"),
     )
     rig.server.forbidden = {("create", "serviceentries")}
-    await rig.apply()  # this one is allowed now, but another right that it needs is not
+    await rig.apply()  # this request is allowed now, but it needs another right that is missing
     assert rig.missing == [
         "create serviceentries.networking.istio.io shop",
         "patch serviceentries.networking.istio.io shop",

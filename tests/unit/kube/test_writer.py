@@ -1,4 +1,4 @@
-"""The writer makes objects as they should be, with as few writes as possible, and deletes only with proof."""
+"""The writer brings objects to their desired state with few writes, and deletes only with proof."""
 
 import pytest
 
@@ -254,7 +254,7 @@ async def test_kinds_that_nobody_watches_are_listed_at_the_start():
 
 
 async def test_the_writer_is_idle_when_everything_is_written(rig):
-    """This includes retries, and `run` writes by itself."""
+    """`idle` also waits for retries. `run` does the writes in the background."""
     import asyncio
 
     running = asyncio.ensure_future(rig.writer.run())

@@ -90,7 +90,7 @@ FAILURES = {
 
 
 CASES = [(name, count) for name in FAILURES for count in (1, 60)]
-CASES.remove(("webhook-says-429", 60))  # in this case, the API server asks everybody to wait
+CASES.remove(("webhook-says-429", 60))  # in this case, the API server asks all requests to wait
 
 
 @pytest.mark.parametrize(("name", "count"), CASES)

@@ -50,7 +50,7 @@ async def test_conditions_keep_the_time_of_their_last_change(rig):
 
 
 async def test_transitions_are_reported_once_they_are_written(rig):
-    """Changes of status or reason count, compared with the API server's object, but not messages."""
+    """A transition is a status or reason that differs from the stored one. A new message is not one."""
     rig.api.put("gateways", {**conditions(condition("True"), condition("False", "B")), "spec": {}})
     wanted = conditions(
         condition("True"), {**condition("False", "B"), "message": "new"}, condition("True", "C")

@@ -57,7 +57,7 @@ def test_errors_that_are_hard_to_see_get_a_hint(text, hint):
 
 
 def test_joined_files_are_read_completely():
-    """`copy a.yaml+b.yaml` leaves a mark in the middle; `kubectl get -o json >> file` adds no comma."""
+    """`copy a.yaml+b.yaml` leaves a byte order mark inside. `kubectl get -o json >> file` adds no comma."""
     mark = codecs.BOM_UTF8
     assert read_yaml(mark + b"a: 1\n" + mark + b"---\nb: 2\n") == [{"a": 1}, {"b": 2}]
     assert read_json(mark + b'{"a": 1}\n' + mark + b'{"b": 2}{"c": 3}') == [{"a": 1}, {"b": 2}, {"c": 3}]

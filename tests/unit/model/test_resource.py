@@ -6,7 +6,7 @@ from peerd.model.resource import digest
 
 
 def test_digest_of_nothing_is_the_specified_one():
-    """api/peering/v1/README.md, §3."""
+    """The value comes from api/peering/v1/README.md, §3."""
     assert digest([]) == "99aa06d3014798d86001c324468d497f"
 
 

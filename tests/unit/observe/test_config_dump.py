@@ -41,7 +41,7 @@ POLICY = Authorization("p", "shop", action=Action.DENY)
 
 
 async def test_dump_shows_served_resources_as_text():
-    """In ztunnel's groups, with name and version of the resource. Fields with default values are left out."""
+    """The dump uses ztunnel's groups and has each resource's name and version. Defaults are left out."""
     store = ResourceStore((AUTHORIZATION, ADDRESS), "i")
     encoded = [(ADDRESS, encode_address(record)) for record in ADDRESSES] + [
         (AUTHORIZATION, encode_policy(POLICY))

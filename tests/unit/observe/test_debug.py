@@ -114,7 +114,7 @@ def test_a_peers_path_and_drift_are_shown_and_measured():
 
 
 def test_syncz_has_the_format_of_istiod():
-    """One object per stream, types by URL, and istiod's status (wire-contract §5.6, §5.8)."""
+    """Each stream is one object, with types by URL and istiod's status (wire-contract §5.6, §5.8)."""
     first, _ = debug.syncz(SNAPSHOT)
     assert (first["cluster_id"], first["proxy"], first["istio_version"]) == (
         "east",
@@ -128,7 +128,7 @@ def test_syncz_has_the_format_of_istiod():
 
 
 def test_syncz_has_older_fields_for_envoys():
-    """Kiali reads only these."""
+    """Kiali reads only these fields."""
     types = (TypeView(CLUSTER, "n2", acked="n1"), TypeView(ENDPOINT, "n3"), TypeView(ADDRESS, "n4"))
     stream = msgspec.structs.replace(SNAPSHOT.streams[0], types=types)
     (row,) = debug.syncz(msgspec.structs.replace(SNAPSHOT, streams=(stream,)))
@@ -161,7 +161,7 @@ def test_connections_diagnostics_and_overview():
 
 
 def test_overview_names_version_mode_and_certificates():
-    """The hash is what a Gateway of another cluster pins (decision D14)."""
+    """A Gateway in another cluster can pin this hash (decision D14)."""
     certificates = CertificatesView(
         (CertificateView("CN=east", "ab12", 100.0, not_before=40.0),),
         (CertificateView("CN=root", "cd34", 200.0, "td"),),
@@ -185,7 +185,7 @@ def test_overview_names_version_mode_and_certificates():
 
 
 def test_metrics_show_the_snapshot():
-    """With istiod's names and labels. Its counters have a second name, which peerd's first release had."""
+    """Metrics use istiod's names and labels. Counters also keep their name from peerd's first release."""
     before = limits.hits(limits.HTTP_CONNECTIONS)
     limits.hit(limits.HTTP_CONNECTIONS)
     convergence = HistogramView(((0.1, 3), (1.0, 3)), 4, 7.5)
@@ -238,7 +238,7 @@ def test_metrics_show_what_was_done():
 
 
 def test_metrics_show_withheld_names_and_their_peers():
-    """After a restart: the number of names, and the Gateway of each silent peer (decision D13)."""
+    """The metrics show the number of names, and the Gateway of each silent peer (decision D13)."""
     snapshot = msgspec.structs.replace(SNAPSHOT, withheld=5, withheld_for=("istio-system/peer-west",))
     text = Metrics(lambda: snapshot).render().decode()
     assert "peerd_withheld_names 5.0" in text
@@ -247,7 +247,7 @@ def test_metrics_show_withheld_names_and_their_peers():
 
 
 def test_metrics_count_writes_of_this_replica():
-    """Requests by kind, verb and outcome; Events by outcome. They are absent without an API server."""
+    """Requests are counted by kind, verb and outcome, and Events by outcome. Both need an API server."""
     requests = (("Service", "apply", "ok", 7), ("Service", "apply", "error", 1))
     view = PublishingView(True, "peerd-0_1", 3, requests, (("written", 4),), leftovers=("a", "b"))
     text = Metrics(lambda: msgspec.structs.replace(SNAPSHOT, publishing=view)).render().decode()

@@ -1,4 +1,4 @@
-"""How severe the page shows each state. Unknown states are never shown as good."""
+"""The severity that the page gives each state. Unknown states are never shown as good."""
 
 import pathlib
 import re

@@ -76,7 +76,7 @@ async def test_ready_is_503_with_a_reason_and_then_200(served):
 
 
 async def test_metrics_need_no_token(served):
-    """Like /ready (decision D42)."""
+    """/ready needs no token either (decision D42)."""
     assert await get(served, "/metrics") == (200, "metric 1\n")
     assert served.authorised == []
 

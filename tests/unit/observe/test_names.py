@@ -1,4 +1,4 @@
-"""`/debug/names` is complete for a common mesh, and comes in pages for a large one."""
+"""`/debug/names` fits on one page for a typical mesh, and is split into pages for a large one."""
 
 import msgspec
 
@@ -45,7 +45,7 @@ def test_a_small_mesh_is_one_page():
 
 
 def test_a_large_mesh_comes_in_pages_without_gaps(monkeypatch):
-    """Each name counts itself and its clusters: four names are twelve entries."""
+    """A name and each of its two clusters count as one entry, so four names are twelve entries."""
     monkeypatch.setattr(limits, "NAMES_PAGE", limits.NAMES_PAGE._replace(value=12))
     names, seen, after = Names(), [], ""
     sizes = []
@@ -67,7 +67,7 @@ def test_a_search_finds_parts_of_names_in_any_case():
 
 
 def test_names_can_be_filtered_by_link_and_searched_in_pages(monkeypatch):
-    """The unlinked cluster may serve a few of very many names."""
+    """The cluster that is to be unlinked may serve only a few of very many names."""
     names = Names()
     gateway = next(each.gateway for each in names.get(names.keys()[0]).clusters if each.gateway)
     assert len(names_page(names, {"gateway": gateway})["names"]) == 10

@@ -290,7 +290,7 @@ def contrast(one, other):
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_every_colour_has_enough_contrast(scheme):
-    """Text needs 4.5, in both colour schemes."""
+    """Text needs a contrast ratio of 4.5 in both colour schemes."""
     palette = colours(CSS.partition("@media")[0] if scheme == "light" else CSS.partition("@media")[2])
     for text in ("text", "soft", "accent", "error", "warning", "unknown", "good", "none"):
         backgrounds = ["page", "card"] + [f"{text}-back"] * (f"{text}-back" in palette)

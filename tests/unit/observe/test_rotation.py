@@ -80,7 +80,7 @@ def test_a_root_is_removed_when_no_cluster_needs_it(other, urgency, text):
 
 
 def test_another_trust_domain_needs_the_root_in_its_mesh_configuration():
-    """Its ztunnels do not call ours, so it need not have had the root for a day."""
+    """The other domain's ztunnels do not call ours, so it is enough that the root was just added."""
     theirs = Root("c" * 64, "CN=theirs", NOW + DAY, "other.org", NOW)
     trust = Trust((theirs, OLD), theirs.key_sha256, NOW, DAY)
     (obstacle,) = before_signing([member("west", trust, domain="other.org")], NEW, NOW)
@@ -111,7 +111,7 @@ def test_each_root_is_described_only_while_there_are_several():
 
 
 def test_replicas_of_a_cluster_count_once():
-    """They note a change at slightly different times."""
+    """The replicas notice a change at slightly different times."""
     other = msgspec.structs.replace(since(CHANGED, issuer=True), issuer_since=NOW - 3599)
     both = [member("west", since(CHANGED, issuer=True)), member("west", other)]
     (obstacle,) = before_removal(both, OLD, NOW)
@@ -120,7 +120,7 @@ def test_replicas_of_a_cluster_count_once():
 
 
 def test_more_roots_than_DESCRIBED_ROOTS_are_left_out():  # noqa: N802
-    """A peer that sends many roots neither hides those of others nor keeps peerd busy."""
+    """A peer that sends many roots cannot hide the roots of other peers or keep peerd busy."""
     many = tuple(msgspec.structs.replace(OLD, key_sha256=f"{n:064}", name=f"CN={n}") for n in range(100))
     liar = member("liar", msgspec.structs.replace(ONLY_OLD, roots=many))
     before = limits.hits(limits.DESCRIBED_ROOTS)

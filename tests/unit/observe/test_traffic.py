@@ -1,7 +1,7 @@
 """Traffic between clusters, from the answer of a real Prometheus 2.34 to our query.
 
-It had read metrics in the form of ztunnel's: connections that arrive, that fail at the gateway of a known and
-of an unknown cluster, that stay in the cluster and that leave the mesh.
+Prometheus had read metrics in ztunnel's format. Some connections succeed, some stay in the cluster, and some
+leave the mesh. Others fail at the gateway of a known or an unknown cluster.
 """
 
 import json

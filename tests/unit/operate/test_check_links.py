@@ -68,9 +68,7 @@ def test_a_peer_must_be_connected_on_every_replica():
 
 
 def test_without_peerds_pages_the_conditions_count():
-    """This is the case with release 0.1.0, or without rights on Pods. Dials are then unknown, which is no
-    error.
-    """
+    """Pages are missing with release 0.1.0, or without rights on Pods. Unknown dials are not errors."""
     here = msgspec.structs.replace(cluster("east", "west"), replicas=(), unknown={"peerd": "no right"})
     assert {each.level for each in problems(all_lines(here))} == {Level.UNKNOWN}
     lost = link("west", "west")

@@ -84,7 +84,7 @@ def test_another_trust_domain_has_roots_of_its_own():
 
 
 def test_data_planes_need_a_root_before_it_is_used():
-    """West signs with a new root, which east's control plane trusts already, but not its ztunnels."""
+    """West signs with a new root. East's control plane already trusts it, but east's ztunnels do not."""
     west = under_another_root("west", "east")
     west.objects["roots"] = (roots_config_map(ROOT, OTHER),)
     _, problem = one(certificates.roots(mesh(EAST, west)))

@@ -119,7 +119,7 @@ def no_right_to_read_pods():
 
 
 def upgrade():
-    """One replica is of release 0.1.0, whose pages say less; its successor starts."""
+    """One replica runs release 0.1.0, whose pages have fewer fields. Its successor is starting."""
     rows = [peer_row("istio-system/west", "west")]
     del rows[0]["drift"]
     page = {

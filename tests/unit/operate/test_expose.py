@@ -14,7 +14,7 @@ def where(run=(), east_west=("istio-system", "istio-eastwest")):
 
 
 def test_gateway_is_made_where_peerd_runs_gateways():
-    """By default it is in istio-eastwest if possible. Elsewhere, the message has the value to set."""
+    """The default is istio-eastwest if allowed. For a forbidden namespace, the error names the setting."""
     assert choose_namespace(where(run=("istio-system",)), "", "c") == "istio-system"
     assert choose_namespace(where(run=("istio-system", "istio-eastwest")), "", "c") == "istio-eastwest"
     assert choose_namespace(where(run=("istio-system", "edge")), "edge", "c") == "edge"
@@ -30,7 +30,7 @@ def own(namespace, gateway_class="istio-eastwest"):
 
 
 def test_the_gateway_that_peerd_runs_is_found():
-    """It also finds a gateway that peerd does not run, so that it can warn the operator."""
+    """The command also finds a gateway that peerd does not run, so that it can warn the operator."""
     here = where(run=("istio-system",))
     stray, good = own("istio-eastwest"), own("istio-system")
     assert find_present([stray, good], here, "") is good

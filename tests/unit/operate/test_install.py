@@ -55,7 +55,7 @@ def test_a_service_mesh_controller_is_read_as_it_is():
 
 
 def test_ignored_fields_are_reported():
-    """This includes fields that nobody here knows, and other objects in the file."""
+    """This includes unknown fields, and other objects in the file."""
     more = """
   image: {repository: us-docker.pkg.dev/gloo-mesh/istio-0123456789ab, secrets: [{name: pull}]}
   repository: {secrets: [charts], insecureSkipVerify: true}

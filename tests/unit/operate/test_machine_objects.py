@@ -1,4 +1,4 @@
-"""`peerd machine` and objects that are there already: those of other machines, of people and of tools."""
+"""How `peerd machine` treats existing objects that belong to other machines, people or tools."""
 
 from types import SimpleNamespace
 
@@ -131,7 +131,7 @@ async def test_an_object_of_somebody_else_is_neither_changed_nor_hidden(operator
 
 
 async def test_an_object_of_a_deployment_tool_is_deleted_there(operator):
-    """The tool would make it again, and the machine would have its access back."""
+    """Otherwise the tool would recreate the object, and the machine would get its access back."""
     await operator.add("legacy")
     labels = {"peerd.io/machine": "legacy", "argocd.argoproj.io/instance": "shop"}
     operator.put("v1", "ServiceAccount", {"name": "legacy", "namespace": "shop", "labels": labels})

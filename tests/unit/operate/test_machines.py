@@ -74,7 +74,7 @@ def test_exactly_one_workload_matches_the_machines_ztunnel(network):
 
 
 class Scripts:
-    """The folder of a machine, and programs that its scripts start in place of the machine's own."""
+    """The folder of a machine, and stubs for the programs that its scripts call."""
 
     def __init__(self, folder, ports=()):
         self.folder = folder / "ztunnel"

@@ -14,7 +14,7 @@ URLS = {
 
 
 def proxy(name, replica="peerd-0", **types):
-    """Return types by short name, with status and seconds since the last response."""
+    """Return a proxy's row. *types* maps short type names to (status, seconds since the last response)."""
     resources = {
         URLS.get(kind, kind): {
             "status": status,

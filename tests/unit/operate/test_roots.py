@@ -17,7 +17,7 @@ LONG_AGO, YESTERDAY, TODAY = "2025-01-01T00:00:00Z", "2025-12-20T00:00:00Z", "20
 
 
 def row(name, issuer=OLD, *, new="", changed=LONG_AGO, domain="cluster.local", heard=True):
-    """Return a row of `/debug/mesh`. *new* is since when the cluster has the new root, if it has it."""
+    """Return a row of `/debug/mesh`. *new* is the time when the cluster got the new root, or empty."""
     held = [(OLD, "CN=old", "2030-01-01T00:00:00Z", LONG_AGO)]
     held += [(NEW, "CN=new", "2035-01-01T00:00:00Z", new)] if new else []
     return {
@@ -40,7 +40,7 @@ def row(name, issuer=OLD, *, new="", changed=LONG_AGO, domain="cluster.local", h
 
 @pytest.fixture
 def ask(monkeypatch):
-    """Return the clusters that block a step, according to each context's peerd. No page means no peerd."""
+    """Return a function that finds the clusters that block a step. A page of None means no peerd."""
 
     async def asked(step, pages, changed=(), key=OLD):
         async def find(cluster):
@@ -85,7 +85,7 @@ async def test_a_root_matters_only_in_the_trust_domains_of_clusters_that_change(
     "answer", [None, PageError("/debug/mesh: 404")], ids=["no peerd", "an older version"]
 )
 async def test_a_cluster_that_does_not_answer_blocks_the_step(ask, answer):
-    """It does not end the command, so that `--force` can take the step."""
+    """The cluster does not abort the command, so `--force` can still take the step."""
     (obstacle,) = await ask(before_signing, {"east": [row("east", new=YESTERDAY)], "west": answer}, key=NEW)
     assert (obstacle.cluster, obstacle.urgency) == ("west", Urgency.UNKNOWN)
 

@@ -12,7 +12,7 @@ WEST, NORTH = "istio-system/to-west", "istio-system/to-north"
 
 
 def name(host, *servers):
-    """Servers as cluster, gateway, healthy endpoints."""
+    """Return a global name. Each of *servers* is (cluster, gateway, healthy endpoints)."""
     keys = ("cluster", "gateway", "healthy")
     return {"host": host, "clusters": [dict(zip(keys, each, strict=True)) for each in servers]}
 

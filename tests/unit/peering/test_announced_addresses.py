@@ -1,4 +1,4 @@
-"""A peer is dialled at the address that it announces if the Gateway's address does not answer (D46)."""
+"""If the Gateway's address does not answer, peerd dials the address that the peer announces (D46)."""
 
 import msgspec
 import pytest

@@ -143,7 +143,7 @@ async def test_an_unexpected_error_of_a_round_is_logged_and_the_peer_dialled_aga
 
 
 async def test_of_a_name_with_many_addresses_the_first_are_tried():
-    """The limit is PEER_ADDRESSES. So one round ends, and the next starts with the first address."""
+    """A round tries at most PEER_ADDRESSES addresses. The next round starts with the first one again."""
     before = hits(PEER_ADDRESSES)
     many = [f"192.0.2.{number}" for number in range(PEER_ADDRESSES.value + 4)]
     tried = asyncio.Queue[str]()

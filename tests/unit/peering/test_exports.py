@@ -14,7 +14,7 @@ NAME = "shop/reviews"
 
 
 class Exporter:
-    """An exporter in virtual time. `sent` has second and number of endpoints; None is a removal."""
+    """An exporter in virtual time. `sent` lists (time, number of endpoints); None means a removal."""
 
     def __init__(self, patch):
         self.timers = Timers(patch, 0.0)
@@ -38,7 +38,7 @@ async def exporter(monkeypatch):
 @pytest.mark.parametrize(
     ("before", "changes", "sent"),
     [
-        # a loss of a quarter or more is sent at once, also if it comes in several steps; a smaller one waits
+        # A loss of a quarter or more is sent at once, even if it comes in steps. A smaller loss waits.
         (4, [(10, 3)], [(10, 3)]),
         (5, [(10, 4)], [(15, 4)]),
         (8, [(10, 7), (11, 6)], [(11, 6)]),
@@ -52,7 +52,7 @@ async def exporter(monkeypatch):
         (1, [(10, 0), (12, 1)], [(10, 0), (12, 1)]),
         (4, [(10, 3), (12, 4)], [(10, 3), (17, 4)]),
         (5, [(10, 4), (14.9, 5)], []),
-        # a change every 2 s is sent after 30 s at the latest
+        # if changes come every 2 s, they are sent after 30 s at the latest
         (50, [(10 + 2 * number, 51 + number % 2) for number in range(18)], [(40, 51), (49, 52)]),
         (8, [(10, 9), (11, None), (12, None)], [(11, None)]),
     ],
@@ -110,7 +110,7 @@ async def test_a_closed_exporter_and_an_unchanged_service_announce_nothing(expor
 
 
 async def test_revisions_only_grow_for_a_peer_that_gets_another_view():
-    """Its segment or network can change while this process runs (decision D24)."""
+    """The peer's segment or network can change while this process runs (decision D24)."""
     exports = PeerExports("epoch", "lineage")
     views = [exports.view(same_segment=s, same_network=n) for s, n in product((False, True), repeat=2)]
     await exports.encode_workloads()

@@ -220,7 +220,7 @@ def test_a_peer_counts_as_unsynced_until_it_has_synced(world):
 
 
 def test_a_peer_that_was_never_heard_is_not_waited_for_beyond_its_expiry():
-    """After that, nothing waits for it (D13). The peer itself stays stale, and can return."""
+    """After the expiry, nothing waits for the peer (D13). The peer stays stale, and can return."""
     world = World()
     world.importer.configure(KEY, REMOTE, NOW)
     world.importer.update_freshness(KEY, NOW + 86_399)

@@ -1,4 +1,4 @@
-"""Removing a peer with many imports takes many steps, and others run in between."""
+"""Removing a peer with many imports takes many steps, and other tasks run between them."""
 
 import asyncio
 import random

@@ -36,7 +36,7 @@ def member(cluster, address="", *, issuer="", **fields):
 
 
 def link(cluster, *, automatic=True, connected=True, **fields):
-    """One of our links. The peer is as `member` says, and was heard a moment ago."""
+    """Return one of our links. Its peer matches `member`, and was heard a moment ago."""
     peer = member(cluster)
     remote = RemotePeer(
         ObjectKey("istio-system", f"{'istio-remote-peer' if automatic else 'my'}-{cluster}"),

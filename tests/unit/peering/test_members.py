@@ -49,7 +49,7 @@ async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch):
 
 
 class Mesh:
-    """Clusters 0 to *size* - 1: who is connected to whom, and who asks whom."""
+    """Clusters 0 to *size* - 1, with their connections and the peers that each one asks for members."""
 
     def __init__(self, size):
         self.links = [set() for _ in range(size)]
@@ -82,7 +82,7 @@ def test_two_large_meshes_that_join_by_their_last_clusters_become_one(monkeypatc
             mesh.connect(start, number)
             mesh.settle()
     assert {len(linked) for linked in mesh.links} == {half - 1}
-    mesh.connect(half - 1, 2 * half - 1)  # the newest clusters, which no peer has had to ask yet
+    mesh.connect(half - 1, 2 * half - 1)  # the newest clusters, which no peer has asked yet
     mesh.settle()
     assert {len(linked) for linked in mesh.links} == {2 * half - 1}
 

@@ -84,7 +84,7 @@ def test_a_gateway_adds_the_control_plane_it_names_until_it_is_deleted(authorize
 
 
 def test_an_automatic_link_adds_a_control_plane_only_once_that_one_has_answered_there():
-    """Until then, its identity comes only from another member, which could name any workload."""
+    """Until then, only another member has stated the identity, and that member could name any workload."""
     answered = set()
     authorizer = PeerAuthorizer(lambda: OWN, "east", answered=answered.__contains__)
     authorizer.configure("istio-system/west", msgspec.structs.replace(WEST, automatic=True))

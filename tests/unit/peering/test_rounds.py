@@ -10,7 +10,7 @@ ROUND = PEER_ROUND_MS.value
 
 
 async def history(*links):
-    """Run links, each (start, messages) or (start, messages, pause). Return the events; times are in ms."""
+    """Run links and return the events. A link is (start, messages) or (start, messages, pause), in ms."""
     loop, events = asyncio.get_running_loop(), []
     began = loop.time()
 

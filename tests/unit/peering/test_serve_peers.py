@@ -87,7 +87,7 @@ async def test_a_new_trust_domain_or_segment_ends_what_is_served(west):
 
 
 async def test_a_large_answer_is_cut_into_messages(west):
-    """The limit is PEER_FRAME_BYTES. The next message follows the answer to the last one."""
+    """The limit is PEER_FRAME_BYTES. Each message is sent after the previous one was answered."""
     identities = tuple(f"spiffe://cluster.local/ns/shop/sa/{'x' * 50}{n}" for n in range(100))
     names = [f"s{number}" for number in range(300)]
     exports = [service(name, identities=identities) for name in names]

@@ -117,7 +117,7 @@ def test_names_are_single_labels(name, namespace, domain):
 
 
 def test_a_service_that_replaces_another_is_read_as_if_it_were_new():
-    """Also if only its capacity is read again, or if somebody writes the summary in two parts."""
+    """This also holds if only the capacity is decoded again, or if the summary is encoded in two parts."""
 
     def payload(service: FederatedService) -> bytes:
         return decode_frame(encode_federated_service(service).frame).payload

@@ -71,7 +71,7 @@ async def test_services_of_a_leaving_peer_are_withdrawn_in_steps(world):
 
 
 async def test_a_leaving_peer_is_not_waited_for(world):
-    """It has synced before, so ztunnels receive the removals (D13)."""
+    """The peer has synced before, so ztunnels receive the removals (D13)."""
     world.importer.start_unlink(KEY)
     world.importer.withdraw(KEY, IMPORT_BATCH)
     assert world.importer.unsynced() == ()
@@ -197,7 +197,7 @@ async def test_a_restart_completes_an_expiry(world, path):
 
 
 async def test_a_clock_that_is_set_back_ends_an_expiry(world):
-    """Its age is unknown then, and nothing is removed without proof (D21)."""
+    """The peer's age is then unknown, and nothing is removed without proof (D21)."""
     world.importer.update_freshness(KEY, EXPIRED)
     world.importer.withdraw(KEY, IMPORT_BATCH)
     left = world.held()

@@ -1,4 +1,4 @@
-"""The peer that most tests of this folder have: cluster west, linked to us, cluster east."""
+"""Cluster west, the peer in most tests of this folder. It is linked to our cluster, east."""
 
 from peerd.model.federation import PeerInfo, RemotePeer
 from peerd.model.kube.meta import ObjectKey

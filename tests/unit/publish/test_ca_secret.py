@@ -64,7 +64,7 @@ async def write(server, name, files):
 
 @virtual
 async def test_the_operators_secret_comes_first():
-    """`cacerts` counts even if there is a root that peerd made."""
+    """`cacerts` is used even if peerd has made a root of its own."""
     server = kinds.cluster()
     of_operator, of_peerd = self_signed_files(), self_signed_files()
     server.put(secret(OPERATOR_CA, of_operator))
@@ -75,7 +75,7 @@ async def test_the_operators_secret_comes_first():
 
 
 def test_the_age_of_a_secret_is_that_of_its_last_write():
-    """A rotation counts from then on, also after a restart."""
+    """A rotation's waiting time starts at that write, even after a restart."""
     times = [{"manager": "kubectl", "time": f"2026-01-0{day}T00:00:00Z"} for day in (3, 2)]
     metadata = {"creationTimestamp": "2026-01-01T00:00:00Z", "managedFields": times}
     assert _changed({"metadata": metadata}) == datetime(2026, 1, 3, tzinfo=UTC).timestamp()
@@ -84,7 +84,7 @@ def test_the_age_of_a_secret_is_that_of_its_last_write():
 
 @virtual
 async def test_without_a_secret_one_of_all_replicas_creates_a_root():
-    """It is in istiod's own Secret, so that istiod can use it later. An uninstall does not delete it."""
+    """The root is in istiod's own Secret, so that istiod can use it later. An uninstall keeps it."""
     server = kinds.cluster()
     cas = await asyncio.gather(*(opened(server) for _ in range(8)))
     assert len([path for method, path, _ in server.requests if method == "POST"]) == 8

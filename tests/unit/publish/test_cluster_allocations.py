@@ -1,4 +1,4 @@
-"""Addresses in ServiceEntries: recorded ones win, one replica writes, and all read before they serve."""
+"""Addresses in ServiceEntries. Recorded ones win, one replica writes them, and all read them before use."""
 
 import msgspec
 import pytest
@@ -97,7 +97,7 @@ def test_an_address_is_served_only_after_it_was_written_and_read(cluster):
 
 
 def test_a_recorded_address_wins(cluster):
-    """It does not matter who wrote it. It may come from istiod."""
+    """It does not matter who recorded the address. It may come from istiod."""
     cluster.put("reviews", REVIEWS, recorded=FIRST)
     cluster.want(REVIEWS)
     assert cluster.allocation(REVIEWS) == FIRST
@@ -105,7 +105,7 @@ def test_a_recorded_address_wins(cluster):
 
 
 def test_only_the_lease_holder_chooses(cluster):
-    """Replicas without the Lease wait. One that gets it continues."""
+    """Replicas without the Lease wait. A replica that gets the Lease continues the work."""
     cluster.leader = None
     cluster.put("reviews", REVIEWS)
     cluster.want(REVIEWS)
@@ -136,7 +136,7 @@ def test_a_host_that_moves_to_another_entry_keeps_its_address(cluster):
 
 
 async def test_a_freed_address_is_not_given_to_another_host_for_an_hour(cluster):
-    """Its own host can have it at once (D28)."""
+    """The previous host can get the address back at once (D28)."""
     cluster.put("reviews", REVIEWS, recorded=OF_RATINGS)
     cluster.want(REVIEWS)
     cluster.want(REVIEWS, pool=None)
@@ -173,7 +173,7 @@ def test_if_two_hosts_have_one_address_the_second_gets_another(cluster):
 
 
 def test_entries_of_users_get_addresses_of_istiods_pool(cluster):
-    """As with istiod, they are in the entry's own status. Derivation reads them with the object."""
+    """As with istiod, the addresses are in the entry's own status. Derivation reads them from there."""
     spec = {"hosts": ["db.example.org", "*.example.org"], "resolution": "STATIC"}
     tree = {"metadata": {"namespace": "shop", "name": "mine"}, "spec": spec}
     entry = msgspec.convert(tree, ServiceEntry)

@@ -1,4 +1,4 @@
-"""Addresses are recorded before use, belong to one host, and are free an hour after that (D28)."""
+"""An address is recorded before use and belongs to one host. It is free an hour after its release (D28)."""
 
 import pytest
 
@@ -22,7 +22,7 @@ def last_bytes(changes):
 
 
 class Disk:
-    """The allocations in a state directory, over several starts."""
+    """The allocations in a state directory, which is kept across restarts."""
 
     def __init__(self, path):
         self.path = path

@@ -82,7 +82,7 @@ def rig():
 
 
 async def test_an_event_names_its_object_so_that_describe_finds_it(rig):
-    """It has the uid, and is in the object's namespace, or in `default` for objects without one."""
+    """The Event has the object's uid and namespace. Events of cluster-wide objects are in `default`."""
     rig.record()
     rig.events.record(InvolvedObject(NODES, "", "n1", "uid-2"), NORMAL, "Odd", "why")
     await rig.work()
@@ -102,7 +102,7 @@ async def test_an_event_names_its_object_so_that_describe_finds_it(rig):
 
 
 async def test_an_unknown_uid_is_looked_up(rig):
-    """If the object does not exist, there is no Event, unless that is the reason of the Event."""
+    """An Event about a missing object is dropped, unless the Event allows the object to be absent."""
     rig.api.put("gateways", {"metadata": {"namespace": "istio-eastwest", "name": "west"}, "spec": {}})
     rig.record("A", about=gateway(uid=""))
     await rig.work()

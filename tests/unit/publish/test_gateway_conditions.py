@@ -88,7 +88,7 @@ def test_a_drained_cluster_is_named_on_both_gateways(percent, text):
 
 
 def test_a_gateway_to_this_cluster_itself_is_only_accepted():
-    """Reason Self (D15): there is nothing to connect to."""
+    """The reason is Self (D15), because there is nothing to connect to."""
     by_type = conditions(PeerFacts(PeerState.SELF))
     assert short(by_type[gw.ACCEPTED]) == "True, Self"
     assert not {gw.CONNECTED, gw.SUCCEEDED, gw.DATA_PLANE} & set(by_type)
@@ -116,7 +116,7 @@ def test_a_warning_alone_leaves_the_gateway_accepted():
 
 
 def test_beside_istiod_only_our_own_conditions_are_written():
-    """The rest of the status belongs to istiod, also addresses (D33)."""
+    """The rest of the status, including the addresses, belongs to istiod (D33)."""
     peer = PeerFacts(PeerState.LIVE, synced=True)
     listed = gw.remote_conditions(gateway("192.0.2.1"), peer, PathFacts(Path.REACHED))
     alone = gw.remote_status(gateway("192.0.2.1"), listed, beside=False)

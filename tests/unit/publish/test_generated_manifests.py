@@ -28,7 +28,7 @@ def test_empty_fields_are_left_out():
 
 
 def test_all_objects_have_the_common_label():
-    """An uninstall finds all objects by it (D36)."""
+    """An uninstall finds all objects by this label (D36)."""
     for generated in (ENTRY, REMOTE):
         assert manifest(generated)["metadata"]["labels"]["peerd.io/generated"] == "true"
 

@@ -124,7 +124,7 @@ async def test_manual_edits_are_reverted_and_reported():
     await rig.settle()
     assert spec(rig, "workloadentries", endpoints().name)["weight"] == 2
     rig.api.drop("serviceentries", "shop", "autogen.shop.reviews")
-    await rig.settle(31)  # a watch may be late by this time
+    await rig.settle(31)  # a watch may be up to 30 s late
     assert "autogen.shop.reviews" in rig.names()
     assert [(notice.kind.value, str(notice.ref)) for notice in rig.notices] == [
         ("reverted", f"WorkloadEntry/shop/{endpoints().name}"),
@@ -167,7 +167,7 @@ def clusters(rig):
 
 
 async def test_a_name_without_a_service_names_its_clusters():
-    """Otherwise, the status of the Service names them (D33)."""
+    """If there is a Service, its status names the clusters instead (D33)."""
     rig = await started(entry())
     assert clusters(rig) is None
     rig.kept.update_names(name("north", "west"))

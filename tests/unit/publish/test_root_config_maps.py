@@ -178,7 +178,7 @@ async def test_a_refused_write_delays_only_its_own_namespace():
     faults.answer("/namespaces/a/configmaps", Response(429, b"later", retry_after=30.0))
     async with running("a", "b", faults=faults) as (server, maps):
         assert list(roots(server)) == ["b"]
-        maps.apply(named("a"))  # a change is no reason to ask earlier
+        maps.apply(named("a"))  # a change does not cause an earlier retry
         await asyncio.sleep(28)
         assert list(roots(server)) == ["b"]
         await asyncio.sleep(2)
@@ -186,7 +186,7 @@ async def test_a_refused_write_delays_only_its_own_namespace():
 
 
 class Quota(Faults):
-    """ConfigMaps of some namespaces are refused, or take as long as a webhook can."""
+    """Refuses the ConfigMaps of some namespaces, or delays them as long as a webhook can."""
 
     def __init__(self, answer):
         self.answer = answer
@@ -219,7 +219,7 @@ def test_namespaces_that_refuse_config_maps_delay_no_other(answer):
 
 @virtual
 async def test_a_namespace_that_is_deleted_meanwhile_is_no_failure():
-    """The answer is 404, or 403 with the text of Kubernetes for such a namespace."""
+    """The answer is 404, or 403 with Kubernetes' message for a namespace that is being deleted."""
     faults = Scripted()
     faults.answer("/namespaces/a/configmaps", Response(404, b'{"message":"namespaces \\"a\\" not found"}'))
     ending = b'{"message":"unable to create new content in namespace b because it is being terminated"}'

@@ -31,7 +31,7 @@ def warning(topic, field, message):
 
 
 def conditions(*names, diagnostics=None, stale=(), **options):
-    """Return status and reason, and the message, of each condition by type."""
+    """Return ("<status>, <reason>", message) for each condition type."""
     listed = service_conditions("east", names, diagnostics or {}, stale, **options)
     return {each.type: (f"{each.status}, {each.reason}", each.message) for each in listed}
 
@@ -50,7 +50,7 @@ def test_clusters_are_named_with_ours_first_and_stale_ones_marked():
 
 
 def test_a_service_that_only_others_export_says_how_to_join():
-    """There are no conditions for conflicts or reachability, because this cluster exports nothing of it."""
+    """This cluster does not export the service, so there are no conditions for conflicts or reachability."""
     by_type = conditions(name("west", own=False))
     assert set(by_type) == {FEDERATED}
     state, message = by_type[FEDERATED]
@@ -90,7 +90,7 @@ def test_conflicts_have_the_reasons_of_the_multi_cluster_services_api():
 
 
 def test_pods_outside_the_mesh_are_named_by_their_controller():
-    """The diagnostic that names Pods is left out: it changes with every one of them."""
+    """The diagnostic that names Pods is left out, because it changes with every new Pod."""
     pods = warning("export ", "spec.selector", "3 of its endpoints are outside ambient, web-1, web-2")
     by_type = conditions(name(outside=("web-v1", "web-v2")), diagnostics=pods)
     assert by_type[REACHABLE][0] == "False, OutsideMesh"
@@ -151,7 +151,7 @@ READY = VALID | {"Ready": "True, Exported"}
     ],
 )
 def test_a_service_export_has_the_conditions_of_the_standard(hosts, problem, expected):
-    """Whether it is valid, whether it is exported, and whether clusters differ."""
+    """The conditions say whether it is valid, whether it is exported, and whether clusters conflict."""
     diagnostics = {
         f"{topic} ServiceExport/shop/web: f": Diagnostic("Service/shop/web", field, "m", "mend it")
         for topic, field in problem.items()

@@ -1,4 +1,4 @@
-"""ServiceImports: written where the server has the kind, with a status, and kept like the rest."""
+"""If the server has the kind, ServiceImports are written with a status and kept like other objects."""
 
 import pytest
 
@@ -68,7 +68,7 @@ async def test_settings_of_exporters_are_written_as_fields_of_kubernetes(more, s
 
 
 async def test_nothing_is_written_to_a_server_without_the_kind():
-    """Not at the start, and not after the kind was removed; it is written once the kind is there."""
+    """This holds at the start and after the kind is removed. Objects are written once the kind exists."""
     rig = await started(an_import(), allowed=False)
     assert rig.api.requests == []
     assert rig.kept.lacks_imports

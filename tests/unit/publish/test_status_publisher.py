@@ -139,7 +139,7 @@ async def test_after_a_restart_the_old_conditions_stay_until_the_peer_was_dialle
     again = rig.restarted()
     again.peers[WEST] = PeerFacts(PeerState.CONNECTING)
     again.path = PathFacts(Path.PROBING)
-    await again.work(60)  # a slow start: nobody is dialled before all objects are known
+    await again.work(60)  # a slow start: no peer is dialled before all objects are known
     await again.start(10)
     again.peer(PeerState.SYNCING, cluster="west")
     await again.work(2)
@@ -166,7 +166,7 @@ async def test_after_a_restart_the_recorded_addresses_of_a_peer_stay(rig):
 
 
 async def test_a_peer_is_not_called_stale_before_it_was_dialled(rig):
-    """Restored imports are old because no peer was dialled yet. The first result counts."""
+    """Restored imports are old only because no peer was dialled yet. The status waits for the first dial."""
     rig.peers[WEST] = PeerFacts(PeerState.STALE, synced=True, cluster="west")
     rig.gateway()
     await rig.start(2)
@@ -306,7 +306,7 @@ async def test_a_peer_that_is_lost_and_found_fifty_times_causes_few_writes(rig):
     ],
 )
 async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(class_name, beside, condition):
-    """Next to istiod, the connection's condition says so, because `Accepted` belongs to istiod."""
+    """Beside istiod, the connection's condition names the setting, because istiod owns `Accepted`."""
     rig = Rig(beside=beside)
     rig.gateway("tenant", class_name)
     await rig.start()

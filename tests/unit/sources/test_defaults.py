@@ -1,4 +1,4 @@
-"""Hand-written objects are completed as an API server, or a controller, would (decision D7)."""
+"""Hand-written objects get the defaults that an API server or a controller would add (decision D7)."""
 
 import pytest
 
@@ -40,7 +40,7 @@ def test_address_fields_of_a_service_are_derived_from_each_other(spec, ips, fami
 
 
 def test_a_service_without_an_address_gives_a_warning():
-    """No API server allocates one. An ExternalName Service needs none."""
+    """Without an API server, nothing allocates an address. An ExternalName Service needs none."""
     assert one("Service", "spec: {ports: [{port: 80}]}", warnings=("spec.clusterIP",)).spec.cluster_ips == ()
     one("Service", "spec: {type: ExternalName}")
 

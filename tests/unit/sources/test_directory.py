@@ -67,7 +67,7 @@ class Directory:
         target.write_text(text or namespaces(**labels))
 
     async def settle(self):
-        """Wait for more than the 200 ms after which a file is read, and the time between two scans."""
+        """Wait for longer than the 200 ms delay before a file is read, plus the time between two scans."""
         await self.time.advance(0.35)
 
 

@@ -1,6 +1,7 @@
-"""A policy with faults allows no caller whom the intended policy may keep out.
+"""A faulty policy never admits a caller that the intended policy might refuse.
 
-tests/conformance/golden/test_misspelt_policies.py checks who may connect; here are the decoded policies.
+These tests check the decoded policies. tests/conformance/golden/test_misspelt_policies.py checks who may
+connect.
 """
 
 import json

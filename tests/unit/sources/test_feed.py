@@ -17,7 +17,7 @@ ONE, TWO = service_entry("ext", "one.example"), service_entry("ext", "two.exampl
 
 
 def reading(script):
-    """A feed that yields or raises one step of the script after the other, over all its starts."""
+    """Return a feed that yields or raises the script's steps in order, and continues after a restart."""
 
     async def read():
         while script:
@@ -65,7 +65,7 @@ async def test_the_only_object_with_an_invalid_field_is_reported_and_stays():
 
 
 async def test_an_error_message_instead_of_objects_is_reported():
-    """After a restart, clients would lose all services."""
+    """Otherwise, clients would lose all services after a restart."""
     sink = await run(FeedSource("x", reading([[{"error": "no database"}]])), lambda sink: bool(sink.problems))
     assert sink.at_sync is None
     assert sink.problems["x"][0].message == "has no objects that peerd reads"

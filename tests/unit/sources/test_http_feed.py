@@ -16,7 +16,7 @@ ONE = service_entry("ext", "one.example")
 
 
 class Endpoint:
-    """Gives its answers one after the other, the last one again and again."""
+    """An endpoint that gives its answers in order, and then repeats the last one."""
 
     def __init__(self):
         self.url = ""

@@ -35,7 +35,7 @@ def put_generated(server, *, labelled=True):
 
 @virtual
 async def test_of_all_config_maps_only_the_mesh_configuration_is_read():
-    """Requests name it, so a server with thousands of ConfigMaps sends only this one."""
+    """Requests name this ConfigMap, so a server with thousands of them sends only this one."""
     server = kinds.cluster()
     places = [("istio-system", name) for name in ("istio", "istio-canary", "istio-ca-crl", "other")]
     for namespace, name in [*places, ("shop", "istio")]:
@@ -109,7 +109,7 @@ async def test_the_source_knows_which_kinds_the_server_has():
 
 @virtual
 async def test_generated_objects_are_sent_separately():
-    """They are recognised by label and field manager, and sent as JSON without the managed fields."""
+    """peerd recognises them by label and field manager, and sends them as JSON without managed fields."""
     server = kinds.cluster()
     server.put(kinds.service_entry("users", "a.example"))
     put_generated(server)
@@ -156,7 +156,7 @@ async def test_an_object_can_become_generated_and_back():
 
 @virtual
 async def test_an_unreachable_server_is_one_problem():
-    """It is not reported for each kind, and disappears when the server returns."""
+    """The problem is not reported for each kind. It disappears when the server returns."""
     server = kinds.cluster()
     server.put(kinds.pod("web-1"))
     async with running(server) as sink:
@@ -173,7 +173,7 @@ async def test_an_unreachable_server_is_one_problem():
 
 @virtual
 async def test_null_fields_are_ignored():
-    """API servers send them, in lists and in events."""
+    """API servers send null fields in lists and in events."""
     server = kinds.cluster()
     broken = kinds.service_entry("nulls", "a.example")
     broken["spec"] |= {"addresses": None, "workloadSelector": None, "location": None}
@@ -189,7 +189,7 @@ A, B = ObjectKey("", "a"), ObjectKey("", "b")
 
 
 async def test_changes_of_one_turn_of_the_loop_are_one_batch():
-    """It has only the latest change of each object."""
+    """The batch has only the latest change of each object."""
     sink = RecordedSink()
     batcher = Batcher(sink)
     task = asyncio.ensure_future(batcher.run())
@@ -205,7 +205,7 @@ async def test_changes_of_one_turn_of_the_loop_are_one_batch():
 
 @virtual
 async def test_batches_are_larger_until_the_source_is_synced():
-    """They collect for milliseconds; later, a change waits only for the next turn of the loop."""
+    """Before the sync, a batch collects for milliseconds. Later, it waits only one turn of the loop."""
     sink = RecordedSink()
     batcher = Batcher(sink)
     task = asyncio.ensure_future(batcher.run())

@@ -162,7 +162,7 @@ def test_aliases_that_expand_too_far_are_refused(text):
 
 @pytest.mark.parametrize("path", ["m.yaml", "m.json"])
 def test_an_empty_file_gives_a_warning(path):
-    """A failed `kubectl get … > m.yaml` leaves one. A file with only a comment is intended."""
+    """A failed `kubectl get … > m.yaml` leaves an empty file. A file with only a comment is deliberate."""
     assert problems("", path) == [
         f"{path}: (no object): (whole file): is empty; write it again, or delete it"
     ]
@@ -211,7 +211,7 @@ OBJECTS = st.builds(
 )
 @settings(max_examples=200)
 def test_any_tree_gives_objects_or_complete_problems(tree):
-    """Every problem names file, object, field and fix, for JSON and for YAML, which includes JSON."""
+    """Every problem names file, object, field and fix. The same text is parsed as JSON and as YAML."""
     raw = msgspec.json.encode(tree)
     for path in ("m.json", "m.yaml"):
         try:

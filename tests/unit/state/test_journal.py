@@ -1,4 +1,4 @@
-"""The journal returns what was appended. A crash only loses a torn end, and damage stops the start."""
+"""The journal returns all appended records. A crash loses only a half-written one. Damage stops the start."""
 
 import errno
 import os

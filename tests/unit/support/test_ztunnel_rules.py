@@ -246,7 +246,7 @@ def test_violations_across_resources_are_found(records, reason):
 
 
 def test_a_listed_policy_of_another_scope_is_found():
-    """ztunnel applies policies of a namespace or the mesh by itself, so the selector was lost."""
+    """ztunnel applies namespace and mesh policies by itself. If one is listed, its selector was lost."""
     problems = world_violations(WORLD, (change(POLICY, scope=PolicyScope.NAMESPACE),), network="net1")
     assert problems == ["c//Pod/ns/a: lists ns/p, whose scope is NAMESPACE (item 34)"]
 

@@ -78,7 +78,7 @@ async def server():
 
 
 async def test_a_client_that_sends_after_its_end_gets_an_error_and_other_streams_continue(server):
-    """It gets RST_STREAM with STREAM_CLOSED. The connection and its other streams continue."""
+    """The client gets RST_STREAM with STREAM_CLOSED."""
     raw = Raw(*await asyncio.open_connection(*server), client=True)
     raw.h2.send_headers(1, REQUEST, end_stream=True)
     raw.flush(LATE)
@@ -158,7 +158,7 @@ async def test_a_handler_that_waits_for_something_else_ends_with_its_stream(read
 
 
 class Client(asyncio.Transport):
-    """Sends bytes to a connection of the port for ztunnels, whose streams nobody reads."""
+    """A client that sends bytes to the port for ztunnels. The server does not read its streams."""
 
     def __init__(self, data, turns=None):
         super().__init__()
@@ -188,7 +188,7 @@ class Client(asyncio.Transport):
         pass
 
     async def last_error(self):
-        """Return the code of the last answer: in capitals if it ends the connection, not only a stream."""
+        """Return the last error code: upper case for a connection error, lower case for a stream error."""
         while self.paused:  # noqa: ASYNC110 (no event)
             await asyncio.sleep(0)
         if self.server.failure is not None:

@@ -87,7 +87,7 @@ async def _line(reader):
 
 @pytest.mark.parametrize("name", ["", "peerd.istio-system.svc"])
 async def test_both_ends_see_the_identity_and_issuer_of_the_other(listener, east, west, name):
-    """They see URI SANs, the hash of the issuing CA's key, and the expiry, with or without a server name."""
+    """Both ends see the URI SANs, the hash of the issuer's key and the expiry, even without a server name."""
     proved, greeting = await _dial(listener, material(west), name)
 
     assert greeting == b"welcome\n"

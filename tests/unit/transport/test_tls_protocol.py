@@ -80,7 +80,7 @@ class Wire(asyncio.Transport):
 
 
 class End(asyncio.Protocol):
-    """Keeps what it receives; answers the first data with *answer*, if any, and closes."""
+    """Stores the received data. If *answer* is given, it replies to the first data and closes."""
 
     def __init__(self, answer=b""):
         self.answer = answer
@@ -97,7 +97,7 @@ class End(asyncio.Protocol):
 
 
 def connected(tls, client, server):
-    """Connect two protocols, and return what each of them writes to."""
+    """Connect two protocols, and return the Wire that each of them writes to."""
     context = server_context(tls, pytest.fail)
     near = TlsConnection(client, client_context(tls.current()), server_side=False, handshake_timeout=9)
     far = TlsConnection(server, context, server_side=True, handshake_timeout=9)
@@ -178,7 +178,7 @@ async def test_a_connection_that_is_cancelled_as_it_begins_logs_nothing(tls, mon
 
 
 async def test_a_client_without_tls_is_logged_once(tls, caplog):
-    """Also if it sends much at once."""
+    """This holds even if the client sends a lot of data at once."""
     async with serving(tls, no_stream) as (_, address):
         reader, writer = await asyncio.open_connection(*address)
         writer.write(bytes(200_000))
@@ -227,7 +227,7 @@ async def test_many_connections_without_a_handshake_keep_no_peer_out(tls, monkey
             stream = await channel.open(ECHO)
             assert await silent[1][0].read() == b""
             assert await answer(stream, b"x") == b"x"
-            silent.append(await asyncio.open_connection(*address))  # established ones do not count
+            silent.append(await asyncio.open_connection(*address))  # established connections do not count
             assert await answer(stream, b"y") == b"y"
             assert not silent[2][0].at_eof()
     for _, writer in silent:
@@ -261,7 +261,7 @@ def on_both_loops(test):
 
 @on_both_loops
 async def test_messages_of_any_size_arrive_whole_in_both_directions(tls):
-    """Also if they are larger than a read, a TLS record and an HTTP/2 window."""
+    """This includes messages that are larger than a read, a TLS record and an HTTP/2 window."""
     async with serving(tls) as (_, address), channel_to(address, tls) as channel:
         stream = await channel.open(ECHO)
         for size in (0, 8 << 10, (8 << 10) + 1, 3 << 20):
@@ -281,8 +281,8 @@ async def test_a_client_that_starts_no_handshake_is_disconnected(tls):
 async def test_a_stopping_server_disconnects_clients_in_a_handshake(tls):
     async with serving(tls, no_stream, handshake_timeout=1000) as (_, address):
         early = await asyncio.open_connection(*address)
-        await asyncio.sleep(0.05)  # accepted by now
-        late = await asyncio.open_connection(*address)  # perhaps not yet
+        await asyncio.sleep(0.05)  # the server has accepted the connection by now
+        late = await asyncio.open_connection(*address)  # perhaps not accepted yet
     async with asyncio.timeout(20):
         for reader, writer in (early, late):
             with contextlib.suppress(ConnectionResetError):

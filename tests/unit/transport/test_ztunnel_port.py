@@ -162,7 +162,7 @@ async def test_a_client_may_use_tls_1_2(authorities):
 
 
 async def test_a_connection_past_its_age_is_ended_after_its_grace():
-    server = echo_server(max_age=1.0, age_grace=1.5)  # a stream opens in this time, also on a busy machine
+    server = echo_server(max_age=1.0, age_grace=1.5)  # long enough to open a stream on a busy machine
     channel = GrpcChannel(await server.start())
     stream = await channel.open(METHOD)
     await stream.send(b"x")

@@ -119,7 +119,7 @@ def test_a_workload_belongs_to_the_groups_of_its_node_and_services():
 
 
 def test_a_service_that_accepts_unhealthy_endpoints_resends_its_workloads():
-    """They belong to the group that the service names (wire-contract §3.2)."""
+    """The workloads are in the service's `resend_group` (wire-contract §3.2)."""
     balancing = LoadBalancing((), Mode.UNSPECIFIED, HealthPolicy.ALLOW_ALL)
     wants = encode_address(Service("s", "ns", "s.ns", load_balancing=balancing))
     assert (

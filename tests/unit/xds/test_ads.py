@@ -160,7 +160,7 @@ async def test_an_unauthenticated_caller_gets_that_status_and_leaves_no_trace():
 
 @pytest.mark.parametrize("namespace", ["", "shop"], ids=["no credential", "a workload"])
 async def test_an_unauthorized_caller_takes_no_place_from_others(namespace):
-    """It counts neither as an open stream nor against the rate of new streams."""
+    """The caller counts neither as an open stream nor against the rate of new streams."""
     nobody = StreamClosed(StatusCode.UNAUTHENTICATED, "authentication failure")
     workload = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", namespace or "x", "web"))
     bounds = AdmissionLimits(streams_per_second=1, streams=2)
@@ -245,7 +245,7 @@ async def test_an_unknown_type_of_a_newer_ztunnel_gets_an_empty_answer():
         stream = await service.open(delta_request("type.googleapis.com/new.Type", node=NODE))
         answer = await response(stream)
         assert (answer.type_url, answer.resources) == ("type.googleapis.com/new.Type", ())
-        assert service.registry.pushes == {}  # clients could fill the memory with names of types
+        assert service.registry.pushes == {}  # else clients could fill the memory with type names
 
 
 async def test_a_stream_ended_by_an_internal_error_is_counted(monkeypatch):
@@ -297,7 +297,7 @@ async def test_the_registry_shows_how_far_each_stream_has_got():
 
 
 async def test_an_older_ztunnel_gets_services_in_its_own_format():
-    """It would reject PASSTHROUGH and never be ready (wire-contract §6 no. 9, 18); a newer one takes it."""
+    """It would reject PASSTHROUGH and never be ready (wire-contract §6 no. 9, 18). Newer ones accept it."""
     through = encode_address(services.Service("p", "ns", "p.ns", load_balancing=PASSTHROUGH))
     async with running() as service:
         service.publish(ResourceChange(ADDRESS, through.name, through))
@@ -316,7 +316,7 @@ async def test_an_older_ztunnel_gets_services_in_its_own_format():
 
 
 async def test_a_refusal_is_counted_once_for_each_response():
-    """Only counted NACKs are logged, so repeated ones and those for unsent responses cannot fill the log."""
+    """Repeated NACKs and NACKs for unsent responses are not counted, so they cannot fill the log."""
     async with running() as service:
         stream, client = await service.ztunnel()
         service.publish(put("a"))
@@ -339,7 +339,7 @@ async def test_an_overdue_ack_ends_the_stream():
 
 
 async def test_a_client_that_stops_reading_gets_merged_updates_later():
-    """Other clients continue. The updates that it misses are not queued."""
+    """Other clients continue. The slow client's missed updates are not queued."""
     async with running() as service:
         slow, client = await service.ztunnel()
         other, other_client = await service.ztunnel()

@@ -1,4 +1,4 @@
-"""A merge window that closes in slices is invisible until its end, and complete then."""
+"""While a merge window closes in slices, its changes are invisible. Then they all appear at once."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""Envoy's types with the same protocol: only own resources, and nothing twice (D37)."""
+"""Envoy's types use the same protocol. A gateway gets only its own resources, and nothing twice (D37)."""
 
 import pytest
 
@@ -112,7 +112,7 @@ class Place:
 
 
 def seen(machine):
-    """Return what the client sees, by name."""
+    """Return the client's resources by name."""
     return {each.name: each.payload for response in answers(machine) for each in response.resources}
 
 

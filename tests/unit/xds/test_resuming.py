@@ -173,7 +173,7 @@ def test_on_demand_resumes_what_it_holds():
 @pytest.mark.parametrize("others", [{}, {"w3": resource("w3").version}], ids=["alone", "beside a version"])
 @pytest.mark.parametrize("key", ["n/10.0.0.1", "n/10.0.0.9", "ns/svc", "w2"])
 def test_a_look_up_without_an_answer_is_repeated_after_a_reconnect(key, others):
-    """ztunnel names it without a version, and does not ask again."""
+    """ztunnel lists the name without a version, and does not ask for it again."""
     there = (
         put("ns/svc", aliases=("n/10.0.0.1",)),
         put("w1", groups=("service/ns/svc",)),

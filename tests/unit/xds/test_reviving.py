@@ -1,7 +1,7 @@
 """When a service accepts unhealthy endpoints, its workloads are sent again (wire-contract §3.2, §6 no. 26).
 
 ztunnel does not keep unhealthy endpoints of other services, and a new policy does not bring them back. The
-client here does the same: payloads are a policy, or a status and services.
+test's client does the same. A payload is either a policy, or a status with services.
 """
 
 import pytest
@@ -93,7 +93,7 @@ def test_other_changes_of_a_service_do_not_resend_its_endpoints():
 
 
 def test_endpoints_come_after_their_service():
-    """This holds for one window or several, also while an ACK is missing. Removed ones stay removed."""
+    """This holds for one window or several, even while an ACK is missing. Removed Pods stay removed."""
     driver, ztunnel = begun()
     driver.publish(pod("z", services=()))
     held = driver.send()

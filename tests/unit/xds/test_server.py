@@ -46,7 +46,7 @@ EMPTY = "a response with nothing in it"
 
 
 def test_both_first_answers_come_even_when_there_is_nothing():
-    """ztunnel becomes ready when it has accepted them (wire-contract §1.4)."""
+    """ztunnel becomes ready when it has accepted both answers (wire-contract §1.4)."""
     driver = Driver(ztunnel_store())
     driver.open()
     responses = driver.settle()
@@ -114,7 +114,7 @@ def test_unknown_names_in_a_nack_are_part_of_the_reason():
 
 
 def test_a_nack_is_known_by_error_detail_alone():
-    """Its code is 0, and its message may be empty (wire-contract §1.4)."""
+    """The error's code is 0, and its message may be empty (wire-contract §1.4)."""
     driver = connected()
     driver.publish(put("a"))
     driver.request(delta_request(ADDRESS, nonce=driver.send().nonce, error=""))
@@ -196,7 +196,7 @@ def test_a_removal_is_withheld_while_a_missing_peer_may_have_the_name():
 
 
 def resumed(missing, *there, **options):
-    """Return a client that had `s` and `w` in older versions; the store now has *there*."""
+    """Return a client that resumed with old versions of `s` and `w`. The store has the names in *there*."""
     driver = Driver(
         ztunnel_store(), rules=ztunnel_rules(missing), held={ADDRESS: {"s": "1", "w": "1"}}, **options
     )
@@ -246,7 +246,7 @@ def test_a_change_before_the_first_answer_is_withheld_too():
 
 
 def test_a_resuming_client_on_demand_gets_new_members_of_its_services():
-    """It has the service, and does not ask for it again (decision D12)."""
+    """The client has the service, and does not ask for it again (decision D12)."""
     driver = Driver(ztunnel_store(), held={ADDRESS: {"s": resource("s", b"1").version}}, on_demand=(ADDRESS,))
     driver.publish(put("s", b"1"), put("w", b"1", groups=("service/s",)), put("v", b"1"))
     driver.open()
@@ -254,7 +254,7 @@ def test_a_resuming_client_on_demand_gets_new_members_of_its_services():
 
 
 def test_resources_are_withheld_from_clients_on_demand_too():
-    """They resume with what they have, and ask for it again by name (decisions D12, D13)."""
+    """These clients resume with their resources, and ask for them again by name (decisions D12, D13)."""
     missing = Missing("s", "gone")
     driver = Driver(
         ztunnel_store(),

@@ -1,8 +1,8 @@
-"""A random client always ends with what the server has.
+"""After any random history, the client has the same resources as the server.
 
-Commits, windows, requests, responses, ACKs and NACKs come in any order, streams are lost, the server
-restarts, and its change log forgets. No resource is sent twice without a reason, and ztunnel never has a
-workload that names an unknown policy.
+Commits, windows, requests, responses, ACKs and NACKs come in any order. Streams are lost, the server
+restarts, and its change log drops old entries. No resource is sent twice without a reason, and ztunnel never
+has a workload that names an unknown policy.
 """
 
 from collections import deque
@@ -205,7 +205,7 @@ class DeltaModel(RuleBasedStateMachine):
     @precondition(lambda self: self.server is not None)
     @rule(nonce=st.sampled_from(["made-up", "test-0-1"]), late=st.booleans())
     def say_something_stale(self, nonce, late):
-        """Send an ACK for a response that was never sent, or is long over."""
+        """Send an ACK for a response that was never sent, or is long outdated."""
         if late and self.old_nonces:
             nonce = self.old_nonces[0]
         if nonce not in {response.nonce for response in self.pending}:
@@ -218,7 +218,7 @@ class DeltaModel(RuleBasedStateMachine):
     @precondition(lambda self: self.server is not None)
     @rule()
     def come_to_rest(self):
-        """Deliver and accept everything: the client must have what the server has."""
+        """Deliver and accept all responses. The client must then have the same resources as the server."""
         self.close_window()
         for _ in range(200):
             if self.server is None:
@@ -239,7 +239,7 @@ class DeltaModel(RuleBasedStateMachine):
         refused = self.rejected
         if not refused:
             assert has[AUTHORIZATION] == policies
-        else:  # removals wait while a workload is refused that may name a policy
+        else:  # removals wait, because a refused workload may still name the policy
             assert policies.items() <= has[AUTHORIZATION].items()
         mine = {name: version for name, version in has[ADDRESS].items() if name not in refused}
         theirs = {name: version for name, version in workloads.items() if name not in refused}

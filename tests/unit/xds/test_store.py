@@ -39,7 +39,7 @@ def test_one_commit_is_one_revision_over_all_types():
 
 
 def test_nothing_is_visible_before_its_window_closes():
-    """Streams see only closed windows, so no client is ever inside one (D4)."""
+    """Streams see only closed windows, so a client never sees a part of a window (D4)."""
     store = ztunnel_store()
     store.stage([put("w", b"1")])
     store.close_window()
@@ -115,7 +115,7 @@ def test_a_type_without_changes_sends_nothing():
 
 
 def test_removals_can_be_sent_without_the_changes():
-    """A policy that was removed, created and removed again may only disappear with its last removal (D8)."""
+    """If a policy is removed, recreated and removed again, only the last removal may be sent (D8)."""
     store = ztunnel_store()
     start = publish(store, policy("ns/a"), policy("ns/b"), policy("ns/c"))
     gone = publish(store, drop("ns/a", AUTHORIZATION), drop("ns/b", AUTHORIZATION))

@@ -10,7 +10,7 @@ from peerd.xds.window import MergeWindow
 
 
 class Sleeper:
-    """Notes how much is visible when it wakes."""
+    """Records how much is visible when it wakes."""
 
     def __init__(self, store):
         self._store = store
