@@ -47,7 +47,7 @@ class Mesh:
         ]
 
     def gateway_of_west(self, identity):
-        """Let a server with this identity answer in place of west's gateway. Gives its port."""
+        """Run a server with this identity in place of west's gateway. The result gives its port."""
         return gateway_of(identities.material(identities.cluster_bundle(self.issuer, "west"), identity))
 
     async def close(self):

@@ -24,7 +24,7 @@ def test_every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not()
 
 
 def test_alerts_name_pages_where_the_project_is_published():
-    """Without an address, they have the path inside the project."""
+    """Without `docsUrl`, alerts link to the page's path inside the project."""
     for url, start in (("", "docs/"), ("https://example.com/peerd", "https://example.com/peerd/docs/")):
         values = {"prometheusRule": {"create": True, "docsUrl": url}}
         rendered = template("peerd", values, namespace="istio-system")

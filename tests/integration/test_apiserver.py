@@ -43,7 +43,7 @@ def test_objects_are_cleaned_up_between_tests(api_server):
 
 
 def test_every_kind_that_peerd_reads_is_served(api_server):
-    """This includes CRDs, in each version of the table that the CRD has."""
+    """This includes CRDs. Each kind is requested in the first version that the table lists."""
     for kind in KINDS:
         version = f"{kind.group}/{kind.versions[0]}" if kind.group else kind.versions[0]
         assert isinstance(api_server.admin.items(version, kind.name), list)
@@ -100,7 +100,7 @@ def test_binaries_of_envtest_are_taken_where_they_are_named(api_binaries, tmp_pa
 
 @pytest.mark.parametrize("missing", ["etcd", "kube-apiserver"])
 def test_a_missing_envtest_binary_is_reported(api_binaries, tmp_path, monkeypatch, missing):
-    """The message names the missing one, and nothing else is started."""
+    """The message names the missing binary, and nothing is started."""
     directory = assets(tmp_path / "assets", api_binaries)
     (directory / missing).unlink()
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(directory))

@@ -78,7 +78,7 @@ AWAY = {
 
 
 async def test_entries_for_imports_are_written_and_deleted(clusters):
-    """A peer's service appears, changes with its capacity, and ends with the link. Objects of others stay.
+    """Entries follow a peer's service and its capacity, and are deleted with the link. Other objects stay.
 
     peerd has exactly the rights of manifests/beside. It uses all of them, and none is missing.
     """
@@ -122,7 +122,7 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
     east.api.admin.patch(_service("reviews"), {"metadata": {"labels": {"solo.io/service-scope": None}}})
     await east.until_written(set())
     assert east.api.admin.get(theirs) is not None
-    assert await replica.debug("peers") is not None  # by TokenReview, also with istiod
+    assert await replica.debug("peers") is not None  # TokenReview also works beside istiod
     await east.until(lambda: _accepted(east, OUR_CLASS) == "True", 30, "our class accepted")
     assert _accepted(east, THEIR_CLASS) == "Unknown", "only istiod may accept its own class (D33)"
     requests = east.api.audit.requests(rbac.USER, mark)
@@ -133,7 +133,7 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
 
 
 async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
-    """With wrong flags, all are in the system namespace, and reported. Later they are next to the Service."""
+    """Wrong flags put entries into the system namespace, with a warning. Right flags move them out."""
     east, west = clusters
     east.istiod.flags({})
     east.istiod.rolled_out()

@@ -32,7 +32,7 @@ class Written:
         self._before: dict[str, Any] = {}
 
     async def bring(self, generated):
-        """Write the difference to the earlier objects."""
+        """Write the objects that changed since the last call, and delete those that are gone."""
         changed = [key for key, obj in generated.items() if self._before.get(key) != obj]
         gone = self._before.keys() - generated.keys()
         self.objects.update(
@@ -77,7 +77,7 @@ def _namespaces(server, generated):
 
 
 async def test_api_server_holds_what_was_generated(api_server, transport):
-    """The API server accepts and returns unchanged every object of every step of every scenario.
+    """The API server accepts each object of each scenario step, and returns it unchanged.
 
     tests/conformance/beside tests how istiod reads them.
     """

@@ -1,7 +1,7 @@
 """How many writes peerd makes next to an istiod: none for replaced Pods, a few for peers that flap (D20).
 
-West's Pods, its announcements, east's derivation and the writer run in virtual time, with objects in memory
-and then in a real API server.
+West's Pods, its announcements, east's derivation and the writer run in virtual time. The objects are first in
+memory and then in a real API server.
 """
 
 import pytest
@@ -118,7 +118,7 @@ async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
 
 
 async def test_deleting_a_peer_deletes_only_its_objects(either_api):
-    """Its entries and the names that only it served are deleted. Shared names only lose its identities."""
+    """The peer's entries and exclusive names are deleted. Shared names only lose the peer's identities."""
     rig = Rig(either_api)
     shared, own = west_with(3), west_with(3, "west", "ratings")
     own.apply([service("reviews", GLOBAL), _pod("reviews", 1)])

@@ -65,7 +65,7 @@ class Mesh(Cluster):
         return proved.issuer_key_sha256
 
     async def certificate(self):
-        """Return a certificate for web, requested like ztunnel does, checked like ztunnel and openssl."""
+        """Request a certificate for web as ztunnel does. Check it with ztunnel's rules and with openssl."""
         csr = cas.csr(uri=WEB)
         channel = GrpcChannel(self.bound["--xds-addr"], roots=self._every_root, server_name=SERVER_NAME)
         stream = await channel.open(
@@ -86,7 +86,7 @@ class Mesh(Cluster):
         """Wait until new handshakes on both ports, and new certificates, use the CA on disk."""
         bundle = load_bundle(self.ca, time.time())
         wanted = public_key_sha256(bundle.certificate)
-        async with asyncio.timeout(60):  # each attempt is a whole handshake, which takes long enough
+        async with asyncio.timeout(60):  # no sleep is needed, because each attempt is a whole handshake
             while (await self.certificate())[-1] != bundle.roots_text:
                 pass
             for flag in ("--xds-addr", "--peer-addr"):
@@ -96,7 +96,7 @@ class Mesh(Cluster):
         leaf.verify_directly_issued_by(bundle.certificate)
 
     async def everybody_hears(self, address):
-        """Check that a change reaches every first stream, and that no peer reconnected."""
+        """Check that a change reaches every ztunnel's original stream, and that no peer reconnected."""
         self.move(address)
         wanted = bytes(map(int, address.split(".")))
         for ztunnel in self.ztunnels:
@@ -136,8 +136,9 @@ async def _connect(mesh):
 
 
 async def test_a_rotation_of_intermediate_and_root_drops_nobody(mesh):
-    """First a new issuer, then a new root: add it, change the issuer, remove the old root. Then a half-
-    written file.
+    """The test first changes the issuer, then the root, and finally leaves a file half-written.
+
+    The root changes in three steps: add the new root, change the issuer, and remove the old root.
     """
     await _connect(mesh)
     await mesh.everybody_hears("10.0.1.1")

@@ -92,7 +92,7 @@ async def test_a_foreign_client_gets_what_ztunnel_demands(call, issuer):
     ids=["expired token", "csr"],
 )
 async def test_refusals_arrive_with_code_and_text(call, issuer, options, code, text):
-    """They match istiod's, so that ztunnel logs its usual hints. test_certificate_service.py tests all."""
+    """Both match istiod's, so ztunnel logs its usual hints. test_certificate_service.py has all refusals."""
     with pytest.raises(grpc.aio.AioRpcError) as caught:
         await call(CertificateRequest("x"), **_bearer(issuer, **options))
 

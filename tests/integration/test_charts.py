@@ -119,7 +119,7 @@ def test_every_value_of_the_chart_is_tried():
 
 @pytest.mark.parametrize("name", OTHER)
 def test_each_value_changes_the_rendered_objects(charts_cluster, name):
-    """The API server accepts all objects, strictly."""
+    """The API server accepts all objects with strict validation."""
     base = NEEDS.get(name, {})
     before = template("peerd", with_values(base), namespace=SYSTEM)
     after = template("peerd", with_values(base | {name: OTHER[name]}), namespace=SYSTEM)
@@ -132,7 +132,7 @@ def test_each_value_changes_the_rendered_objects(charts_cluster, name):
     [("size", "medium"), ("mode", "both"), ("gatewayClasses.create", True), ("image.pullPolicy", "Never")],
 )
 def test_the_api_server_accepts_the_remaining_enum_values(charts_cluster, name, value):
-    """The choices that are not in the table of other values."""
+    """These are the enum values that the table OTHER does not cover."""
     dry_run(charts_cluster, template("peerd", with_values({name: value}), namespace=SYSTEM))
 
 
@@ -171,7 +171,7 @@ def test_an_unknown_value_is_refused_wherever_it_is_written(chart):
 
 
 def test_the_schema_allows_unknown_keys_only_in_kubernetes_and_istio_objects():
-    """These are annotations, labels, parts of Pods, and MeshConfig. Settings have a fixed list."""
+    """Such objects are annotations, labels, parts of Pods, and MeshConfig. Settings have fixed keys."""
     schema = json.loads((CHARTS / "peerd" / "values.schema.json").read_text())
     closed = {".".join(path) for path in _closed(schema)}
     groups = {name for name, value in PEERD.items() if isinstance(value, dict)}
@@ -183,7 +183,7 @@ def test_the_schema_allows_unknown_keys_only_in_kubernetes_and_istio_objects():
 @pytest.mark.parametrize("mode", ["standalone", "split", "beside", "both"])
 @pytest.mark.parametrize("revision", ["", "canary"])
 def test_the_api_server_accepts_the_control_plane(charts_cluster, mode, revision):
-    """With every other value at once, in each mode, the objects pass strict validation."""
+    """All values of OTHER are set at once. In each mode, the objects pass strict validation."""
     values = with_values({**OTHER, "mode": mode, "revision": revision, "uninstall.hook": True, "replicas": 3})
     values["podDisruptionBudget"]["create"] = values["networkPolicy"]["create"] = True
     values["gatewayClasses"]["create"] = True
@@ -232,7 +232,7 @@ def _option(value_name):
 
 
 def test_the_schema_lists_options_without_a_chart_value_as_settings():
-    """The schema lists them, so a misspelt one is refused before the installation."""
+    """So a misspelt option is refused before the installation."""
     schema = json.loads((CHARTS / "peerd" / "values.schema.json").read_text())
     own = set(
         arguments(
@@ -277,7 +277,7 @@ def test_wrong_values_are_refused_by_name(chart, values, message):
 
 
 def test_the_kustomize_base_is_what_the_chart_makes(charts_cluster):
-    """It lists every file of its directory, is up to date, and the API server accepts all of it."""
+    """The base lists every file of its directory and is up to date. The API server accepts all objects."""
     base = CHARTS.parent / "base"
     listed = yaml.safe_load((base / "kustomization.yaml").read_text())["resources"]
     files = {path.name for path in base.glob("*.yaml")} - {"kustomization.yaml"}
@@ -325,7 +325,7 @@ def test_the_control_plane_starts_where_system_priorities_need_a_quota(new_api_s
     with pytest.raises(ApiFailure, match="system-cluster-critical"):
         admin.create(pod)
     quota = admin.create(objects["ResourceQuota", "peerd"])
-    # as the controller of quotas does
+    # do the work of the quota controller
     admin.set_status(quota, {"hard": quota["spec"]["hard"], "used": {"pods": "0"}})
     admin.create(pod)
 

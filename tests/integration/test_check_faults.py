@@ -28,7 +28,7 @@ async def pair(module_api_servers, tmp_path_factory):
 
 @pytest.mark.parametrize("fault", FAULTS, ids=[fault.inject.__name__ for fault in FAULTS])
 async def test_each_fault_is_named_with_its_object_and_fix(pair, fault):
-    """A warning is no error."""
+    """A warning does not count as an error."""
 
     def named(report):
         return fault.named_in(report) and (fault.level is Level.ERROR or not report.count(Level.ERROR))

@@ -1,4 +1,4 @@
-"""Clusters that differ from the usual ones, and are right: `peerd multicluster check` ends with code 0.
+"""`peerd multicluster check` exits with code 0 for clusters that are unusual but correct.
 
 One mesh has all differences at once. hub is linked with west and north, which do not know each other.
 """
@@ -110,7 +110,7 @@ def write_objects(cluster, hbone, root):
 
 
 async def test_clusters_that_differ_from_the_usual_ones_are_fine(kubeconfig):
-    """A revision, two namespaces, other trust domains, hub and spokes, and an upgrade."""
+    """The mesh has a revision, two namespaces, several trust domains, hub and spokes, and an upgrade."""
     command = ("multicluster", "check", "--contexts", "hub,west,north", "--wait", "3m")
     output = (await peerd(*command, config=kubeconfig)).stdout
     for name in ("west", "north"):

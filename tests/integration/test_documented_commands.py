@@ -106,7 +106,6 @@ def test_readme_describes_the_gateway_that_it_creates(home):
 
 @pytest.mark.parametrize("words", of("kubectl"))
 def test_documented_kustomize_directories_exist(words):
-    """Its directories exist and have a kustomization."""
     for flag, value in zip(words, [*words[1:], ""], strict=True):
         if flag == "-k":
             assert (ROOT / value / "kustomization.yaml").exists(), value

@@ -1,4 +1,4 @@
-"""A cluster is drained for maintenance: whole peerds, and where ztunnel sends new connections (D47)."""
+"""Where ztunnel sends new connections while a cluster is drained, tested with whole peerds (D47)."""
 
 import asyncio
 import random
@@ -50,7 +50,7 @@ def connections(client, count=10_000):
 
 
 async def test_an_annotation_takes_traffic_away_from_a_cluster_and_gives_it_back(clusters):
-    """With 75, a quarter of the usual requests remain; with 100, none."""
+    """With weight 75, a quarter of the usual requests remain. With weight 100, none remain."""
     east, west = clusters["east"], clusters["west"]
     await asyncio.gather(*(cluster.start() for cluster in clusters.values()))
     for name in ("west", "north"):

@@ -67,7 +67,7 @@ def test_peerd_starts_with_its_default_addresses(tmp_path, ipv6):
     ],
 )
 def test_a_full_disk_prints_one_line_and_exits_with_2(tmp_path, disk, path):
-    """This holds for each file of the state directory that may be the first without space."""
+    """In each case, the disk runs out of space at a different file of the state directory."""
     (tmp_path / "manifests").mkdir()
     (tmp_path / "disk").mkdir()
     mount = f"mount -t tmpfs -o {disk} tmpfs disk && exec {sys.executable} -m peerd.cli.main serve"

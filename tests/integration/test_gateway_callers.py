@@ -91,7 +91,7 @@ LOOK_LIKE_OURS = (
 
 
 async def test_a_lookalike_trust_domain_is_refused(gateway):
-    """This holds although our own CA signed it, and also for a name that is no URI."""
+    """The caller is refused although our own CA signed its certificate. So is a name that is not a URI."""
     for number, name in enumerate(LOOK_LIKE_OURS, 1):
         san = x509_builder.uri_san(name) if name else x509.DNSName("cluster.local")
         assert await answer(gateway, certified(gateway, san), CONNECT) == 0, name
@@ -102,7 +102,7 @@ async def test_a_lookalike_trust_domain_is_refused(gateway):
 
 
 async def test_several_identities_are_judged_by_the_first(gateway):
-    """The log names all of them."""
+    """The log names all identities of the caller."""
     ours, other = x509_builder.uri_san(FRONT), x509_builder.uri_san("spiffe://other.example/ns/web/sa/front")
     assert await answer(gateway, certified(gateway, other, ours), CONNECT) == 0
     assert await answer(gateway, certified(gateway, ours, other), CONNECT) == 200

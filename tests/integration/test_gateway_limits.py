@@ -75,7 +75,7 @@ async def without_end(http, frames):
 
 
 async def test_ordinary_requests_reach_no_limit(tmp_path):
-    """There are a hundred in a row over one connection."""
+    """The test sends a hundred requests in a row over one connection."""
     async with running(tmp_path) as gateway:
         caller = Caller(gateway.hbone, material(gateway.ca, FRONT), GATEWAY_IDENTITY, "east-net")
         for _ in range(100):
@@ -102,7 +102,7 @@ async def test_rapid_reset_ends_the_connection(tmp_path):
 
 
 async def test_many_headers_are_refused(tmp_path):
-    """GATEWAY_HEADERS."""
+    """The limit is GATEWAY_HEADERS."""
     async with running(tmp_path) as gateway, connected(gateway) as http:
         with pytest.raises(HboneError):
             await http.connect(
@@ -128,7 +128,7 @@ async def test_empty_frames_end_the_connection(tmp_path):
 
 
 async def test_a_priority_flood_ends_the_connection(tmp_path):
-    """GATEWAY_PRIORITY_FRAMES."""
+    """The limit is GATEWAY_PRIORITY_FRAMES."""
     async with running(tmp_path) as gateway, connected(gateway) as http:
         await http.connect(NAME, {})
         await raw(http, PriorityFrame(1).serialize() * (limits.GATEWAY_PRIORITY_FRAMES.value * 10))
@@ -188,7 +188,7 @@ async def test_an_unfinished_handshake_times_out(tmp_path, monkeypatch):
 
 
 async def third_is_refused(gateway):
-    """Return whether Envoy refuses a third connection next to two open ones, but accepts a probe."""
+    """Return whether Envoy refuses a third connection while two are open, but still accepts a probe."""
     with contextlib.suppress(HboneError, OSError):  # wait until earlier connections are gone
         async with connected(gateway), connected(gateway):
             try:

@@ -71,7 +71,7 @@ async def test_a_waypoint_of_istiod_answers_and_a_new_alias_and_port_at_once(wes
     west.write("segment", SEGMENT % '{pattern: "{service}.{namespace}.acme.example"}')
     started = time.monotonic()
     assert await until_answered(west, ALIAS) == answer
-    assert time.monotonic() - started < 12  # a documented promise: Envoy itself waits 15 s
+    assert time.monotonic() - started < 12  # the documented promise; Envoy alone would wait 15 s
     labelled = (west.manifests / "reviews.yaml").read_text("utf-8")
     west.write("reviews", labelled.replace("ports: [", "ports: [{name: more, port: 81, targetPort: 8081}, "))
     started = time.monotonic()

@@ -40,7 +40,7 @@ async def cluster(api_server, mesh):
 
 
 async def test_objects_are_created_for_a_gateway(cluster):
-    """They match the recorded file, which has them as the API server returned them."""
+    """The objects match a file that was recorded from the API server's answers."""
     story = GatewayStory(cluster)
     await story.create(a_gateway("istio-eastwest"))
     expected = {each["kind"]: each for each in yaml.safe_load_all((GOLDEN / "defaults.yaml").read_text())}
@@ -73,9 +73,7 @@ def missing(wanted, actual, at=""):
 
 
 async def test_changes_follow_and_an_edit_is_undone(cluster):
-    """Changes of the Gateway and of its parameters are followed, a HorizontalPodAutoscaler too. An edit is
-    undone.
-    """
+    """The objects, including a HorizontalPodAutoscaler, follow the Gateway and its parameters."""
     story = GatewayStory(cluster)
     await story.create(
         a_gateway("istio-eastwest", parameters="edge"), {"service": "spec: {type: ClusterIP}\n"}
@@ -110,7 +108,7 @@ async def test_changes_follow_and_an_edit_is_undone(cluster):
 
 
 async def test_roots_of_other_trust_domains_reach_the_gateway(cluster, tmp_path):
-    """They go from the mesh configuration into the Deployment, and are removed again."""
+    """peerd copies the roots from the mesh configuration into the Deployment, and later removes them."""
     story = GatewayStory(cluster)
     await story.create(a_gateway("istio-eastwest"))
     theirs = ca_create.root_files(ca_create.make_root("other", time.time()))["root-cert.pem"].decode()
@@ -141,7 +139,7 @@ async def test_roots_of_other_trust_domains_reach_the_gateway(cluster, tmp_path)
 
 
 async def test_bad_parameters_change_nothing_and_are_reported(cluster):
-    """The Gateway has the message. The running Deployment stays."""
+    """The Gateway's status has the message. The running Deployment stays."""
     story = GatewayStory(cluster)
     await story.create(
         a_gateway("istio-eastwest", parameters="edge"), {"deployment": "spec: {replicas: 3}\n"}
@@ -193,7 +191,7 @@ async def test_objects_of_others_are_not_changed(cluster):
 
 
 async def test_gateways_are_run_where_peerd_is_told_to(cluster):
-    """These are the namespaces of --gateway-namespaces. In others, the Gateway has the reason."""
+    """--gateway-namespaces lists the namespaces. In any other, the Gateway's status gives the reason."""
     admin = cluster.api.admin
 
     def lying_in(where, kind=""):

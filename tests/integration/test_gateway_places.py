@@ -46,7 +46,7 @@ class West(GatewayCluster):
     """A cluster with three zones that exports reviews."""
 
     def reviews(self, prefers, ready=PLACES):
-        """Put the service with its preference, and its Pods; those in *ready* are ready."""
+        """Write the service with its preference, and its Pods. Only the Pods in *ready* are ready."""
         service = manifests.service("reviews", 7, everywhere=True)
         objects = [service + (f"  trafficDistribution: {prefers}\n" if prefers else "")]
         for number, zone in PLACES.items():
@@ -100,7 +100,7 @@ async def west(tmp_path):
 
 
 async def test_each_gateway_prefers_what_is_near_it_and_fails_over(west):
-    """First zone, then region, then all others, by both names. Without a preference, all are equal."""
+    """For both host names, the order is zone, region, then the rest. Without a preference, all are equal."""
     in_a = await west.replica(1, locality="r1/a")
     in_c = await west.replica(2, locality="r2/c")
     nowhere = await west.replica(3)
@@ -131,7 +131,7 @@ async def test_no_request_fails_when_a_near_endpoint_accepts_no_connection(west)
 
 
 async def test_a_gateways_pod_says_where_it_runs(west):
-    """It learns this from its node, also if that is known only after Envoy has connected."""
+    """The gateway gets its location from its node, even if the node is known only after Envoy connects."""
     replica = await west.replica(2)
     assert await west.answers(replica) == {10, 11, 12}
     west.write("gateway-pod", GATEWAY_POD.format(address=replica.address, zone="b"))

@@ -21,7 +21,7 @@ REVIEWS = ("spiffe://cluster.local/ns/shop/sa/reviews",)
 
 @pytest.fixture
 async def west(tmp_path, certificates):
-    """Return a cluster that exports reviews, and has local ratings and a gateway."""
+    """Return a cluster with a gateway. It exports reviews, and keeps ratings local."""
     cluster = GatewayCluster("west", tmp_path / "west", certificates, address_block())
     try:
         cluster.own_gateway(1)
@@ -90,7 +90,7 @@ async def test_callers_of_another_root_or_trust_domain_are_refused_by_tls(west):
 
 
 async def test_another_trust_domain_is_admitted_where_its_roots_are_handed_over(west):
-    """peerd gives them to the gateways that it runs. The Pod decides for itself (D29)."""
+    """peerd gives the roots to the gateways that it runs. The Pod still checks the caller itself (D29)."""
     root = new_root()
     other = cluster_bundle(root, "other")
     west.own_gateway(1, 2)
@@ -141,7 +141,7 @@ async def test_plain_http_and_no_certificate_are_refused_by_tls(west):
 
 
 async def test_an_authority_of_another_form_is_malformed(west):
-    """Upper case, a missing or strange port, a trailing dot, an IP, a cluster of the gateway itself: 404."""
+    """Upper case, a missing or odd port, a trailing dot, an IP and the gateway's own clusters all get 404."""
     names = (
         "Reviews.shop.mesh.internal:80",
         HOST,
@@ -161,7 +161,7 @@ async def test_an_authority_of_another_form_is_malformed(west):
 
 
 async def test_a_service_that_is_not_exported_is_unknown(west):
-    """A local service, another port, another cluster's service or an unknown name: 503, logged as unknown."""
+    """Local services, other ports, other clusters' services and unknown names get 503 and a log entry."""
     names = (
         "ratings.shop.mesh.internal:80",
         "ratings.shop.svc.cluster.local:80",
@@ -183,7 +183,7 @@ async def test_a_service_that_is_not_exported_is_unknown(west):
 
 
 async def test_a_service_is_unknown_as_soon_as_its_export_ends(west):
-    """It ends when the label is removed."""
+    """The export ends when the label is removed."""
     await answered(west, f"{HOST}:80")
     await west.deploy("reviews", 10, everywhere=False)
     status = 200
@@ -198,7 +198,7 @@ async def test_a_service_is_unknown_as_soon_as_its_export_ends(west):
 
 
 async def test_another_method_than_connect_is_refused(west):
-    """It gets 405."""
+    """The gateway answers 405."""
     for method in ("GET", "POST", "OPTIONS"):
         pipe = SocketPipe(*await asyncio.open_connection(*west.replicas[0].hbone))
         http = await tunnel_through(pipe, west.front, (GATEWAY_IDENTITY,), "the gateway")

@@ -50,8 +50,9 @@ def messages(cluster, reason):
 
 
 async def test_edits_and_deletions_are_undone_and_reported(east):
-    """The edits are a changed field, a new field, our label, and a deletion. The address stays, and an Event
-    says so.
+    """The test changes a field, adds a field, removes our label, and deletes the object.
+
+    The address stays the same, and an Event reports each repair.
     """
     before, recorded = generated(east.api)[KEY], addresses(east)
     admin = east.api.admin
@@ -80,7 +81,7 @@ async def test_edits_and_deletions_are_undone_and_reported(east):
 
 
 async def test_labels_and_annotations_of_others_stay(east):
-    """Added labels and annotations are no edit, and later writes of peerd keep them."""
+    """Added labels and annotations do not count as edits, and peerd's later writes keep them."""
     admin = east.api.admin
     admin.patch(OURS, {"metadata": {"labels": {"team": "blue"}, "annotations": {"tool": "x"}}})
     admin.patch(OURS, {"spec": {"hosts": ["evil.example.com"]}})

@@ -64,7 +64,7 @@ async def start(api, *generated):
 
 
 def check(api):
-    """Check that exactly the objects exist that were wanted last."""
+    """Check that exactly the last desired objects exist."""
     there = api.objects
     assert set(there) == FINAL, "exactly the wanted objects must exist"
     assert there["workloadentries", "shop", endpoints().name]["spec"]["weight"] == 5
@@ -81,7 +81,7 @@ async def test_history_without_failures(either_api):
     assert (len(either_api.requests), len(either_api.writes)) == (REQUESTS, WRITES)
 
 
-# A real API server can differ only for requests that reach it.
+# The real API server is used only for the failure in which the request reaches it.
 @pytest.mark.parametrize(
     ("either_api", "failure"),
     [*(("in memory", each) for each in FAILURES), ("real", LOST)],
@@ -89,7 +89,7 @@ async def test_history_without_failures(either_api):
 )
 @pytest.mark.parametrize("at", range(REQUESTS))
 async def test_each_request_fails_once(either_api, at, failure):
-    """Each write, and each read before one, fails once in every way."""
+    """Each write, and each read before a write, fails once with each kind of failure."""
     process = await start(either_api)
     failed = False
 

@@ -35,7 +35,7 @@ async def test_every_peer_has_an_entry_whatever_it_is_called(either_api):
 
 
 async def test_names_that_could_collide_stay_distinct(either_api):
-    """Namespaces, services and clusters whose names would be equal when they are joined."""
+    """The names of these namespaces, services and clusters would be equal if they were simply joined."""
     rig = Rig(either_api)
     rig.api.namespace("shop-cart")
     rig.east.apply([namespace("shop-cart")])

@@ -51,7 +51,7 @@ def test_objects_are_made_oldest_first_with_new_uids(api_server, tmp_path):
 
     assert created_at(old) == created_at(twin)
     assert (created_at(young) - created_at(old)).total_seconds() >= 1
-    # A new Pod has a status of the API server. This one was written separately.
+    # The API server sets the status of a new Pod, so the recorded status needs a separate write.
     assert old["status"]["podIP"] == "10.0.0.1"
     assert old["metadata"]["uid"] != "0000-Pod-old"
     (piece,) = api_server.admin.items("discovery.k8s.io/v1", "EndpointSlice", "shop")

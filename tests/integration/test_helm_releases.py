@@ -66,7 +66,7 @@ def _arguments(api, name="peerd"):
 
 
 def test_a_release_goes_through_all_modes_and_leaves_nothing(api_server, releases):
-    """It is changed with each way to keep values, gets a revision, and is rolled back."""
+    """The release is upgraded with each of helm's flags to reuse values, gets a revision, and rolls back."""
     before = _objects(api_server)
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east", "size": "medium"})
     first, arguments = _objects(api_server).keys(), _arguments(api_server)
@@ -110,7 +110,7 @@ def test_a_second_release_is_refused_by_name(api_server, releases):
 
 @pytest.mark.parametrize("seed", range(8))
 def test_values_may_be_combined(charts_cluster, seed):
-    """Random combinations from the table of other values: no object twice, and the API server accepts all."""
+    """With random combinations from OTHER, no object appears twice, and the API server accepts all."""
     drawn = random.Random(seed)
     changes = {name: value for name, value in OTHER.items() if drawn.random() < 0.5}
     changes["mode"] = drawn.choice(["standalone", "beside", "both"])

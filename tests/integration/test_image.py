@@ -52,9 +52,9 @@ def open_to_all(scratch):
 
 @pytest.fixture(scope="module")
 def image():
-    """Return the image's /opt/peerd, made by the Dockerfile's own step, and then read-only.
+    """Return the image's /opt/peerd as a read-only directory, built by the Dockerfile's own step.
 
-    That step takes a minute. If only peerd's code is new since an earlier run, it is put into the old image.
+    That step takes a minute. If only peerd's code has changed, the new code is copied into a cached image.
     """
     with tempfile.TemporaryDirectory(prefix="image-") as scratch:
         root = Path(scratch)
@@ -138,7 +138,7 @@ def test_the_image_holds_pinned_run_time_dependencies_only(image):
 
 
 def test_peerd_serves_from_a_read_only_tree(image, volume):
-    """It can write only to its volume. It becomes ready, and ends with code 0 after SIGTERM."""
+    """peerd can write only to its volume. It becomes ready, and exits with code 0 after SIGTERM."""
     manifests = volume / "manifests"
     manifests.mkdir(mode=0o755)
     (manifests / "namespace.yaml").write_text(
@@ -176,7 +176,7 @@ def test_the_tree_cannot_be_written(image):
 
 
 def test_the_image_is_built_where_there_is_a_builder():
-    """`docker build` or `buildah build`, if one of them works here."""
+    """The test runs `docker build` or `buildah build`, if one of them works here."""
     for tool in ("docker", "podman", "buildah"):
         if (
             shutil.which(tool)

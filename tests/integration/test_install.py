@@ -53,7 +53,7 @@ def container(workload):
 
 @pytest.mark.parametrize(("mode", "fields"), SETUPS)
 def test_ztunnels_find_peerd(mode, fields):
-    """They dial a Service of its chart, which trusts their account; in mode beside, they dial istiod's."""
+    """ztunnels dial peerd's Service, and peerd trusts their account. In mode beside, they dial istiod."""
     plan = planned(mode, fields)
     peerd = ours(plan["peerd"])
     address = plan["ztunnel"].values["xdsAddress"]

@@ -8,7 +8,7 @@ from tests.support.recorded_sink import running
 
 
 async def test_objects_stay_when_the_api_server_is_killed_or_etcd_is_lost(new_api_server):
-    """After the kill, the watch continues. peerd ignores the empty server until it has our Namespace."""
+    """The watch resumes after the kill. peerd ignores the empty server until our Namespace exists there."""
     server = await asyncio.to_thread(new_api_server)
     for manifest in (namespace("istio-system"), namespace("shop"), service_entry("a", "a.example")):
         await asyncio.to_thread(server.admin.create, manifest)

@@ -64,7 +64,7 @@ def test_peerd_waits_for_an_unreachable_api_server_until_sigterm(tmp_path):
 
 
 def test_a_missing_kubeconfig_prints_one_line_and_exits_with_2(tmp_path):
-    """It names the flag, the file and the fix."""
+    """The line names the flag, the file and the fix."""
     process = serve(tmp_path, tmp_path / "none")
     output, _ = process.communicate(timeout=_PATIENCE)
     assert process.returncode == 2

@@ -89,8 +89,10 @@ async def test_dashboards_have_data_and_alerts_fire(clusters, tmp_path):
 
 
 def test_traffic_between_clusters_is_shown_without_other_traffic(tmp_path):
-    """The metrics imitate ztunnel's: traffic inside a cluster, to another cluster, out of the mesh, and to
-    dead gateways. ztunnel knows the cluster of only one of these gateways.
+    """The test imitates ztunnel's metrics for four kinds of traffic.
+
+    Traffic stays in a cluster, goes to another cluster, leaves the mesh, or goes to dead gateways. ztunnel
+    knows the cluster of only one of these gateways.
     """
     recording = Recording()
     for number in range(4):

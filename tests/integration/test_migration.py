@@ -1,7 +1,7 @@
 """Every step of docs/migration.md on real API servers, and what ztunnels receive at each of them.
 
-East moves, and west is its peer. ztunnels of peerd are real clients. For those of istiod, the model uses the
-objects in the API server.
+East migrates, and west is its peer. peerd's ztunnels are real clients. istiod's ztunnels are modelled from
+the objects in the API server.
 """
 
 import asyncio
@@ -97,7 +97,7 @@ async def clusters(two_api_servers, tmp_path):
 
 
 def _rights(east):
-    """Grant the rights of both modes while they change."""
+    """Grant the rights of both modes during the change of mode."""
     for file in BESIDE_ROLES.glob("*role.yaml"):
         tree = yaml.safe_load(file.read_text())
         held = east.api.admin.get(tree)
@@ -156,7 +156,7 @@ async def test_from_remote_secrets(clusters):
     assert {host: after[host] for host in before} == before, "the names in use must not change"
     assert after[HOST] == [], "the global name has no endpoints yet"
 
-    east.istiod.flags({**RIGHT, MULTI_NETWORK: "false"})  # 2: the flags, and the secrets go
+    east.istiod.flags({**RIGHT, MULTI_NETWORK: "false"})  # 2: change the flags, and remove the secrets
     await asyncio.sleep(2)
     assert east.seen_through_istiod()[LOCAL] == before[LOCAL]
     east.istiod.rolled_out()
@@ -166,7 +166,7 @@ async def test_from_remote_secrets(clusters):
 
 
 async def test_from_istiod_as_xds_server_and_back(clusters):
-    """ztunnels receive the same from istiod until they move, and after that."""
+    """istiod serves the same data before the ztunnels move to peerd, and after they move back."""
     east, _ = clusters
     east.istiod.flags({})
     east.istiod.rolled_out()

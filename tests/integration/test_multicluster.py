@@ -26,7 +26,7 @@ EAST, WEST = "admin@east/eu:1", "arn:aws:eks:us-west-1:123456789012:cluster/west
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def running(module_api_servers, tmp_path_factory):
-    """Return two clusters for all tests together."""
+    """Return two clusters that all tests share."""
     issuer, root = ca_create.make_root("test", time.time()), tmp_path_factory.mktemp("pair")
     first, second = module_api_servers
     async with operated("east", first, root, issuer) as east, operated("west", second, root, issuer) as west:
@@ -38,7 +38,7 @@ async def running(module_api_servers, tmp_path_factory):
 
 @pytest_asyncio.fixture(loop_scope="module")
 async def pair(running):
-    """Return them without links, and then delete what the test made."""
+    """Return the clusters without links. Afterwards, delete the objects that the test made."""
     yield running
     for cluster in running:
         await cluster.disconnect()
@@ -100,7 +100,7 @@ async def test_two_separate_clusters_become_a_pair(pair, tmp_path):
 
 
 async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
-    """It lists the names before it asks for confirmation. A ztunnel then loses exactly these names."""
+    """The command lists the names before it asks for confirmation. A ztunnel then loses exactly these."""
     east, west = pair
     files = [write_kubeconfig(tmp_path / f"{each.name}.yaml", {each.name: each.api}) for each in pair]
     config = ":".join(map(str, files))
@@ -142,7 +142,7 @@ async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
 
 
 async def test_proxy_status_shows_who_is_served_and_who_is_not(pair, tmp_path):
-    """One table for both clusters with istioctl's columns. A ztunnel without a stream comes first."""
+    """Both clusters are in one table with istioctl's columns. A ztunnel without a stream comes first."""
     east, west = pair
     config = write_kubeconfig(tmp_path / "config", {"east": east.api, "west": west.api})
     for command in ("expose", "link"):
@@ -176,7 +176,7 @@ async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
     await peerd(*link, config=config)
 
     async def hand_over(address=""):
-        """Run the commands that are printed; *address* replaces the wrong one in the file."""
+        """Run the printed helm command. If given, *address* replaces the wrong address in the values file."""
         done = await peerd(*link, "-o", "values", f"--dir={tmp_path / 'links'}", config=config)
         values = tmp_path / "links" / "east.yaml"
         if address:

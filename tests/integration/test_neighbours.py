@@ -29,7 +29,7 @@ spec:
 
 @pytest.fixture
 async def clusters(tmp_path, certificates):
-    """Return east, and west with a global `reviews` of two Pods; not linked or started."""
+    """Return east and west, not yet linked or started. West has a global `reviews` with two Pods."""
     ports = unused_ports(2)
     east = Cluster("east", tmp_path / "east", certificates, ports[0])
     west = Cluster("west", tmp_path / "west", certificates, ports[1])

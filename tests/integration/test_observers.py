@@ -17,7 +17,7 @@ RECORDED = Path(__file__).parents[1] / "unit" / "observe" / "prometheus-traffic.
 
 
 class Watched(Cluster):
-    """A cluster with the settings for both."""
+    """A cluster with the settings for Kiali and Prometheus."""
 
     prometheus = ""
     kiali = "127.0.0.1:0"
@@ -36,7 +36,7 @@ class Watched(Cluster):
 
 
 async def test_kiali_and_the_page_have_what_they_need(tmp_path, certificates):
-    """Kiali asks for /ready at a port of its own, for a version with three numbers, and for /debug/syncz."""
+    """Kiali needs /ready on a separate port, a version with three numbers, and /debug/syncz."""
 
     async def answer(_request):
         return web.FileResponse(RECORDED)
@@ -52,7 +52,7 @@ async def test_kiali_and_the_page_have_what_they_need(tmp_path, certificates):
             stack.push_async_callback(cluster.close)
         await east.start()
         west.kiali = east.bound["--kiali-addr"]
-        await west.start()  # the chart always asks for the port, so a taken one must not stop an upgrade
+        await west.start()  # the chart always sets the port, so a port in use must not stop an upgrade
         assert "--kiali-addr" not in west.bound
         await east.ztunnel()
         assert await east.page("/ready", "--kiali-addr") == "ready\n"

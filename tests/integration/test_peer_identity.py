@@ -18,7 +18,7 @@ WORKLOAD = "spiffe://cluster.local/ns/shop/sa/reviews"
 
 Fault = Callable[[CaBundle], TlsMaterial]
 
-# The fault of the certificate, the message of the side that sees it, and whether TLS itself refuses it.
+# Each entry has a faulty certificate, the expected message, and whether TLS itself refuses the certificate.
 FAULTS: dict[str, tuple[Fault, str, bool]] = {
     "a workload's": (lambda ca: material(ca, WORKLOAD), WORKLOAD, False),
     "no SPIFFE identity": (lambda ca: material(ca, "https://west/peerd"), "https://west/peerd", False),
@@ -112,7 +112,7 @@ async def test_a_root_is_trusted_only_for_its_own_trust_domain(pair, root):
 
 
 async def test_two_trust_domains_peer_where_each_knows_the_others_root(pair, root):
-    """The dialler knows the trust domain from the Gateway, the server from the accepted list (D14)."""
+    """The dialler gets the trust domain from the Gateway. The server gets it from the accepted list (D14)."""
     east, west = pair
     other = new_root()
     theirs = cluster_bundle(other, "west")
@@ -129,7 +129,7 @@ async def test_two_trust_domains_peer_where_each_knows_the_others_root(pair, roo
 
 
 async def test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart(pair, root):
-    """The certificate has the right name, but of another cluster's CA: the pinned key refuses it."""
+    """The certificate has the right name, but another cluster's CA issued it. So the pin does not match."""
     east, west = pair
     real = cluster_bundle(root, "west")
     west.tls.material = material(cluster_bundle(root, "mallory"))

@@ -191,7 +191,7 @@ async def test_a_change_of_our_own_segment_is_told_to_peers_by_new_streams(pair)
 
 
 async def test_a_peer_cannot_see_another_segment_by_claiming_it(pair):
-    """A Hello is not verified, so the segment that the peer reported on our own link is used (D25)."""
+    """A Hello is not verified, so peerd uses the segment that the peer reported on our own link (D25)."""
     east, west, key = await linked(pair)
     secret = service("secret", scope=FederationScope.SEGMENT)
     west.service.commit([(secret.resource_name, secret)])
@@ -423,14 +423,14 @@ async def test_heartbeats_alone_keep_a_peer_live(cluster):
         received += len(await stream.receive() or b"")
     assert received > 1 << 20, "the data must exceed one flow-control window"
     await clock.advance(rules.stale_after + 1)
-    west.service.commit([("shop/s0", None)])  # anything that wakes the session
+    west.service.commit([("shop/s0", None)])  # any change wakes the session
     with pytest.raises(StreamClosed, match="no heartbeat for"):
         await asyncio.wait_for(_to_the_end(stream), 30)
     await channel.close()
 
 
 async def test_imports_survive_a_restart_and_are_there_before_any_peer_answers(root, cluster, tmp_path):
-    """They are the input of the first derivation (D13, D22), and the resume sends nothing again."""
+    """The imports are the input of the first derivation (D13, D22). The resume sends nothing again."""
     authority = Authority("east", root)
     west = cluster("west")
     await west.start(service("reviews", 3))

@@ -84,7 +84,7 @@ remote:
 
 
 def test_every_value_of_peering_is_tried():
-    """The tables of other values have every value, and every field of a remote."""
+    """The test tables cover every value of the chart, and every field of a remote."""
     schema = json.loads((CHARTS / "peering" / "values.schema.json").read_text())["properties"]
     assert set(OTHER_EASTWEST) | set(EASTWEST) == set(schema["eastwest"]["properties"])
     fields = schema["remote"]["properties"]["items"]["items"]["properties"]
@@ -95,7 +95,7 @@ def test_every_value_of_peering_is_tried():
 
 @pytest.mark.parametrize("name", OTHER_EASTWEST)
 def test_each_gateway_value_changes_the_rendered_objects(charts_cluster, name):
-    """The API server accepts all objects, strictly."""
+    """The API server accepts all objects with strict validation."""
     before = template("peering", {"eastwest": EASTWEST}, namespace=SYSTEM)
     after = template("peering", {"eastwest": EASTWEST | {name: OTHER_EASTWEST[name]}}, namespace=SYSTEM)
     assert before != after
@@ -104,7 +104,7 @@ def test_each_gateway_value_changes_the_rendered_objects(charts_cluster, name):
 
 @pytest.mark.parametrize("name", OTHER_REMOTE)
 def test_each_field_of_a_remote_changes_the_rendered_objects(charts_cluster, name):
-    """The API server accepts the Gateway, strictly."""
+    """The API server accepts the Gateway with strict validation."""
     before, after = (
         template("peering", {"remote": {"create": True, "items": [item]}}, namespace=SYSTEM)
         for item in (REMOTE, REMOTE | OTHER_REMOTE[name])

@@ -1,4 +1,4 @@
-"""Faults of networks, clocks and processes: a link reaches and leaves each state, and loses nothing."""
+"""Under network, clock and process faults, a link enters and leaves each state without losing data."""
 
 import time
 from dataclasses import dataclass
@@ -82,7 +82,7 @@ async def link():
 
 
 async def healed(link):
-    """Check that the link is live again, that everything is there, and that nothing was ever removed."""
+    """Check that the link is live again, that all imports are there, and that none was ever removed."""
     link.proxy.faults = Faults()
     await link.until(PeerState.LIVE)
     await link.east.until(lambda: link.freshness is Freshness.FRESH)

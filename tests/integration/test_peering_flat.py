@@ -65,7 +65,7 @@ async def test_a_replaced_pod_is_one_workload_each_way_and_at_once(pair):
 
 
 async def test_endpoints_are_removed_when_their_peer_leaves_the_network(pair):
-    """Both sides open new streams. Without the name of a network, nobody is on the same one."""
+    """Both sides open new streams. A cluster without a network name shares a network with no peer."""
     east, west, key = pair
     for network in ("another", ""):
         east.importer.set_network(network)
@@ -79,7 +79,7 @@ async def test_endpoints_are_removed_when_their_peer_leaves_the_network(pair):
 
 
 async def test_a_peer_cannot_see_endpoints_of_another_network_by_claiming_it(pair):
-    """A Hello is not verified, so the network that the peer reported on our own link is used."""
+    """A Hello is not verified, so peerd uses the network that the peer reported on our own link."""
     east, west, key = pair
     west.locations.put(ObjectKey("istio-system", "peer-east"), renamed(east.info, network="far away"))
     await east.until(lambda: not east.workloads[key], "the running stream ended")
@@ -99,7 +99,7 @@ async def test_endpoints_of_segment_services_are_for_that_segment(pair):
 
 
 async def test_a_bad_workload_is_refused_by_name_and_the_rest_is_used(pair):
-    """It names a service in another namespace than its own (D23). Its owner sees the reason."""
+    """The workload names a service outside its namespace (D23). The peer that sent it sees the reason."""
     east, west, key = pair
     hijack = pod(7, namespace="shop")
     hijack = renamed(hijack, services=(renamed(hijack.services[0], service="shop/bank.bank.mesh.internal"),))

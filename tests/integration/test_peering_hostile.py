@@ -1,6 +1,6 @@
-"""Malformed and hostile peers that we dial: each is limited and reported, and a healthy peer is not affected.
+"""peerd limits and reports each malformed or hostile peer that it dials. A healthy peer is not affected.
 
-`make bench NAME=hostile` measures that it is not slower either.
+`make bench NAME=hostile` measures that the healthy peer is not slowed down either.
 """
 
 import asyncio
@@ -264,7 +264,7 @@ async def test_a_million_resources_end_the_stream_long_before_they_have_come(kin
 
 
 async def test_a_peer_with_a_clock_of_1970_is_refused_with_the_reason():
-    """Its certificate is not valid at that time."""
+    """The peer's certificate was issued in 1970, so it has expired."""
     start = dt.datetime(1970, 1, 1, tzinfo=dt.UTC)
     async with east_with_healthy_peer() as (root, east, west):
         material = Authority("hostile", root).leaf(valid=(start, start + dt.timedelta(days=30)))
@@ -276,7 +276,7 @@ async def test_a_peer_with_a_clock_of_1970_is_refused_with_the_reason():
 
 
 async def test_a_peer_that_flaps_a_hundred_times_a_second_is_dialled_with_growing_waits(monkeypatch):
-    """It accepts, sends PeerInfo and closes. Only a stream that lasts resets the delay."""
+    """The peer accepts, sends PeerInfo and closes. Only a stream that lasts resets the delay."""
     monkeypatch.setattr(link, "RETRY_LONGEST", 60.0)
     opened = 0
 
@@ -294,7 +294,7 @@ async def test_a_peer_that_flaps_a_hundred_times_a_second_is_dialled_with_growin
 
 
 async def test_a_flood_of_changes_waits_in_its_own_stream():
-    """A peer in sync sends as fast as it can. Its changes are read at the rate that one peer may have."""
+    """A synced peer sends as fast as it can. peerd reads its changes at the rate allowed for one peer."""
     sent = 0
 
     async def behave(peer):

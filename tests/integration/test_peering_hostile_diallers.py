@@ -1,6 +1,4 @@
-"""Malformed and hostile control planes that dial us: each gets a reason, none stays, and an honest one
-continues.
-"""
+"""Hostile control planes that dial us are disconnected with a reason. An honest peer is not affected."""
 
 import asyncio
 from contextlib import suppress
@@ -23,7 +21,7 @@ from tests.support.stepping import SteppedTime
 
 @pytest.fixture
 async def clusters():
-    """Return west, which is dialled; east, an honest peer; and others with certificates."""
+    """Return three clusters. East is an honest peer that dials west. The third is not started."""
     root = Authority("root")
     west, east, other = (PeeringCluster(name, Authority(name, root)) for name in ("west", "east", "other"))
     await west.start(service("reviews", 3))
@@ -91,7 +89,7 @@ async def test_a_dialler_with_too_long_names_is_refused_with_the_reason(clusters
 
 
 async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbeats():
-    """This happens 90 s after the write. It got one response and no more."""
+    """The dialler is disconnected 90 s after the write. It gets only one response."""
     root, clock = Authority("root"), SteppedTime()
     rules = HeartbeatRules(PEER_REST_S.value / 4, PEER_REST_S.value / 2)
     west = PeeringCluster("west", Authority("west", root), clock=clock, rules=rules)
@@ -123,7 +121,7 @@ async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbe
 
 
 async def test_a_dialler_that_flaps_leaves_nothing_behind(clusters):
-    """It makes a hundred connections, and cuts each one when it is asked for everything."""
+    """The dialler makes a hundred connections. It cuts each one after it has asked for everything."""
     west, east, other = clusters
 
     async def flap(number):

@@ -10,7 +10,7 @@ from tests.support.peering import PeeringCluster, renamed, service
 
 MOST = 1024 - 64  # with a margin for later additions
 SERVICES = 10_000
-EAST, WEST = "e" * 63, "w" * 63  # the longest names, of which each is sent more than once
+EAST, WEST = "e" * 63, "w" * 63  # the longest allowed names; each is sent more than once
 
 
 async def test_a_reconnect_with_nothing_changed_costs_a_kibibyte_each_way():

@@ -60,7 +60,7 @@ async def pair(tmp_path, certificates):
 
 
 async def test_each_probe_is_a_new_dial(pair, certificates, monkeypatch):
-    """West is live, then does not answer on port 15008, and then on no port. The page tells these apart."""
+    """West is live at first, then port 15008 fails, and then all ports fail. The page shows each state."""
     monkeypatch.setattr(peer_dials, "PAUSE", 0.0)
     east, west = pair
     shown = material(load_bundle(certificates / "west", time.time()), GATEWAY)
@@ -82,11 +82,11 @@ async def test_each_probe_is_a_new_dial(pair, certificates, monkeypatch):
 
 
 async def test_a_peer_that_has_moved_is_dialled_where_it_says_that_it_is(pair, monkeypatch):
-    """But only if the Gateway's own address does not answer, because a NAT may be in between."""
+    """This happens only if the Gateway's own address does not answer, because a NAT may be in between."""
     east, west = pair
     assert east.peerd is not None
     dials = east.peerd._dials
-    # Peers may not name addresses of this machine, where all these clusters are.
+    # Peers may not announce addresses of this machine, but all clusters of this test run here.
     monkeypatch.setattr(dials, "_resolve_announced", dials._resolve)
     monkeypatch.setattr(peer_dials, "PAUSE", 0.0)
     (nobody,) = unused_ports(1)

@@ -102,7 +102,7 @@ class Pair:
                 await asyncio.sleep(0.1)
 
     async def connect(self):
-        """Connect as ztunnel does: again and again, with everything that it has."""
+        """Connect as ztunnel does: retry until it works, and report all resources that the client has."""
         async with asyncio.timeout(60):
             while True:
                 try:
@@ -117,7 +117,7 @@ class Pair:
 
 
 def on_small_disk(state):
-    """Run `SERVE` with a tmpfs of `DISK` KiB as its state directory, which only the process sees."""
+    """Run `SERVE` with a private tmpfs of `DISK` KiB as its state directory."""
     state.mkdir(mode=0o700, parents=True)
     script = f'mount -t tmpfs -o mode=0700,size={DISK}k tmpfs {state} && exec "$0" "$@"'
     return [*ON_A_DISK_OF_ITS_OWN, script, *SERVE]
@@ -141,7 +141,7 @@ async def killed(cluster):
 
 
 async def test_imports_stay_when_the_peer_is_killed(pair):
-    """Its return changes nothing, because it sends what was already there."""
+    """The peer's return changes nothing, because it sends the same resources as before."""
     await killed(pair.west)
     await pair.peer_is("connecting")
     pair.nothing_was_removed()
@@ -201,7 +201,7 @@ async def test_a_full_disk_affects_only_the_saved_state(tmp_path, monkeypatch):
         await wait_for(east, "imports", lambda: b"shop/web" in (state / "imports").read_bytes())
         fill(state / "filler")
         objects = west.manifests / "objects.yaml"
-        # Their summary takes more than the last block of the journal's file.
+        # The summary of these Pods does not fit into the last block of the journal's file.
         pods = [manifests.pod("web", number, f"10.0.1.{number}") for number in range(1, 51)]
         more = [pod.replace("Name: web", f"Name: {'x' * 100}-{n}") for n, pod in enumerate(pods)]
         objects.write_text("---\n".join([objects.read_text(), *more]))
@@ -240,7 +240,7 @@ def identities(pair):
 
 
 async def wait_for(cluster, what, happened):
-    """Wait for something that only files show."""
+    """Wait for a condition that can be seen only in files."""
     try:
         async with asyncio.timeout(60):
             while not happened():

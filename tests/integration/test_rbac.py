@@ -43,7 +43,7 @@ async def test_every_right_is_used_and_nothing_is_refused(new_api_server, two_ap
 
 
 async def alone(api, root):
-    """A server that cannot stream lists, a kind that is defined later, and no CA at the start."""
+    """Start without a CA, on a server that cannot stream lists. One kind is defined only later."""
     segments = api.admin.get(kube_object("CustomResourceDefinition", f"{SEGMENT.plural}.{SEGMENT.group}"))
     api.admin.delete(segments)
     flags = ("--gateway-image=peerd:test",)
@@ -121,7 +121,7 @@ async def exported(east, west):
 
 
 async def statuses_and_events(east, replica):
-    """A class gets conditions, and a restarted replica counts an Event again."""
+    """A GatewayClass gets conditions, and a restarted replica increases the count of an Event."""
     admin = east.api.admin
     remote = kube_object(
         "GatewayClass", "istio-remote", spec={"controllerName": "istio.io/unmanaged-gateway"}

@@ -105,7 +105,7 @@ class Mesh:
         return done.stdout
 
     async def knows(self, what=lambda _trusts: True):
-        """Wait until east and west know how long certificates are in use, and *what* is true."""
+        """Wait until east and west know the lifetime of certificates, and *what* is true."""
         async with asyncio.timeout(60):
             while not all(self._knows(name, what) for name in ("east", "west")):  # noqa: ASYNC110 (no event)
                 await asyncio.sleep(0.1)

@@ -73,7 +73,7 @@ def address(client):
 
 
 def refused(cluster, **changed):
-    """Start in this process with other flags, and return the only line before exit code 2."""
+    """Start in this process with other flags. Expect exit code 2, and return the only line of output."""
     flags = dict(flag.split("=", 1) for flag in cluster.arguments())
     flags |= {f"--{name.replace('_', '-')}": value for name, value in changed.items()}
     words = ["serve", *(f"{name}={value}" for name, value in flags.items())]
@@ -135,7 +135,7 @@ async def started(cluster):
 
 
 def test_a_state_directory_serves_one_process(started):
-    """The second one names the first."""
+    """The second process names the first one in its error."""
     line = refused(started)
     assert f"{started.root}/state: is in use by another peerd (process {started.pid})" in line
 
@@ -178,7 +178,7 @@ async def test_unreachable_peers_block_nothing(cluster, ztunnel):
 
 
 async def test_peering_off_dials_nobody(cluster, monkeypatch):
-    """It still derives Gateways."""
+    """peerd still derives Gateways."""
     with socket.socket() as listener:
         listener.bind(("127.0.0.1", 0))
         listener.listen()
@@ -214,7 +214,7 @@ async def test_edits_arrive_and_broken_ones_keep_the_last_good_state(cluster, zt
 
 
 async def test_bad_objects_are_named_and_the_rest_is_served(cluster, ztunnel):
-    """These are a file without YAML, an unknown kind, and a Gateway without an address."""
+    """The test uses a file that is not YAML, an unknown kind, and a Gateway without an address."""
     (cluster.manifests / "broken.yaml").write_text("{")
     (cluster.manifests / "unknown.yaml").write_text("apiVersion: v2\nkind: Thing\nmetadata: {name: t}\n")
     gateway = peer(1, 15012).replace("  addresses: [{type: IPAddress, value: 127.0.0.1}]\n", "")
@@ -230,7 +230,7 @@ async def test_bad_objects_are_named_and_the_rest_is_served(cluster, ztunnel):
 
 
 async def test_debug_needs_no_token_over_loopback(cluster):
-    """A port-forward works like this, but pages of other sites are refused (decision D42)."""
+    """A port-forward arrives over loopback. Requests from pages of other sites are refused (decision D42)."""
     await cluster.start()
     await cluster.until_ready(60)
     url = f"http://127.0.0.1:{cluster.ports['http']}/debug/peers"

@@ -34,7 +34,7 @@ class Pair:
         """Start; west's gateway answers on port *hbone*."""
         self.gateway = self.east.link(self.west, hbone=hbone)
         self.west.link(self.east)
-        # Both replicas of east dial the only one of west, which must see two peers.
+        # Both replicas of east dial west's only replica, which must see two peers.
         await asyncio.gather(self.east.start("east-0"), self.east.start("east-1"), self.west.start("west-0"))
         await self.east.until(lambda: all(map(synced, self.east.replicas.values())), 20, "both links")
         await self.west.start("west-1")
@@ -117,12 +117,12 @@ def updates(client):
 
 
 def what_it_holds(client):
-    """Return all its resources by name."""
+    """Return all resources of a client by name."""
     return {**client.services, **client.workloads, **client.policies}
 
 
 def settled(pair):
-    """Wait until both clients have the same, with all of west's Pods, and no new messages."""
+    """Return whether both clients have equal resources with all of west's Pods, and get no more messages."""
     one, other = pair.watchers.values()
     capacities = [each.capacity for name in (REVIEWS, RATINGS) for each in one.remote(name)]
     last = max(client.messages[-1].at for client in (one, other))
@@ -131,7 +131,7 @@ def settled(pair):
 
 
 def removed(client):
-    """Return how many resources were removed from it."""
+    """Return how many resources were removed from a client."""
     return sum(message.removed for message in client.messages)
 
 
@@ -197,14 +197,12 @@ async def test_a_shared_service_and_its_status_survive_a_killed_writer_or_peer(p
 
 
 def synced(replica):
-    """Return whether it has ever been in sync with its peer."""
+    """Return whether the replica has ever been in sync with its peer."""
     return '"peer_synced"' in replica.log.read_text("utf-8")
 
 
 def links_lost(cluster):
-    """Return links that replicas lost after the sync: replicas of one cluster do not displace each other
-    (D16).
-    """
+    """Return the log lines of links lost after the sync. Replicas must not displace each other (D16)."""
     lines = []
     for replica in cluster.replicas.values():
         _, _, after = replica.log.read_text("utf-8").partition('"peer_synced"')
@@ -236,7 +234,7 @@ async def a_writer_is_replaced(pair):
 
 
 async def a_dead_peer_is_kept_and_named(pair, ours):
-    """Both replicas of west are killed. Everything stays, and later the age is shown."""
+    """Both replicas of west are killed. Its services stay, and later the status shows west as stale."""
     before = [removed(client) for client in pair.watchers.values()]
     for replica in pair.west.replicas.values():
         await replica.kill()

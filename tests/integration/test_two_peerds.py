@@ -21,7 +21,7 @@ IDENTITY = "spiffe://cluster.local/ns/shop/sa/reviews"
 
 @pytest.fixture
 async def clusters(tmp_path, certificates):
-    """Return east with a local `web`, linked to west with a global `reviews` of four Pods. None runs yet."""
+    """Return east with a local `web`, and west with a global `reviews` of four Pods: linked, not started."""
     ports = unused_ports(2)
     east = Cluster("east", tmp_path / "east", certificates, ports[0])
     west = Cluster("west", tmp_path / "west", certificates, ports[1])
@@ -100,7 +100,7 @@ async def test_ztunnel_gets_the_identity_of_the_peers_gateway(clusters):
 
 
 async def test_scaling_in_a_peer_arrives(clusters):
-    """A change from four to two is sent at once (D20), and changes nothing else."""
+    """A change from four Pods to two is sent at once (D20), and changes nothing else."""
     _, west, client = await peered(clusters)
     seen = len(client.messages)
     service = client.services[NAME]
@@ -139,7 +139,7 @@ async def test_withheld_removals_are_sent_once_the_peer_has_synced(clusters):
 
 
 async def test_imports_are_removed_if_their_gateway_was_deleted_while_peerd_was_down(clusters):
-    """No peer remains that could own them, so nothing waits."""
+    """No remaining peer could own the imports, so the removal is not delayed."""
     east, west, client = await peered(clusters)
     await west.stop()
     await east.stop()

@@ -162,7 +162,7 @@ async def peerd_uninstall(kubeconfig, arguments, extra=()):
 
 @pytest.mark.parametrize("purge", [False, True])
 async def test_an_uninstall_leaves_the_cluster_as_it_was(cluster, purge):
-    """Everything but Events is as before; CA and roots stay unless purged; no right is missing."""
+    """Only Events, the CA and the roots remain. --purge also removes CA and roots. No right is missing."""
     before = everything(cluster)
     peerd_keeps(cluster)
     kept = everything(cluster)
@@ -194,7 +194,7 @@ def _kept(tree):
 
 
 async def test_the_control_plane_is_stopped_first(cluster):
-    """Nothing is removed while its Pods run, because they would write it again."""
+    """Nothing is removed while the control plane's Pods run, because they would recreate the objects."""
     peerd_writes(cluster)
     cluster.admin.create(control_plane("peerd", 2))
     labels = {"app.kubernetes.io/name": "peerd", "app.kubernetes.io/instance": "peerd"}
@@ -229,7 +229,7 @@ async def test_generated_objects_stay_while_another_revision_runs(cluster):
 
 
 async def test_a_missing_right_is_named_in_the_error(cluster):
-    """A missing right is one line that names it, and exit code 2."""
+    """The command prints one line that names the right, and exits with code 2."""
     cluster.admin.create(kube_object("ServiceAccount", "nobody", SYSTEM))
     kubeconfig = cluster.kubeconfig(cluster.token(SYSTEM, "nobody"), name="nobody")
     code, output = await peerd_uninstall(kubeconfig, ["uninstall"])

@@ -30,7 +30,7 @@ PER_SERVICE = 2  # its Service, and the one workload behind the peer's gateway
 
 
 class Source:
-    """Gives the test its sink."""
+    """A source that gives the test access to its sink."""
 
     def __init__(self):
         self.sink: Sink
@@ -133,7 +133,7 @@ async def _healthy(cluster, changes):
 
 @contextlib.asynccontextmanager
 async def _beside(cluster):
-    """Check that batches are small, that many have the other peer's changes, and that nothing is left."""
+    """Check that batches are small, that the small peer's changes go through, and that nothing is left."""
     changes: list[int] = []
     healthy = asyncio.ensure_future(_healthy(cluster, changes))
     yield
@@ -166,7 +166,7 @@ async def test_a_large_peer_is_unlinked_in_small_batches(cluster):
 
 
 async def test_a_large_peer_that_is_linked_again_meanwhile_counts_as_new(cluster):
-    """Nothing of the old one stays; the new one is dialled."""
+    """No import of the old peer stays, and the new peer is dialled."""
     cluster.source.sink.apply([ObjectChange("Gateway", LARGE, None)])
     await until(lambda: cluster.importer.resource_count(LARGE) <= MANY - IMPORT_BATCH)
     assert cluster.importer.resource_count(LARGE) > 0
@@ -224,7 +224,7 @@ async def test_an_old_gateway_is_removed_at_once_if_another_gateway_takes_its_ad
 
 @pytest.mark.parametrize("addresses", [["127.0.0.2"], ["127.0.0.2", "127.0.0.3"], ["127.0.0.2", "127.0.0.1"]])
 async def test_a_large_peer_moves_in_several_batches_and_endpoints_always_have_a_gateway(cluster, addresses):
-    """With two addresses, the gateway moves again before all endpoints have the first one."""
+    """With two addresses, the gateway moves a second time before all endpoints have seen the first move."""
     collection = cluster.peerd.store.collection(ADDRESS)
     served = {
         name: decode_address(decode_frame(collection.get(name).frame).payload) for name in collection.names()
