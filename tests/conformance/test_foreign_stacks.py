@@ -188,7 +188,7 @@ async def settled(ads):
 
 
 def test_our_requests_are_envoy_s_to_the_byte():
-    """Envoy's full message types decode the bytes of our reduced types, and the other way round."""
+    """Envoy's full message types and our reduced types can decode each other's bytes."""
     node = Node(
         "ztunnel~1.1.1.1~a.b~c", "cluster", {"NAMESPACE": "b", "NESTED": {"a": [1.0, True, None, "x"]}}
     )

@@ -1,6 +1,6 @@
 """Damaged requests never break a decoder or the protocol machine.
 
-Only inputs that are messages at all are counted. `pytest -s tests/conformance/test_fuzz.py` prints which
+Only inputs that decode as messages are counted. `pytest -s tests/conformance/test_fuzz.py` prints which
 branches of `peerd/xds/core` they reach.
 """
 

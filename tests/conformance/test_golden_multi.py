@@ -59,7 +59,7 @@ def service_as_istiod_has_it(name):
 def test_a_service_is_what_istiod_makes_of_it(east, name):
     actual = address_json(east.service(name))["service"]
     if name == ONLY_WEST:
-        # istiod uses west's VIP. A name without a local Service has one of ours for each family.
+        # istiod uses west's VIP. peerd gives such a name one of our own addresses per IP family.
         assert [entry["network"] for entry in actual["addresses"]] == ["east", "east"]
         actual["addresses"] = []
     actual.setdefault("addresses", [])
@@ -75,7 +75,7 @@ def test_a_coalesced_remote_workload_has_istiods_shape(east, name):
     assert workload.name == workload.uid
     actual = address_json(workload)["workload"]
     actual["services"] = local_names(actual["services"])
-    # a locality of its own, which istiod does not have (D27)
+    # peerd gives the workload a locality, but istiod does not (D27).
     assert actual.pop("locality") == {"region": "us", "zone": "us-1"}
     expected = json.loads(json.dumps(EXPECTED[name]["workload"]))
     expected["uid"] = expected["name"] = workload.uid

@@ -192,7 +192,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
             assert view.error == nack.error_detail.message
             await nothing_more(ads)  # peerd does not send them again
 
-            # Later updates are sent, and have the refused resources with them.
+            # Later updates are still sent, including the removal of the refused resources.
             ads.commit([drop(gone) for gone in refused])
             response = await next_of(stream, ADDRESS)
             assert set(response.removed) == refused
@@ -200,7 +200,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
             take(response)
             await until(lambda: not next(iter(ads.registry)).views()[1].rejected)
 
-        # Stream 2: peerd sends removals of missing resources, and new ones, and nothing else.
+        # Stream 2: peerd sends only new resources and the removals of missing ones.
         ads.publish([drop("Kubernetes//Pod/nets/inj-good"), put("Kubernetes//Pod/nets/new-2", b"again")])
         async with stream_to(ads.address, DELTA_METHOD) as stream:
             address, authorization, ack_address, ack_authorization = client_messages(name, 2)
@@ -233,7 +233,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
 
 
 async def test_wildcard_an_older_ztunnel_with_empty_versions_gets_all_resources_and_removals():
-    """Until Istio 1.30, ztunnel names what it has without versions (wire-contract §1.4)."""
+    """Until Istio 1.30, ztunnel lists its resources without versions (wire-contract §1.4)."""
     async with running_ads(world()) as ads, stream_to(ads.address, DELTA_METHOD) as stream:
         address, authorization, *_ = client_messages("ztunnel-wildcard", 2)
         everything = set(ads.store.collection(ADDRESS).names())

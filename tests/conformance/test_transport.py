@@ -202,7 +202,7 @@ async def test_rule_2_the_far_end_s_status_arrives_after_what_it_sent(kit, code)
 
 
 async def test_rule_2_a_handler_learns_that_its_client_cancelled(kit):
-    """`receive` raises StreamClosed, so the handler knows that it was not stopped itself."""
+    """`receive` raises StreamClosed, so the handler can tell this from its own cancellation."""
     seen = asyncio.get_running_loop().create_future()
     reading = asyncio.Event()
 
@@ -364,7 +364,7 @@ async def test_rule_4_one_task_receives_while_another_sends(kit):
 
 
 async def test_rule_4_a_task_that_is_cancelled_while_it_receives_is_cancelled(kit):
-    """It must not see this as the end of the stream, or it would never stop."""
+    """The task must not mistake the cancellation for the end of the stream, or it would never stop."""
     async with opened(kit, echo) as stream:
         receiving = asyncio.create_task(stream.receive())
         await asyncio.sleep(0.05)

@@ -71,7 +71,7 @@ async def test_page_shows_what_the_commands_print(two_api_servers, clusters, tmp
                 shell.run(GLOBAL.format(name, service))
         for text, output in others:
             if "--precheck" in text:
-                for cluster in (east, west):  # else there is a warning that a Pod starts
+                for cluster in (east, west):  # otherwise the check warns about a starting Pod
                     is_ready = partial(cluster.ready, "istio-eastwest")
                     await asyncio.to_thread(cluster.until, is_ready, "the gateway is ready")
             printed = await asyncio.to_thread(shell.run, text)

@@ -58,7 +58,7 @@ async def answered(cluster):
 
 
 async def until_answered(cluster, wanted):
-    """Wait for that answer."""
+    """Wait for the expected answer."""
     last: object = None
     try:
         async with asyncio.timeout(PATIENCE):
@@ -97,7 +97,7 @@ async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
         await west.start()
         await until_connected(west)
         assert await held.request(NAME, (REVIEWS,), b"hello") == first
-    # one service was sent, of seven
+    # only one of the seven services was sent
     assert west.peerd is not None
     sent = {url: west.peerd.registry.pushed_bytes[url] for url in (CLUSTER, ENDPOINT)}
     held_by_store = {
@@ -115,7 +115,7 @@ async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
 
 
 async def test_a_replica_that_lost_its_directory_begins_anew(west):
-    """It gets another key and certificate, and the same configuration."""
+    """The replica gets a new key and certificate, and the same configuration."""
     replica: GatewayReplica = west.replicas[0]
     before = (replica.directory / IDENTITY_FILE).read_text()
     await replica.close()

@@ -69,7 +69,7 @@ async def until_capacity(east, count):
 
 
 async def until_answered(east, by, host=HOST):
-    """Wait for an answer that begins with *by*. Earlier ones and refusals may come first."""
+    """Wait for an answer that begins with *by*. Other answers and refusals may come first."""
     last = ""
     try:
         async with asyncio.timeout(PATIENCE):
@@ -223,7 +223,7 @@ async def test_scaled_to_zero_and_back(clusters):
     before, statuses = len(gateway.entries()), set()
     async with asyncio.timeout(PATIENCE):
         while not any(logged.items() <= entry.items() for entry in gateway.entries()[before:]):
-            try:  # the gateway may learn it after east
+            try:  # the gateway may get the change later than east
                 await caller.request(f"{HOST}:80", ("spiffe://cluster.local/ns/shop/sa/reviews",), b"")
             except RefusedError as refused:
                 statuses.add(refused.status)
@@ -237,7 +237,7 @@ async def test_scaled_to_zero_and_back(clusters):
 
 
 async def test_a_service_moves_to_a_third_cluster_and_fails_over_to_it(clusters):
-    """West serves, north joins, west ends: east always gets an answer from a cluster that runs."""
+    """West serves first, then north joins, then west stops. East always gets an answer."""
     east, west, north = clusters
     await west.deploy("reviews", 10)
     await north.deploy("reviews", 10, 11)

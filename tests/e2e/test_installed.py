@@ -369,7 +369,7 @@ def ours(api):
     names = set()
     for path, tree in api.admin.everything():
         if "/events/" in path:
-            continue  # they end by themselves
+            continue  # Events expire by themselves
         managers = {each["manager"] for each in tree["metadata"].get("managedFields", ())}
         labels = tree["metadata"].get("labels", {})
         if "peerd" in managers or "peerd" in {labels.get("app.kubernetes.io/part-of"), labels.get("name")}:

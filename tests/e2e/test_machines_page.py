@@ -1,7 +1,7 @@
 """docs/machines.md: its commands connect a machine, and remove it.
 
-The machine's ztunnel sends recorded requests. In `make test-ztunnel` it is a real one, which also calls
-services of both clusters, and is called.
+The machine's ztunnel sends recorded requests. `make test-ztunnel` uses a real ztunnel. Then the machine also
+calls services of both clusters, and receives calls.
 """
 
 import asyncio
@@ -133,7 +133,7 @@ async def test_the_pages_commands_connect_a_machine(two_api_servers, clusters, t
 
 
 async def check_calls(mesh, machine, call, share):
-    """The machine calls both clusters, and is called."""
+    """Check that the machine can call both clusters, and can be called."""
     front = mesh.pod("web", "front")
     for url, answer in (
         (f"http://{HOST}/", "reviews in west"),

@@ -88,7 +88,7 @@ def test_the_wheel_starts(version, wheel, tmp_path):
 
 
 def says_its_version(peerd, home):
-    """It runs outside of the checkout, whose package would be found first."""
+    """The command runs outside the checkout, because Python would find the checkout's package first."""
     shown = subprocess.run([peerd, "--version"], cwd=home, capture_output=True, text=True, check=False)
     return re.fullmatch(r"peerd, version \d+\.\d+\.\d+\n", shown.stdout) is not None
 

@@ -58,7 +58,7 @@ spec:
 
 
 async def test_envoy_gateway_reaches_other_clusters(two_api_servers, clusters):
-    """Call from outside the mesh. Once the gateway's own cluster has a Pod, it answers."""
+    """Call from outside the mesh. West answers at first, and east answers once it has a Pod."""
     installed = await install_by_readme(two_api_servers, clusters)
     meshes = [Ambient(ZTUNNEL, installed[name][0], name) for name in ("east", "west")]
     try:
@@ -69,7 +69,7 @@ async def test_envoy_gateway_reaches_other_clusters(two_api_servers, clusters):
 
 
 def _install(shell):
-    """Install Envoy Gateway with its own chart. A release would fill in the images."""
+    """Install Envoy Gateway with its own chart. Fill in the image names, as a release would."""
     binaries = {"/gateway": str(SOURCE / "bin")}
     images.OTHERS[_IMAGE] = images.Image(
         ("envoy-gateway",), {"PATH": f"/gateway:{images.PATH}"}, 65532, binaries

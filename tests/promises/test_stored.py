@@ -107,7 +107,7 @@ async def debug(cluster, page):
 
 
 def paths(value, before=""):
-    """Each field as `peers.state`; keys that are type URLs count as one."""
+    """Return the path of each field, such as `peers.state`. All keys that are type URLs count as one."""
     if isinstance(value, dict):
         for key, inner in value.items():
             name = "<type>" if key.startswith("type.googleapis") else key

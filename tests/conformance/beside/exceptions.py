@@ -8,9 +8,9 @@ from peerd.model.record import Record
 
 
 class Differs(Record, frozen=True):
-    """Expected differences, with their reason: in the comparison of tests/support/beside.py, and in answers.
+    """The expected differences of a scenario, and their reason.
 
-    A difference is `<host>: <field>` or `ways`.
+    `parts` come from tests/support/beside.py, as `<host>: <field>` or `ways`. `asks` are differing answers.
     """
 
     reason: str

@@ -87,7 +87,7 @@ def test_objects_are_as_reviewed(name, request):
 
 @pytest.mark.parametrize("name", ["failover-and-back", "takeover-without-service"])
 def test_objects_without_the_flags_are_as_reviewed(name, request):
-    """They are in the system namespace with a private label, and each Service reports the problem."""
+    """The objects are in the system namespace with a private label. Each Service reports the problem."""
     written = _written(Beside(name, UNSAFE))
     assert written == _reviewed(f"{name}-unsafe", written, request)
 
@@ -136,7 +136,7 @@ def test_no_ordinary_service_gains_an_endpoint(name, read):
 
 
 def test_wrong_flags_would_be_noticed():
-    """With objects for the right flags, an istiod with its defaults would change a Service."""
+    """If objects were made for the right flags, an istiod with default flags would change a Service."""
     beside = Beside("failover-and-back")
     next(beside.play())
     objects = beside.objects("east")

@@ -87,9 +87,7 @@ def names(cluster):
 
 @pytest.fixture(scope="module")
 def corpus():
-    """Return a free block of addresses, and every state of every cluster of every scenario with a gateway
-    there.
-    """
+    """Return a free address block, and each scenario cluster's states with a gateway in that block."""
     block, states = address_block(), []
     own = listeners(block)
     for path in SCENARIOS:
@@ -123,7 +121,7 @@ def test_envoy_accepts_the_configuration_as_a_file(corpus, tmp_path):
         elif kind == CLUSTER:
             clusters.append({**tree, "name": f"{number}.{name}"})
         elif kind == ENDPOINT:
-            # A file has no endpoints, so they are checked as those of a static cluster.
+            # A file cannot hold endpoint resources, so they are checked as part of a static cluster.
             load = {**tree, "cluster_name": f"load-{number}"}
             clusters.append({"name": f"load-{number}", "type": "STATIC", "load_assignment": load})
     prepare(make_ca(tmp_path), settings(tmp_path))
@@ -146,7 +144,7 @@ def test_envoy_accepts_the_configuration_as_a_file(corpus, tmp_path):
 
 
 def as_envoy(kind, payload):
-    """Return the message with Envoy's own types, after a check that these know every field."""
+    """Decode the message with Envoy's own types, and check that they know every field."""
     message = MESSAGES[kind].FromString(payload)
     assert unknown(message) == []
     return json_format.MessageToDict(message, preserving_proto_field_name=True)

@@ -42,7 +42,7 @@ def test_policies_match_istiod(case):
 def test_ztunnel_accepts_all_of_it(case):
     """No record of a recorded case breaks a rule of ztunnel's (wire-contract §1.6).
 
-    A workload that nobody can reach (no address, no gateway of its network) is accepted, and istiod sends it.
+    A workload without an address or a gateway is unreachable, but ztunnel accepts it and istiod sends it.
     """
     commit = golden.derive(case)
     records = [record for _, record in (*commit.addresses, *commit.policies) if record is not None]

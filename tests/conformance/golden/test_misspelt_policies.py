@@ -1,8 +1,8 @@
 """A policy with a mistake in one field never admits a caller that the correct one refuses.
 
 Each field in the `spec` of every recorded policy is renamed, moved to another level, or written twice. A
-model of ztunnel decides who is admitted. Each policy is tried alone, and with others that admit everybody:
-only there can one see that a DENY became an ALLOW.
+model of ztunnel decides who is admitted. Each policy is tried alone, and together with policies that admit
+everybody. Only the second case shows that a DENY became an ALLOW.
 """
 
 import json
@@ -20,7 +20,7 @@ from tests.support.ztunnel_admission import Caller, lets_in
 
 POLICIES = (AUTHORIZATION_POLICY.name, PEER_AUTHENTICATION.name)
 FREE = ("matchLabels",)
-"""In these, users choose the names of fields, so any name may be correct."""
+"""Users choose the field names inside these fields, so any name may be correct."""
 
 OPEN = """
 apiVersion: security.istio.io/v1

@@ -1,9 +1,9 @@
 """Recordings of the configuration that a real istiod sent to its proxies for peerd's objects.
 
 Each mode of peerd has a folder. `east.yaml` and `west.yaml` are the objects of two clusters that peerd reads.
-`entries.yaml` is what peerd wrote into east, `endpoints.json` what istiod then sent to east's Envoys, and in
-`beside` to its ztunnel. `waypoint.json` has listeners and clusters of west's waypoint, with endpoints and
-certificates instead of their discovery.
+`entries.yaml` has the objects that peerd wrote into east. `endpoints.json` has istiod's answers to east's
+Envoys, and in `beside` also to its ztunnel. `waypoint.json` has listeners and clusters of west's waypoint,
+with inline endpoints and certificates.
 
 `sidecars` is another pair in mode `split`, where west's gateway has the port for sidecars. Its
 `endpoints.json` also has the TLS settings with which east's Envoys call each endpoint.
@@ -51,7 +51,7 @@ def cluster(name, file, generate):
 
 @pytest.fixture(scope="module")
 def modes():
-    """Return, by folder, east, which imports west's exports, and west."""
+    """Return the pair (east, west) for each folder. East has imported west's exports."""
     pairs = {}
     for folder, mode, gateway in (
         ("split", Generate.SPLIT, "peer-west"),
@@ -82,7 +82,7 @@ def endpoints(folder):
 
 
 def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
-    """They reach endpoints in ambient mode without a waypoint. Other Services have a warning with the fix."""
+    """ztunnels reach ambient endpoints without a waypoint. Other Services have a warning with the fix."""
     recorded = endpoints("beside")
     reached = {host for host, endpoints in recorded.pop("ztunnel").items() if endpoints}
     assert reached == {"plain.shop.mesh.internal"}
@@ -94,7 +94,7 @@ def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
 
 
 def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
-    """The recorded waypoints got half each for `reviews`. One got all calls for sidecars and a plain Pod."""
+    """As recorded, two waypoints share `reviews` equally. `side`, `old` and `bare` use one waypoint."""
     west = cluster("west", "canary.yaml", Generate.SPLIT)
     waypoint, canary, plain = "10.244.2.10", "10.244.2.12", "10.244.2.8"
     weights = {}
@@ -107,7 +107,7 @@ def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
 
 
 def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
-    """Its Envoy got the first address for a Service, and the second for a Backend with the global name."""
+    """The recorded Envoy got the first address for a Service, and the second for a global Backend."""
     west = cluster("west", "canary.yaml", Generate.SPLIT)
     east = cluster("east", "envoy-gateway.yaml", Generate.STANDALONE)
     east.pull("istio-remote-peer-west", west)
@@ -138,7 +138,7 @@ def test_istiod_sends_envoys_to_names_that_the_gateway_knows(modes):
 
 
 def test_istiod_sends_sidecars_and_ingress_gateways_to_a_pod_with_a_sidecar(modes):
-    """They call the gateway's port for sidecars. It knows the SNI, and the Pod has the expected identity."""
+    """They call the gateway's sidecar port. The gateway knows the SNI, and the Pod has the right identity."""
     recorded = endpoints("sidecars")
     west = modes["sidecars"][1]
     assert recorded.keys() == {"sidecar", "ingress"}
@@ -209,7 +209,7 @@ async def waypoint(tmp_path, certificates):
 
 
 async def test_a_waypoint_accepts_calls_of_other_clusters_and_applies_its_policies(waypoint):
-    """Gateways call it by host name. A policy that names the Service does not apply to that name."""
+    """Gateways call the waypoint by host name. A policy for the Service does not apply to that name."""
     assert await waypoint("/") == "HTTP/1.1 200 OK"
     assert await waypoint("/by-gateway") == "HTTP/1.1 403 Forbidden"
     assert await waypoint("/by-entry") == "HTTP/1.1 403 Forbidden"

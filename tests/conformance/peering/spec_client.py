@@ -84,7 +84,7 @@ def string(message: Mapping[int, list[bytes | int]], number: int) -> str:
 
 
 def digest(versions: Mapping[str, str]) -> str:
-    """§3."""
+    """Return the digest of §3."""
     lines = "".join(f"{name}\0{version}\0" for name, version in sorted(versions.items()))
     return xxhash.xxh3_128_hexdigest(lines.encode())
 
@@ -98,7 +98,7 @@ def request(
     error: str = "",
     node: bytes = b"",
 ) -> bytes:
-    """§2, §3, §5."""
+    """Return a request as described in §2, §3 and §5."""
     parts = [text(1, node)] if node else []
     parts.append(text(2, type_url))
     if subscribe:
@@ -366,7 +366,7 @@ class SpecClient:
         assert digest({**holding.versions, **refused}) == theirs, "§4"
         self.order.append(type_url)
         if type_url == PEER_INFO:
-            # Ask before the lineage is updated: the offers must name the lineage of the resources held.
+            # Ask before updating the lineage, because an offer must name the lineage of the held resources.
             for other in ALL_TYPES[1:]:
                 self._ask(other)
             self.lineage = string(fields(self.held[PEER_INFO].payloads["self"]), 4)

@@ -32,7 +32,7 @@ def load(version, name):
 
 
 class Replayed:
-    """The present dialling side, which gets the messages of a recorded server."""
+    """The current dialling side, which gets the messages of a recorded server."""
 
     def __init__(self):
         self.key = ObjectKey("istio-system", "peer-west")
@@ -58,7 +58,7 @@ class Replayed:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_todays_dialler_understands_what_the_recorded_server_says(version):
-    """The recording has a first sync, updates, a resume without changes, and one with a few."""
+    """The recording has a first sync, updates, a resume without changes, and a resume with a few changes."""
     replayed = Replayed()
     replayed.importer.set_network("west-net")
     assert replayed.stream(load(version, "first")).in_sync
@@ -72,7 +72,7 @@ def test_todays_dialler_understands_what_the_recorded_server_says(version):
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("name", ["first", "resume", "difference"])
 async def test_todays_server_understands_what_the_recorded_dialler_says(version, name):
-    """The present server answers recorded requests, with new nonces and offers, as the recorded one did.
+    """The current server gives the recorded answers. The requests get new nonces and offers.
 
     Types are independent, so their responses may come in another order.
     """

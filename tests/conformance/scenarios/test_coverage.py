@@ -18,14 +18,14 @@ BULLETS = [
     "PreferRegion", "PreferSameNode", "PreferSameZone",
 ]  # fmt: skip
 DECISIONS = [f"D{number}" for number in (21, 23, *range(25, 33))]
-# Faults that users of the commercial product report. Missing here, because derivation has no part in them:
+# Faults that users of the commercial product report. These are left out, as they do not involve derivation:
 # subsets (each version is a service), `link` mixed with Helm, `check` in one namespace, scattered documents.
 FAULTS = [
     "network mismatch", "network label missing", "trust domain", "double istio-remote", "address kept",
     "gateway address missing", "takeover diverts", "waypoint and takeover", "node port", "stale entries",
     "segment switch", "slow host name",
 ]  # fmt: skip
-# Issues of open source Istio. Missing here, because derivation has no part in them: credentials (53992),
+# Issues of open source Istio. These are left out, as they do not involve derivation: credentials (53992),
 # reuse of tunnels (58039), ingress (58804, 60971), leaks (60032), sidecars (57878), MCS (57632), 58476.
 ASKS = [
     57395, 60888, 57394, 58064, 57710, 57779, 60985, 61092, 60806, 58427, 61609, 57537, 56960, 56355, 60835,
@@ -38,7 +38,7 @@ WANTED = [
 
 
 def covered():
-    """Return the scenarios that cover each item, as they say themselves."""
+    """Return the scenarios that declare that they cover each item."""
     scenarios = defaultdict(list)
     for name, scenario in sorted(SCENARIOS.items()):
         for item in scenario["covers"]:

@@ -164,7 +164,7 @@ class PagingTransport(HttpTransport):
 
 
 class RealRig:
-    """A real kube-apiserver with etcd, and the kind of connection to it."""
+    """A real kube-apiserver with etcd. *transport* is the class that connects to it."""
 
     validates = True
 

@@ -1,4 +1,4 @@
-"""An API server with all faults at once: no source reports a wrong deletion, and the end is correct."""
+"""The API server has all faults at once. Sources report no wrong deletion, and end in the right state."""
 
 import asyncio
 from collections import Counter
@@ -96,7 +96,8 @@ class _History:
     def backup(self):
         """Make a backup, and then many writes of other objects, as in a real cluster.
 
-        These writes keep a resource version from being reused soon, which no client could detect.
+        Without these writes, a resource version could be reused soon after a restore. No client could detect
+        that.
         """
         if self._now() >= self._settled:
             self._backup = self._server.storage.snapshot()
