@@ -1,4 +1,4 @@
-"""Addresses for host names: allocated, recorded, and only then used by derivation (decision D28).
+"""Allocates addresses for host names. Derivation uses an address only after it is recorded (decision D28).
 
 Takeovers that outlive their Services are recorded in the same way (decision D23).
 """
@@ -44,7 +44,7 @@ class Allocator(Protocol):
     async def recorded(self, *, of_peers: bool = False) -> bool:  # noqa: ARG002
         """Wait for a running write, and return whether there was one. If so, `record` returns its result.
 
-        With *of_peers*, also wait for names imported from peers.
+        With *of_peers*, also wait for the addresses of names imported from peers.
         """
         return False
 
@@ -119,8 +119,9 @@ class DiskAllocator(Allocator):
     async def recorded(self, *, of_peers: bool = False) -> bool:
         """Like `Allocator.recorded`, but in two cases also wait until a failing write succeeds.
 
-        The first case is a disk that was empty at the start: clients would lose names without an address. The
-        second is a call with *of_peers* before `free_unused`, even after a restart.
+        In the first case, the disk was empty at the start, so clients would lose the names that have no
+        address yet. In the second case, *of_peers* is set and `free_unused` has not been called, even after a
+        restart.
         """
         waited = await self._wait_for_write()
         while self._failing and (self._empty or (of_peers and self._allocations.unfinished)):
@@ -195,7 +196,7 @@ class DiskAllocator(Allocator):
             task.result()
         except StateError as error:
             if not self._failing:
-                # A full disk is no bug: log the reason without a traceback.
+                # A full disk is not a bug: log the reason without a traceback.
                 log.error("allocations_not_recorded", reason=str(error), retry_seconds=_RETRY_SECONDS)  # noqa: TRY400
             self._failing = True
             self._recovered.clear()

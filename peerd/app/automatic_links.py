@@ -1,4 +1,4 @@
-"""Automatic links of one cluster: the decision (linking.py) and where links are kept (link_stores.py)."""
+"""Automatic links of one cluster: linking.py chooses them, and link_stores.py stores them."""
 
 import asyncio
 from collections.abc import Callable, Sequence

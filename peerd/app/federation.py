@@ -51,7 +51,7 @@ class Federation:
         emit: gives changes to derivation.
         derived: waits until the emitted changes are derived.
         publish: waits until the emitted changes are derived, and sends them to clients.
-        owner: returns which object of this cluster has an address; empty if none has it.
+        owner: returns the local object that owns a given address; empty if there is none.
         registry: lists the streams of peers.
         peer_changed: receives the key of a Gateway when the state of its peer changes.
 
@@ -246,7 +246,7 @@ class Federation:
         if info is not None and self.info is not None:
             service.commit_info(self.info)
             self._connections.dialer.update_hello(self.info.segment, self.info.network, self._introduction)
-        # Most commits change no export. Each call would wake the streams of all peers.
+        # Most commits change no export. Skip the calls then: each would wake the streams of all peers.
         if commit.exports:
             self._connections.exports.put(commit.exports)
         if commit.flat_exports:
@@ -358,7 +358,7 @@ class Federation:
     def owner_of_announced(self, address: bytes) -> str:
         """Return the local object that owns a peer's announced *address*; empty if the peer may use it.
 
-        Peers on the same machine may have loopback addresses, if we announce one ourselves.
+        If we announce a loopback address ourselves, peers may too: they run on the same machine.
         """
         own = () if self.info is None else self.info.addresses
         if is_loopback(address) and any(is_loopback(parse_ip(each.value)) for each in own):
@@ -383,8 +383,8 @@ class Federation:
     async def update_unsynced(self, served: Callable[[], Awaitable[None]]) -> None:
         """Await *served*, then remove the peers that have synced or expired from `unsynced`.
 
-        *served* waits until clients can get all imports. Without it, the new imports would seem to be gone
-        between the sync and the next revision (decision D13).
+        *served* waits until clients can get all imports. Without this wait, the new imports would seem to be
+        gone between the sync and the next revision (decision D13).
         """
         unsynced = frozenset(self._importer.unsynced())
         if self._unsynced - unsynced:

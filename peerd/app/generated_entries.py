@@ -32,7 +32,7 @@ class GeneratedEntries(Allocator):
         permit: says whether this replica may write.
         emit: gives changes to derivation.
         clock: measures how long a freed address stays unused.
-        system_namespace: entries there may record something about services of each namespace.
+        system_namespace: entries in this namespace may hold records about services of any namespace.
     """
 
     def __init__(
@@ -100,7 +100,7 @@ class GeneratedEntries(Allocator):
             self._emit(takeovers)
 
     def _apply_takeover(self, change: GeneratedChange) -> Iterator[Change]:
-        """Yield the changed takeover of a service. It ends with the last entry that records it (D23)."""
+        """Yield the changed takeover of a service. A takeover ends when no entry records it (D23)."""
         if change.kind != SERVICE_ENTRY.kind:
             return
         name = str(change.key)
@@ -128,7 +128,7 @@ class GeneratedEntries(Allocator):
         without stored imports. Objects that may belong to these peers stay (decision D13).
         """
         self._objects.start(unknown, unsynced)
-        self._allocations.allocate()  # this replica may have got the Lease
+        self._allocations.allocate()  # this replica may have acquired the Lease meanwhile
 
     def allow_imports(self, allowed: bool) -> None:  # noqa: FBT001 (the only argument)
         """Note whether the API server has the kind ServiceImport. Call it periodically."""

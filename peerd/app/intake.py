@@ -1,4 +1,4 @@
-"""Objects from the source, on their way to derivation and to the other parts of peerd."""
+"""Passes objects from the source to derivation and to the other parts of peerd."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -49,7 +49,7 @@ class LineageCheck:
     """A follower that reports a problem when the system Namespace was created again.
 
     Peers know this cluster by the uid of its old Namespace (decision D18). A running process keeps that
-    lineage: with a new lineage, peers would take its exports for those of another cluster.
+    lineage: with a new lineage, peers would treat this cluster as a different one.
     """
 
     def __init__(self, problems: Problems, namespace: str, lineage: str) -> None:
@@ -113,7 +113,7 @@ class RemovedPeers:
             self._submit(remaining)
 
     async def run(self) -> None:
-        """Finish one delayed removal after the other, until cancelled."""
+        """Finish the delayed removals one by one, until cancelled."""
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -136,7 +136,7 @@ class RemovedPeers:
     async def _finish(self, key: ObjectKey) -> None:
         await self._withdraw(key)
         self._submit(self._delayed[key][:1])
-        # In one batch with its removal, a new Gateway would look like an edit of the old one.
+        # Derive the removal first. In the same batch, a new Gateway would look like an edit of the old one.
         await self._derived()
         if later := self._delayed.pop(key)[1:]:
             self._submit(later)

@@ -28,7 +28,7 @@ _Write = Callable[..., Awaitable[Any]]
 
 
 class DirectoryLinks:
-    """Links in memory, for a cluster without an API server. The state directory has them for the next start.
+    """Keeps links in memory and in the state directory, for a cluster without an API server.
 
     *apply* gives objects to all parts of peerd, as the source does. `follow` receives the source's changes.
     """
@@ -111,10 +111,10 @@ def _change(tree: dict[str, Any]) -> ObjectChange:
 
 
 class ClusterLinks:
-    """Links as objects of the API server. Each replica reads them back like those that people wrote.
+    """Stores links in the API server. Each replica reads them back, just like the links that users wrote.
 
-    The replica with the Lease writes them. But a cluster that connects to us reaches any replica, and
-    announces its address only there. So each replica may create and correct the links of clusters that
+    The replica with the Lease writes them. But a cluster may connect to any of our replicas, and announces
+    its address only to that replica. So each replica may create and correct the links of clusters that
     announce themselves to it.
     """
 

@@ -35,10 +35,10 @@ _LOOK_FOR_REVISIONS = 60.0
 
 
 class LinkStore(Protocol):
-    """Where automatic links are kept: in the API server, or in memory beside a directory of manifests."""
+    """Stores automatic links: in the API server, or in memory if the source is a directory."""
 
     def put(self, tree: dict[str, Any], *, proven: bool) -> None:
-        """Create or change a Gateway. *proven*: its cluster itself announced the address to this replica."""
+        """Create or change a Gateway. *proven* means that the peer itself sent this replica its address."""
 
     def delete(self, key: ObjectKey) -> None:
         """Delete a Gateway that `put` made, here or in another replica."""
@@ -48,18 +48,19 @@ class LinkStore(Protocol):
 
 
 class Linking:
-    """Keeps the automatic links. `wake` it after each change of a peer.
+    """Maintains the automatic links. Call `wake` after each change of a peer.
 
     Args:
-        settings: those of derivation.
+        settings: the settings of derivation.
         allow: entries of the allow list; None if people link this cluster by hand.
         expire_after: how long a cluster may be silent, as in `peering.peerd.io/expire-after`.
         federation: the peers.
         store: keeps the Gateways.
-        namespaces: where links may be; the first one for peers whose gateways are elsewhere.
+        namespaces: the allowed namespaces for links. The first is used if the peer's gateway is in none of
+            them.
         own: returns the identity of this peerd.
         issuer: returns the SHA-256 of the key of its CA.
-        report: takes the present problems.
+        report: receives the current problems.
     """
 
     def __init__(
@@ -92,7 +93,7 @@ class Linking:
         self._since: dict[ObjectKey, float] = {}  # when each link was first seen here, by the wall clock
         self._linked: dict[str, Member] = {}  # the links that were written last
         self._refused: dict[str, str] = {}
-        self._left: set[str] = set()  # clusters that now link by hand, until no peer names them
+        self._left: set[str] = set()  # clusters that now link by hand; kept while a peer names them
         self._ended: set[str] = set()  # stopped revisions of peerd; we took over their links
         self._looked = float("-inf")  # when `_ended` was last updated
         self._wake = asyncio.Event()
@@ -191,7 +192,7 @@ class Linking:
     def _announce_members(
         self, rows: tuple[PeerSnapshot, ...], proven: Mapping[ObjectKey, Member | None]
     ) -> None:
-        """Announce to peers which clusters are connected to us, not those that we only know from others."""
+        """Announce the clusters that are connected to us. Omit clusters that we know only from others."""
         present: dict[str, Member] = {}
         for row in rows:
             connected = row.counts.freshness is Freshness.FRESH and row.status.state is not PeerState.REFUSED
@@ -214,7 +215,7 @@ class Linking:
     ) -> Iterator[Link]:
         now = self._clock.time()
         self._since = {row.key: self._since.get(row.key, now) for row in rows}
-        # A cluster id that is invalid as a label value is missing in its link. Find it by the link's name.
+        # A link has no cluster label if the id is not a valid label value. Find the id by the link's name.
         nameless = any(not row.remote.cluster and not row.cluster for row in rows)
         known = (*announced.introduced, *announced.reported) if nameless else ()
         names = {link_name(each.cluster): each.cluster for each in known}
@@ -264,7 +265,7 @@ class Linking:
                 continue
             # If the peer's gateway moved to another namespace, it has two links. Prefer the working link.
             double = written.setdefault(link.cluster, key) != key
-            # Keep another revision's link to a cluster that we refuse, but not to a removed cluster.
+            # Keep another revision's link if we only refuse its cluster. Delete it if the cluster is gone.
             allowed_there = link.cluster in refused and not self._is_own(link.remote)
             if double or (link.cluster not in choice.links and not allowed_there):
                 log.info("cluster_unlinked", cluster=link.cluster, gateway=str(key))
@@ -290,7 +291,7 @@ class Linking:
         return automatic_link(member, where, self._own(), self._revision, self._expire_text)
 
     def _is_own(self, remote: RemotePeer) -> bool:
-        """Return whether an automatic link is of this revision of peerd, or of one that has ended.
+        """Return whether an automatic link belongs to this revision of peerd, or to a stopped revision.
 
         Links of older versions name no revision.
         """
@@ -302,7 +303,7 @@ def _takes_part(row: PeerSnapshot) -> bool:
 
 
 def _steady(member: Member, before: Member | None, info: PeerInfo | None) -> Member:
-    """Keep the old addresses while the peer still announces one, so that a new node causes no update."""
+    """Keep the old addresses while the peer announces any of them, so that a new node causes no update."""
     if before is None or info is None or not set(before.addresses) & set(info.addresses):
         return member
     return msgspec.structs.replace(member, addresses=before.addresses)

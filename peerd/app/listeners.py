@@ -38,10 +38,10 @@ _ANY_HOST = {"", "0.0.0.0", "::"}  # noqa: S104 (compared, not bound)
 
 
 def check_addresses(config: ServeConfig) -> None:
-    """Check at the start that peerd can listen on each address, since it needs some of them much later.
+    """Check at the start that peerd can listen on each address. Some addresses are bound only much later.
 
     Raises:
-        ConfigError: it cannot, or two settings have the same port.
+        ConfigError: peerd cannot listen on an address, or two settings have the same port.
     """
     for name in _needed(config):
         check_clash(config, name)

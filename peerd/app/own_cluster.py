@@ -1,4 +1,4 @@
-"""All that peerd writes into its own cluster. Without an API server there is no `OwnCluster`."""
+"""Everything that peerd writes into its own cluster. Without an API server there is no `OwnCluster`."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -30,10 +30,7 @@ _FLAGS_UNKNOWN = Diagnostic(
 
 
 class OwnCluster:
-    """Generated objects, status and Events in the cluster of this peerd.
-
-    `emit` gives changes to derivation.
-    """
+    """Writes generated objects, status and Events into our cluster. `emit` gives changes to derivation."""
 
     def __init__(
         self, config: ServeConfig, parts: Parts, kube: Kube, emit: Callable[[Sequence[Change]], None]
@@ -110,11 +107,11 @@ class OwnCluster:
     def _missing_rights(self) -> Iterator[Diagnostic]:
         """Yield a problem of the system Namespace for each right that the API server refused to peerd."""
         for refusal in self._kube.rights.missing():
-            where = f" in namespace {refusal.namespace}, or more of them" if refusal.namespace else ""
+            where = f" in namespace {refusal.namespace}, and perhaps in others" if refusal.namespace else ""
             yield Diagnostic(
                 f"Namespace/{self._config.system_namespace}",
                 f"rules ({refusal.right})",
-                f"the API server refuses {refusal.right} to peerd{where}; what needs it stays as it is",
+                f"the API server refuses {refusal.right} to peerd{where}; work that needs it is not done",
                 f"grant it to ServiceAccount {self._config.peer_service_account}, as ClusterRole and Roles of"
                 " the chart and of manifests/base do",
                 Severity.WARNING,

@@ -1,6 +1,6 @@
 """The outside world of one peerd: objects, clock, randomness, network, disk.
 
-`peerd serve` uses the real ones, the simulation its own. Everything else is the same in both.
+`peerd serve` uses the real parts, and the simulation uses its own. Everything else is the same in both.
 """
 
 import importlib
@@ -29,7 +29,7 @@ class Network(Protocol):
         """Return a server for ztunnels and command lines. It requests no client certificate."""
 
     def prepare_peers(self) -> None:
-        """Prepare the next two methods. Call it in a thread, because it may take a while."""
+        """Prepare `listen_peers` and `probe`. This may take a while, so call it in a thread."""
 
     def listen_peers(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource) -> Server:
         """Return a server that requires a client certificate."""
@@ -54,7 +54,7 @@ class SystemNetwork:
         return Http2Server(address, handlers, tls=tls, options=FOR_ZTUNNELS)
 
     def prepare_peers(self) -> None:
-        """Import the modules that only peers need. Without them peerd is ready sooner."""
+        """Import the modules that only peers need. They are imported late, so peerd is ready sooner."""
         for name in ("peerd.peering.dialer", "peerd.peering.server"):
             importlib.import_module(name)
 

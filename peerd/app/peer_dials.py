@@ -29,7 +29,7 @@ _Place = tuple[str, int, Resolve, _Check]
 
 
 class PeerDials:
-    """Dials the addresses that peerd also uses for a Gateway: the peer's control plane and gateway.
+    """Dials a peer's control plane and gateway, at the addresses that peerd normally uses.
 
     Call `committed` for each commit, and `start` once there are certificates.
     """
@@ -47,9 +47,10 @@ class PeerDials:
         self._turns = asyncio.Semaphore(PEER_PROBES.value)
 
     def start(self, tls: TlsSource, resolve: Resolve, resolve_announced: Resolve) -> None:
-        """Use the certificate of *tls*, which is that of our control plane.
+        """Use *tls*, which has the certificate of our control plane.
 
-        *resolve* is for host names of Gateways, *resolve_announced* for those that peers announce.
+        *resolve* resolves host names in Gateways. *resolve_announced* resolves host names that peers
+        announce.
         """
         self._tls = tls
         self._resolve = resolve
@@ -168,7 +169,7 @@ async def _dial_once(host: str, port: int, ip: str, check: _Check, tls: TlsSourc
 
 
 def _result(host: str, port: int, ip: str, error: DialError | None) -> dict[str, str]:
-    """Return one dial: `failed` is the step that failed, empty if all succeeded."""
+    """Return the result of one dial. `failed` is the step that failed, or empty."""
     return {
         "address": join_address(ip, port),
         "host": host,

@@ -21,8 +21,8 @@ class PeerPaths:
     Args:
         parts: the outside world.
         table: the dialled peers.
-        owner: returns which object of this cluster has an address; empty if none has it.
-        learned: receives which addresses of a peer's gateway answer.
+        owner: returns the local object that owns a given address; empty if there is none.
+        learned: is told which addresses of a peer's gateway answer.
         changed: receives the key of an istio-remote Gateway when its `facts` have changed.
     """
 

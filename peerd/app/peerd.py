@@ -62,7 +62,7 @@ if TYPE_CHECKING:
 
 log = structlog.get_logger("peerd")
 
-_INTERVAL = 1.0  # seconds between two checks which peers have synced
+_INTERVAL = 1.0  # seconds between two checks for newly synced peers
 
 
 class Peerd:
@@ -276,7 +276,10 @@ class Peerd:
         return bound
 
     async def _serve_kiali(self, access: DebugAccess) -> dict[str, str]:
-        """Serve Kiali only if its port is free: the chart always enables it, and ztunnels matter more."""
+        """Serve Kiali if its port is free.
+
+        A busy port must not stop peerd: the chart always enables this port, and ztunnels matter more.
+        """
         flag = "--kiali-addr"
         try:
             check_clash(self._config, "kiali-addr")

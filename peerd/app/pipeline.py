@@ -1,8 +1,9 @@
-"""Turns changes into published resources: one batch at a time, as one revision.
+"""Turns changes into published resources. Each batch of changes becomes one revision.
 
-Source, importer and allocator submit changes. Derivation makes records of a batch, encoding makes resources
-of the records, and the store publishes them. Clients see a batch only when it is complete. The work pauses
-every few milliseconds for the event loop; changes that arrive meanwhile are the next batch (decision D3).
+The source, the importer and the allocator submit changes. Derivation turns a batch into records, encoding
+turns the records into resources, and the store publishes the resources. Clients see a batch only when it is
+complete. The work yields to the event loop every few milliseconds. Changes that arrive meanwhile form the
+next batch (decision D3).
 """
 
 import asyncio
@@ -23,7 +24,7 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 
-# Why resources changed, in istiod's words, by kind of object or by class of another change.
+# Maps an object's kind, or the class name of any other change, to istiod's name for the reason of a push.
 _REASONS = {
     "Pod": "endpoint",
     "EndpointSlice": "endpoint",
@@ -64,18 +65,18 @@ class ResourceSink(Protocol):
         """Collect changes for the next `commit`."""
 
     def commit(self) -> int:
-        """Make one revision of all staged changes."""
+        """Publish all staged changes as one revision."""
 
 
 class Pipeline:
     """Runs derivation.
 
     Args:
-        world: derivation.
-        store: takes the resources for ztunnels and gateways.
-        clock: measures slices.
-        on_commit: called with each commit after the store. The changes that it returns begin the next batch,
-            so that an address is served without delay.
+        world: the state of derivation.
+        store: receives the resources for ztunnels and gateways.
+        clock: measures the time slices.
+        on_commit: called with each commit after its resources are stored. It returns changes, which go first
+            in the next batch, so that a new address is served without delay.
         encode_more: encodes the part of a commit that ztunnels do not need.
     """
 
@@ -101,7 +102,7 @@ class Pipeline:
         self._stored = 0  # the last revision of the store
         self.revisions = 0
         self.triggers: Counter[str] = Counter()
-        """How many batches changed resources, by reason. A batch can have several."""
+        """How many batches changed resources, by reason. A batch can have several reasons."""
 
     def submit(self, changes: Iterable[Change]) -> None:
         """Queue changes for the next batch, in order. Without changes, run an empty batch.
@@ -129,7 +130,7 @@ class Pipeline:
             await self._wake.wait()
             self._wake.clear()
             await self._run_batch()
-            if not self._world.idle:  # a large change goes on in the next batch
+            if not self._world.idle:  # a large change continues in the next batch
                 self._wake.set()
                 await asyncio.sleep(0)
             elif not self._wake.is_set():
@@ -171,7 +172,7 @@ class Pipeline:
         return self._stored != before
 
     def _start_slice(self) -> Callable[[], bool]:
-        """Return a function that says whether the slice which starts now is over."""
+        """Start a time slice, and return a function that says whether the slice is over."""
         monotonic = self._clock.monotonic
         end = monotonic() + SLICE_MS.value / 1000
         return lambda: monotonic() >= end
@@ -183,7 +184,7 @@ def _reasons(changes: Iterable[Change]) -> set[str]:
 
 
 def encode_commit(commit: Commit) -> Iterator[ResourceChange]:
-    """Yield the resources of a commit for ztunnels: policies first, since addresses name them."""
+    """Yield a commit's resources for ztunnels. Policies come first, because addresses refer to them."""
     for name, policy in commit.policies:
         yield ResourceChange(AUTHORIZATION, name, encode_policy(policy) if policy is not None else None)
     for name, address in commit.addresses:

@@ -7,7 +7,7 @@ import structlog
 from peerd.model.diagnostic import Diagnostic, Severity
 
 DERIVED = "derive/"
-"""The prefix of all places in derivation."""
+"""The prefix of each place name that belongs to derivation."""
 
 log = structlog.get_logger("peerd.problems")
 
@@ -15,7 +15,7 @@ log = structlog.get_logger("peerd.problems")
 class Problems:
     """Diagnostics by the place that reports them: a file, a key of derivation, the allocator.
 
-    *changed* receives each change: the place, its previous diagnostics, its present ones.
+    After each change, *changed* receives the place, its previous diagnostics and its current diagnostics.
     """
 
     def __init__(
@@ -45,7 +45,7 @@ class Problems:
                 self._changed(place, before, now)
 
     def complete(self) -> None:
-        """Log the problems of the first derivation. Until it ends, many are only temporary."""
+        """Log the problems that remain after the first derivation. Before that, many are only temporary."""
         self._complete = True
         for place, diagnostics in self._present.items():
             if place.startswith(DERIVED):

@@ -45,7 +45,7 @@ from peerd.publish.status_publisher import PEERD_CONDITIONS, STATUS_KINDS, Statu
 log = structlog.get_logger("peerd.publishing")
 
 _FLUSH_SECONDS = 0.1  # how long changes are collected before they are written
-_CHECK_SECONDS = 1.0  # between two checks for state that changes as time passes
+_CHECK_SECONDS = 1.0  # between two checks of time-dependent state
 _WEBHOOK_SECONDS = 60.0  # between two checks of istiod's webhook
 _SILENCE_SECONDS = 5.0  # until a silent peer is stale; after a restart most peers answer sooner
 _SILENT = frozenset({PeerState.STALE, PeerState.REFUSED})
@@ -118,7 +118,7 @@ class Publishing:
     # -- changes from other parts ------------------------------------------------------------------------
 
     def follow(self, table: PeerTable, path: Callable[[ObjectKey], PathFacts]) -> None:
-        """Set the table of peers, and how each is reached. Call this once, before the first commit."""
+        """Set the peer table and the lookup of each peer's path. Call this once, before the first commit."""
         self._table = table
         self._path = path
 
@@ -133,7 +133,7 @@ class Publishing:
                 ):
                     return False
         except (ApiError, ApiUnreachableError):
-            return False  # it is not known
+            return False  # unknown, so assume that the revision still runs
         return True
 
     def applied(self, changes: Sequence[ObjectChange]) -> None:

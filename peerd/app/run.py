@@ -88,7 +88,7 @@ async def _unless_stopped(
 
 
 async def _tune_memory(peerd: Peerd) -> None:
-    """Tune allocator and garbage collector after the first sync."""
+    """Tune malloc and the garbage collector after the first sync."""
     await peerd.ready()
     _return_large_blocks()
     await asyncio.sleep(_GC_AFTER_SECONDS)
@@ -96,7 +96,7 @@ async def _tune_memory(peerd: Peerd) -> None:
 
 
 def freeze_objects() -> None:
-    """Exclude all present objects from garbage collection, because they stay, and run it rarely."""
+    """Exclude all existing objects from garbage collection, as they are long-lived. Make collections rare."""
     gc.collect()
     gc.freeze()
     gc.set_threshold(*_GC_THRESHOLDS)
@@ -104,15 +104,15 @@ def freeze_objects() -> None:
 
 
 def _return_large_blocks() -> None:
-    """Keep large memory blocks out of glibc's heap, so that they return to the system.
+    """Keep large memory blocks out of glibc's heap, so that freed blocks return to the system.
 
-    By default glibc raises its threshold up to 32 MiB after the first freed block. Then the buffers of each
-    connection (256 KiB, mostly unused) lie between small blocks and stay resident: 100 KiB more for each of
-    thousands of peers.
+    By default, glibc raises its mmap threshold (up to 32 MiB) when a large block is freed. The buffers of
+    each connection (256 KiB, mostly unused) then lie between small blocks and stay resident. That costs 100
+    KiB for each peer, and there may be thousands of peers.
     """
     import ctypes  # imported late: not needed until peerd is ready
 
     try:
         ctypes.CDLL(None).mallopt(_M_MMAP_THRESHOLD, _LARGE_BLOCK)
     except (OSError, AttributeError):
-        log.debug("malloc_not_tuned")  # another C library
+        log.debug("malloc_not_tuned")  # the C library is not glibc

@@ -14,7 +14,7 @@ _PAUSE = 5.0  # seconds between updates: fast enough for people, and each update
 
 
 async def share(federation: Federation, look: Callable[[], SharedView]) -> None:
-    """Announce the present state to peers until cancelled. *look* returns it."""
+    """Announce the present state to peers until cancelled. *look* returns that state."""
     announced: SharedView | None = None
     while True:
         view = look()

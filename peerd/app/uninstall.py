@@ -1,7 +1,7 @@
 """Remove everything that peerd wrote into its cluster (decision D36).
 
 First the Deployment of the control plane is scaled to 0, or it would write everything again. Then generated
-objects are deleted by their label. In objects of others only peerd's part of the status is removed, by an
+objects are deleted by their label. In other objects, peerd removes only its own part of the status, by an
 empty apply under its field manager. With `purge` the Secret of the CA and the ConfigMaps with the roots are
 deleted too.
 """
@@ -34,10 +34,10 @@ from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALU
 from peerd.publish.generated_manifests import RESOURCES as GENERATED_RESOURCES
 
 GENERATED = (GATEWAY, *GENERATED_RESOURCES.values(), *reversed(manifests.RESOURCES))
-"""Resources of which peerd generates objects, in the order of their deletion."""
+"""The resource types of generated objects, in deletion order."""
 
 WITH_STATUS = (GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_ENTRY, SERVICE_EXPORT)
-"""Resources into whose status peerd writes conditions or addresses."""
+"""peerd writes conditions or addresses into the status of these resource types."""
 
 PURGED = ((SECRET, SELF_SIGNED_CA), (CONFIG_MAP, ROOTS_CONFIG_MAP), (CONFIG_MAP, CRL_CONFIG_MAP))
 """The CA's Secret in the system namespace, and the root ConfigMaps: issued certificates need them."""
@@ -64,9 +64,9 @@ class Uninstall:
         self._report = report
 
     async def run(self, deployment: str, *, purge: bool, patience: float) -> None:
-        """Stop *deployment* (empty: peerd does not run), then remove what it wrote.
+        """Stop *deployment* (empty: peerd does not run), then remove everything that peerd wrote.
 
-        After a failure, run it again: it continues.
+        After a failure, call this again to continue.
 
         Raises:
             StillRunningError: another peerd serves this cluster, or Pods do not end within *patience*

@@ -61,7 +61,7 @@ _VIEWS: Mapping[str, Callable[[Snapshot], object]] = {
 
 
 class Views:
-    """Serves metrics and debug pages from a new *snapshot* per request, the *store* and global *names*.
+    """Serves metrics and debug pages from *store*, the global *names*, and a new *snapshot* for each request.
 
     *registry* has the streams, which *snapshot* takes as an argument. *probe* answers `/debug/probe`.
     *not_ready* returns why peerd does not serve yet, or an empty text. *prometheus* connects to the
@@ -162,7 +162,7 @@ class Views:
 
     def _render_metrics(self) -> bytes:
         if self._metrics is None:
-            from peerd.observe.metrics import Metrics  # imported late: its library takes a tenth of the start
+            from peerd.observe.metrics import Metrics  # imported late: it takes a tenth of the startup time
 
             self._metrics = Metrics(self._snapshot)
         return self._metrics.render()

@@ -16,8 +16,8 @@ class Withholding:
 
     After a restart a peer may not have synced yet. Until it syncs or expires, ztunnels keep the resources
     that it may own: services of a global domain, and workloads of other clusters. If peerd stored nothing of
-    that peer, ztunnels also keep names that it may have taken over, and get no version of a service with
-    fewer endpoints or identities, until its definition in this cluster changes.
+    that peer, ztunnels also keep the names that the peer may have taken over. They also get no update that
+    removes endpoints or identities from a service, until the service's definition in this cluster changes.
 
     Args:
         cluster: the id of this cluster. No workload of a peer has this cluster id.
@@ -71,7 +71,8 @@ class Withholding:
     def lingers(self, type_url: str, name: str) -> bool:
         """Return whether a removed service may still exist at a silent peer.
 
-        Only services can: a remote workload is removed by its own peer, or with the peer's Gateway.
+        This applies only to services. A remote workload is removed by its own peer, or with the peer's
+        Gateway.
         """
         return name.count("/") == 1 and self(type_url, name)
 
@@ -86,7 +87,7 @@ class Withholding:
     def _shared(self, name: str) -> bool:
         """Return whether a peer without stored imports may also serve a local name (decision D23)."""
         if name not in self._world.hostnames.table.values:
-            return True  # only a takeover can have made it: no object of this cluster has that name
+            return True  # no local object has this name, so it must come from a takeover
         scoped = self._world.global_services.scoped.values.get(_key(name))
         if scoped is not None and (scoped.reach.takeover or scoped.reach.opted_out):
             return scoped.reach.takeover

@@ -19,7 +19,7 @@ class PeerAuthorizer:
     here.
     *own* returns our present identity, which may change: the mesh can move to another trust domain.
     The identity in an automatic link comes from other members. So it is accepted only after the peer has
-    proved it on that link, which *answered* reports.
+    proved it on that link. *answered* says whether the peer has done so.
     """
 
     def __init__(

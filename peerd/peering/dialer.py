@@ -28,7 +28,7 @@ _AGEING = frozenset({PeerState.CONNECTING, PeerState.STALE, PeerState.REFUSED})
 
 
 class Dialer:
-    """Runs the links: `start`, then `configure` for each change of a Gateway, at the end `close`.
+    """Runs the links. Call `start`, then `configure` for each change of a Gateway, and finally `close`.
 
     *owner* returns the local object that has an address, so that no peer can make us dial our own cluster.
     *derived* waits until derivation has processed the changes that the importer emitted. *publish* also

@@ -1,4 +1,4 @@
-"""Keeps the resources that this cluster exports, and sends changed services on once they are steady."""
+"""Keeps the resources that this cluster exports, and announces changed services once they are steady."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
@@ -124,7 +124,7 @@ class PeerExports:
         self._level()
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
-        """Publish by name which clusters we know, or remove them (None)."""
+        """Publish the clusters that we know, by name, or remove them (None)."""
         encoded = [
             ResourceChange(MEMBER, name, None if member is None else encode_member(member))
             for name, member in changes
@@ -176,7 +176,10 @@ class PeerExports:
             self._level()
 
     def _level(self) -> None:
-        """Give all views the same revision: a peer that gets another view sees no revision twice (D24)."""
+        """Give all views the same revision, so that a peer never sees a revision twice if its view changes.
+
+        See decision D24.
+        """
         newest = max(view.store.head for view in self._views.values())
         for view in self._views.values():
             view.store.advance(newest)

@@ -28,7 +28,7 @@ from peerd.peering.tellers import Tellers
 from peerd.transport.base import Channel, ClientStream, StatusCode, StreamClosed
 from peerd.transport.tasks import first_of, run_in_turns
 
-# Seconds between attempts to connect: exponential backoff with jitter, from the first to the longest.
+# The first and the longest delay between connection attempts, in seconds (exponential backoff with jitter).
 RETRY_FIRST = 1.0
 RETRY_LONGEST = 60.0
 _RETURN_SECONDS = 600.0  # between two attempts to return to an address of the Gateway
@@ -58,10 +58,10 @@ class _LostError(Exception):
 class PeerLink:
     """Runs until cancelled, or until the peer turns out to be our own cluster.
 
-    *dials* limits how many links connect at the same time, *syncs* how many import a large message. After the
-    first sync, small messages wait for *rounds*. *derived* waits until derivation has processed the changes
-    that the importer emitted. *tellers* are the peers that we ask which clusters they know; None if this
-    cluster is linked by hand.
+    *dials* limits how many links connect at the same time. *syncs* limits how many import a large message.
+    After the first sync, small messages wait for *rounds*. *derived* waits until derivation has processed the
+    changes that the importer emitted. *tellers* are the peers that we ask for their known clusters. It is
+    None if this cluster is linked by hand.
     """
 
     def __init__(
@@ -311,7 +311,7 @@ class PeerLink:
         return session.follow(VIEW) if info is not None and VIEW_CAPABILITY in info.capabilities else []
 
     def _answers(self) -> Answers:
-        """Return where this connection was made, if it was not at an address of the Gateway."""
+        """Return the address of this connection, unless it is an address of the Gateway."""
         if self._announced is None:
             return Answers()
         silent = (host_port(address, self._remote.port) for address in self._remote.addresses)
@@ -381,7 +381,7 @@ class PeerLink:
     async def _receive_heartbeats(self, stream: ClientStream, heartbeats: HeartbeatClient) -> None:
         while (message := await stream.receive()) is not None:
             now = self._clock.monotonic()
-            # The peer was alive when we sent: its answer may have waited while this process was paused.
+            # Use the time when we sent the heartbeat: the answer may have waited while we were paused.
             round_trip = heartbeats.receive(message, now)
             self._last_alive = self._clock.time() - round_trip
             # Until PeerInfo is accepted, another cluster may answer at the peer's address.

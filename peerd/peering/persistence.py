@@ -1,7 +1,7 @@
 """Stores imports in the state directory, with a delay of at most 5 s (decision D22).
 
-It writes each resource as the peer sent it. A later version can then read what it understands, and ask the
-peer for the rest. The log is read only at the start; its contents are not kept in memory.
+It writes each resource as the peer sent it. A later version can then read the resources that it understands,
+and ask the peer for the rest. The log is read only at the start; its contents are not kept in memory.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ _WRITE_BATCH = 1_000  # resources, about a millisecond: a first sync of many pee
 # Names of entries in the log. A resource's entry is named `<type>\0<name>`.
 _HEARTBEAT = "heartbeat"
 _COMPLETE = "complete"
-# This has the form of a resource. Version 0.1.0 drops it for its unknown type, and reads all others.
+# This name looks like a resource's. Version 0.1.0 skips the unknown type, and still reads all other entries.
 _HISTORY = "gateway\0history"
 
 
@@ -137,7 +137,7 @@ class ImportJournal(ImportStorage):
             self._log.flush(sync=sync, at_most=at_most)
         except StateError as error:
             if not self._failing:
-                # The reason is enough: a full disk is no bug that needs a traceback.
+                # A full disk is not a bug: log the reason without a traceback.
                 log.error("imports_not_kept", reason=str(error))  # noqa: TRY400
             self._failing = True
             self._dirty.set()

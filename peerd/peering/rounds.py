@@ -20,8 +20,8 @@ class Rounds:
     async def wait(self, previous: float) -> float:
         """Wait for a round, and return the time. The link passes this time as *previous* in its next call.
 
-        A link whose last message is newer than one round does not wait. Its peer already holds changes
-        back until it gets our ACK, so a round would delay them a second time.
+        A link does not wait if its last message arrived less than one round ago. Its peer already holds
+        changes back until it gets our ACK, so a round would delay them a second time.
         """
         now = asyncio.get_running_loop().time
         if now() - previous >= PEER_ROUND_MS.value / 1000:

@@ -103,7 +103,7 @@ class _Session(DeltaStream):
         self._loop.call_soon(super().wake)
 
     def next_response(self) -> Outgoing | None:
-        # An ending stream gets nothing more: the peer may no longer be allowed to see it.
+        # Send nothing on a stream that is ending: the peer may have lost access to the data.
         return super().next_response() if self._service.ready and self._ending is None else None
 
     async def send(self, outgoing: Outgoing) -> None:
@@ -179,7 +179,7 @@ class PeerService:
         self._wake()
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
-        """Publish by name which clusters we know, or remove them (None)."""
+        """Publish the clusters that we know, by name, or remove them (None)."""
         self._exports.commit_members(changes)
         self._wake()
 
@@ -371,7 +371,7 @@ class PeerService:
 def _proven(member: Member, hello: Hello, certificate: PeerCertificate) -> Member | None:
     """Return a dialler's description of itself, with the identity that its certificate proves.
 
-    None: it is not valid.
+    Return None if the description is not valid.
     """
     identity = parse_spiffe_id(certificate.uris[0])
     member = msgspec.structs.replace(
@@ -387,7 +387,10 @@ def _proven(member: Member, hello: Hello, certificate: PeerCertificate) -> Membe
 
 
 def _check_issuer(session: _Session, certificate: PeerCertificate) -> None:
-    """Raise StreamClosed if another issuer signed *certificate*: a peer chooses its own names (D14)."""
+    """Raise StreamClosed if *certificate* and the session have different issuers.
+
+    The names alone prove nothing, because a peer chooses them itself (D14).
+    """
     if session.certificate.issuer_key_sha256 != certificate.issuer_key_sha256:
         raise StreamClosed(
             StatusCode.ALREADY_EXISTS,

@@ -41,7 +41,7 @@ class Targets:
         """Return where to dial, in order.
 
         Raises:
-            OSError: no name can be resolved, or there is none.
+            OSError: there is no address, or no host name can be resolved.
         """
         targets: dict[tuple[str, int], Target] = {}
         failures: list[str] = []

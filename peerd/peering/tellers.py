@@ -10,7 +10,7 @@ _LATER = 4
 
 
 class Tellers:
-    """The connected peers that we ask which clusters they know: the first ones, and a few others at random.
+    """The peers that we ask for their known clusters: the first to connect, and a few others at random.
 
     If only the first ones were asked, all members could ask the same ones. Then no member would learn of a
     second mesh that joins through another member.

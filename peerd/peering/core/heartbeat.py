@@ -6,7 +6,7 @@ from peerd.peering.core.messages import PeerProtocolError, decode_heartbeat, enc
 
 
 class HeartbeatRules(Record, frozen=True):
-    """Seconds between heartbeats, and without an answer until the peer is stale."""
+    """The heartbeat interval, and the silence after which a peer is stale. Both are in seconds."""
 
     interval: float = 15.0
     stale_after: float = 45.0
@@ -72,8 +72,8 @@ def freshness(
 ) -> Freshness:
     """Return how fresh a peer is. Times are wall-clock seconds, since the age outlives the process.
 
-    A peer without a heartbeat (0) is stale. So is one with a heartbeat in the future: a clock was set back,
-    and the true age is unknown. With `expire_after` 0 nothing expires.
+    A peer without a heartbeat (0) is stale. A peer whose heartbeat is in the future is stale too: a clock was
+    set back, so the true age is unknown. With `expire_after` 0 nothing expires.
     """
     if not last_heartbeat:
         return Freshness.STALE

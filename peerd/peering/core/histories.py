@@ -24,7 +24,7 @@ class GatewayHistories:
         self._held: dict[ObjectKey, GatewayHistory] = {}
 
     def begin(self, remote: RemotePeer, stored: GatewayHistory, *, valid: bool) -> list[Change]:
-        """Set the *stored* history of a peer, else the history in its Gateway's status; return the changes.
+        """Start a peer's history from *stored*, or else from its Gateway's status. Return the changes.
 
         *valid* is false if the peer's stored data does not match its current Gateway.
         """

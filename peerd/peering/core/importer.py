@@ -46,7 +46,7 @@ another peer waits for milliseconds, not seconds (`make bench NAME=hostile`).
 """
 
 WITHDRAWAL_BATCH = IMPORT_BATCH // 2
-"""Resources that are withdrawn at once. Deriving a removal takes twice as long as checking a resource."""
+"""How many resources one batch withdraws. Deriving a removal takes twice as long as checking a resource."""
 
 
 @dataclass(slots=True)
@@ -69,7 +69,7 @@ class _Peer:
 class ImportCounts(Record, frozen=True):
     """Figures about imports: services, workloads, bytes of all resources, and refused ones with reasons.
 
-    Refused resources of other types than FederatedService are named `<type> <name>`.
+    Except for a FederatedService, a refused resource is named `<type> <name>`.
     """
 
     services: int = 0
@@ -166,7 +166,7 @@ class Importer:
             self._withdraw(peer)
 
     def start_unlink(self, key: ObjectKey) -> None:
-        """Let `withdraw` remove the imports of a Gateway that is being deleted. Stop its link first."""
+        """Let `withdraw` remove the imports of a Gateway that is being deleted. Stop the link before this."""
         self._peers[key].unlinking = True
 
     def must_withdraw(self, key: ObjectKey) -> bool:
@@ -190,8 +190,8 @@ class Importer:
     def connection_opened(self, key: ObjectKey) -> Callable[[float], None]:
         """Record an open connection. Call the returned function with the wall-clock time when it closes.
 
-        Imports do not expire while a connection is open. The session offers to resume from them, so removing
-        them would leave a gap that nothing fills. And a wall clock that jumps ahead must not drop a peer that
+        Imports do not expire while a connection is open. The session offers to resume from them, so the peer
+        would not send removed imports again. And a wall clock that jumps ahead must not drop a peer that
         answers.
         """
         peer = self._peers[key]
@@ -376,7 +376,7 @@ class Importer:
         info = decode_peer_info(put.payload)
         check_info(peer.remote, info, self._local)
         if peer.complete and peer.info is not None and not same_cluster(peer.info, info):
-            # The next connection accepts the new cluster. The empty version makes it ask for PeerInfo again.
+            # The next connection accepts the new cluster. With an empty version, it requests PeerInfo again.
             peer.synced = peer.complete = False
             peer.imports.put(PEER_INFO, put.name, ImportedResource("", 0))
             raise PeerRefusedError(

@@ -74,7 +74,7 @@ class PeerImports:
     def over_quota(self, type_url: str, name: str, size: int) -> str:
         """Return why a resource of *size* bytes exceeds a quota, or the empty string.
 
-        Ask before decoding: a large resource of a peer must not cost time and memory first.
+        Call this before decoding, so that an oversized resource costs no time or memory.
         """
         if size > PEER_RESOURCE_BYTES.value:
             hit(PEER_RESOURCE_BYTES)
@@ -150,7 +150,7 @@ class PeerImports:
         return reason
 
     def refused(self) -> tuple[tuple[str, str], ...]:
-        """Return names and reasons. Names of other types than FederatedService are `<type> <name>`."""
+        """Return names and reasons. Except for a FederatedService, a name has the form `<type> <name>`."""
         return tuple(sorted((_label(*key), reason) for key, reason in self._refused.items()))
 
     def _count(self, resource: ImportedResource, sign: int) -> None:

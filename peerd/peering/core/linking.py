@@ -60,7 +60,7 @@ class Announced(Record, frozen=True):
 
 
 class Choice(Record, frozen=True):
-    """The automatic links that should exist, by cluster, and why there are no others."""
+    """The automatic links that should exist, by cluster, and why other clusters are refused."""
 
     links: Mapping[str, Member | None]
     """None: the link stays as it is."""
@@ -69,7 +69,7 @@ class Choice(Record, frozen=True):
 
 
 def allow_list(entries: Iterable[str], trust_domain: str) -> tuple[Allowed, ...]:
-    """Read `CLUSTER[=TRUST-DOMAIN[=ISSUER]]`. Without a trust domain our own, *trust_domain*, is meant."""
+    """Read `CLUSTER[=TRUST-DOMAIN[=ISSUER]]`. The default trust domain is our own, *trust_domain*."""
     allowed = []
     for entry in entries:
         cluster, domain, issuer = (*entry.split("="), "", "")[:3]
@@ -83,7 +83,7 @@ def choose_links(
     """Return the automatic links that cluster *own* should have.
 
     A silent peer is forgotten after *expire_after* seconds (0: never), unless another peer is connected to
-    it. Without any connected member, none is forgotten, because our own connection may be broken.
+    it. If no member is connected, no peer is forgotten, because our own connection may be broken.
     """
     links = sorted(links, key=lambda link: (link.remote.automatic, link.remote.created, link.remote.key))
     issuers = _owners(links, announced)
@@ -153,9 +153,9 @@ def _is_renamed(link: Link, member: Member) -> bool:
 
 
 def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
-    """Return ids that two connected clusters have, with an explanation: only one of them is linked.
+    """Return each id that two connected clusters share, with a message. Only one of the two is linked.
 
-    A cluster that differs only in its CA, or only in its address, is the same one after a change.
+    If only the CA or only the address differs, the two count as one cluster that has changed.
     """
     known = {link.cluster: link.member for link in links if link.member is not None}
     problems: dict[str, str] = {}
@@ -173,7 +173,7 @@ def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
 def _candidates(
     links: Iterable[Link], announced: Announced, expire_after: int
 ) -> Iterator[tuple[Member, bool]]:
-    """Yield clusters, the most trustworthy data first, and whether their present link stays as it is."""
+    """Yield each cluster, and whether its link stays unchanged. The most reliable data comes first."""
     present = {link.cluster: link for link in links if link.remote.automatic}
     alone = not announced.introduced and not any(
         link.member is not None and link.takes_part for link in links
@@ -197,7 +197,7 @@ def _candidates(
 
 
 def _most_reported(records: Sequence[Member]) -> Member:
-    """Return the record of a cluster that most peers announce. Usually all announce the same one."""
+    """Return the most often announced record of a cluster. Usually all peers announce the same record."""
     if all(record is records[0] for record in records):
         return records[0]
     counts = Counter(records)

@@ -57,7 +57,7 @@ def encode_introduction(member: Member) -> str:
 
 
 def decode_introduction(text: str) -> Member | None:
-    """Return a dialler's description of itself; None if it announces nothing, or it cannot be read."""
+    """Return a dialler's description of itself; None if the description is missing or unreadable."""
     if len(text) > MEMBER_BYTES.value:
         hit(MEMBER_BYTES)
         return None

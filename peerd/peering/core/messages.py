@@ -1,4 +1,4 @@
-"""Hello, `@sync`, offers and heartbeats: all messages but resources (api/peering/v1/README.md)."""
+"""Hello, `@sync`, offers and heartbeats: all messages except resources (api/peering/v1/README.md)."""
 
 from collections.abc import Mapping
 from enum import Enum

@@ -42,7 +42,7 @@ _SCOPES_BY_VALUE = {wire: scope for scope, wire in _SCOPES.items()}
 _APP_PROTOCOLS = frozenset(AppProtocol)
 _SUMMARY_TAG = pb.FederatedService.SUMMARY_FIELD_NUMBER << 3 | 2
 _SHARED_BYTES = 512
-"""Nearly all summaries are smaller. `shared` keeps many values, so large ones would fill the memory."""
+"""The size limit for the cache of `shared`. Nearly all summaries fit; large ones would fill the memory."""
 
 
 def encode_federated_service(service: FederatedService) -> Resource:
@@ -118,7 +118,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
 def split_summary(payload: bytes) -> tuple[bytes, bytes]:
     """Return the encoded summary of a FederatedService, and the rest.
 
-    The summary is empty if it does not come first, as peerd writes it, or is very long.
+    The returned summary is empty if it is very long or is not the first field. peerd always writes it first.
     """
     if len(payload) > 3 and payload[0] == _SUMMARY_TAG and not payload[1] & payload[2] & 0x80:
         size, start = payload[1], 2
@@ -223,7 +223,7 @@ def _encode_trust(trust: Trust) -> pb.Trust:
 
 
 def _decode_trust(message: pb.Trust) -> Trust:
-    """Decode a peer's data about its roots. It is only for people, so long texts are cut."""
+    """Decode a peer's data about its roots. The data is only displayed, so long texts are truncated."""
     characters = PEER_METADATA_CHARACTERS.value
     return Trust(
         tuple(
@@ -320,7 +320,7 @@ def encode_view(view: SharedView) -> Resource:
 
 
 def check_view(payload: bytes) -> None:
-    """Raise DecodeError if `decode_view` would. This takes a twentieth of its time."""
+    """Raise DecodeError if `decode_view` would. This check is 20 times as fast as decoding."""
     _parse(pb.View(), payload, "View")
 
 

@@ -20,8 +20,8 @@ def restore_imports(
 ) -> tuple[PeerInfo | None, PeerImports]:
     """Return a peer's stored imports that are still valid for its current Gateway (None: not known yet).
 
-    A resource that cannot be read was written by a newer version. The peer sends it again, like everything
-    that is left out here.
+    A resource that cannot be read was written by a newer version. The peer sends all omitted resources again,
+    including that one.
     """
     imports = PeerImports()
     info = _restore_info(stored, local, remote)

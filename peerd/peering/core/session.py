@@ -46,7 +46,7 @@ class PeerSession:
         return requests
 
     def follow(self, type_url: str) -> list[bytes]:
-        """Return the request for a type that the peer offers as a capability; nothing at a second call."""
+        """Return the request for a type that the peer offers as a capability, unless already requested."""
         if type_url in self._types:
             return []
         self._types[type_url] = self._subscription(type_url)

@@ -1,6 +1,6 @@
 """Delays small changes of capacity, so that exports stay steady while Pods come and go (decision D20).
 
-These differences from the last announcement go out at once: a new or removed service, any field other
+These changes since the last announcement are sent at once: a new or removed service, any field other
 than capacity, capacity from 0 or to 0, and a loss of a quarter or more. Any other change waits until the
 capacity has been stable for 5 s, but at most 30 s after the first delayed change.
 """
@@ -16,7 +16,10 @@ ExportChange = tuple[str, FederatedService | None]
 
 
 class SteadyRules(Record, frozen=True):
-    """A change waits for `quiet` stable seconds, at most `longest`. A drop by `loss` or more never waits."""
+    """A change waits until the capacity is stable for `quiet` seconds, but at most `longest` seconds.
+
+    A drop by `loss` or more never waits.
+    """
 
     quiet: float = 5.0
     longest: float = 30.0
@@ -37,7 +40,7 @@ class SteadyExports:
         self._rules = rules or SteadyRules()
         self._announced: dict[str, FederatedService] = {}
         self._delayed: dict[str, _Delayed] = {}
-        self._timers: list[tuple[float, str]] = []  # a heap; a timer may be earlier than its service is due
+        self._timers: list[tuple[float, str]] = []  # a heap; a timer may fire before its service is due
 
     def put(self, changes: Iterable[ExportChange], now: float) -> list[ExportChange]:
         """Receive changes from derivation; return those to announce at once."""

@@ -16,7 +16,7 @@ class StoredResource(Record, frozen=True):
 
 
 class StoredPeer(Record, frozen=True):
-    """Everything that is stored of one peer. `complete` is true once a full sync was stored to its end."""
+    """All stored data of one peer. `complete` is true once a whole full sync has been stored."""
 
     peer: ObjectKey
     last_heartbeat: float
@@ -44,4 +44,4 @@ class ImportStorage:
         """Store the address history of the peer's gateway."""
 
     def forget(self, peer: ObjectKey, resources: int) -> None:
-        """Delete a peer and all its *resources* (their number)."""
+        """Delete a peer and all its resources. *resources* is their number."""

@@ -152,7 +152,7 @@ class PeerSubscription:
         return self._complete(delivery.sync, answer)
 
     def _unknown(self, answer: bytes) -> Settled:
-        """End the sync of a type that the server does not know, and so does not export (specification §2)."""
+        """End the sync of a type that is unknown to the server. It has no such exports (specification §2)."""
         swept, self.versions, self.phase = tuple(sorted(self.versions)), {}, Phase.SYNCED
         return Settled((answer,), swept, synced=True)
 

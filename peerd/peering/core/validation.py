@@ -63,7 +63,7 @@ def check_certificate(peer: RemotePeer, certificate: PeerCertificate | None) -> 
     """Check the peer's certificate against its Gateway.
 
     Raises:
-        PeerRefusedError: it proves another identity, or another issuer than the pinned one signed it.
+        PeerRefusedError: it proves another identity, or its issuer is not the pinned one.
     """
     expected = expected_identity(peer)
     if certificate is None:
@@ -152,7 +152,7 @@ def check_resource(  # noqa: PLR0911 (a return for each type)
 ) -> CheckedResource:
     """Decode and check a resource of the peer *info*. For PeerInfo itself, use `check_info`.
 
-    *known* is the resource that it replaces, if that resource was accepted from the same peer.
+    *known* is the previous version of the resource, if that version was accepted from the same peer.
     """
     try:
         if type_url == FEDERATED_SERVICE:
