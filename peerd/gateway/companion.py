@@ -25,14 +25,14 @@ log = structlog.get_logger("peerd.gateway")
 
 _FIRST_RETRY, _LAST_RETRY, _JITTER = 1.0, 150.0, 0.2  # as ztunnel's (wire-contract §5.4)
 _LEFTOVER_SECONDS = 10.0  # how long to wait for the Envoy of an earlier run to exit
-_LOOK = 10.0  # seconds between two checks of the files of roots
+_LOOK = 10.0  # seconds between two checks of the root certificate files
 
 
 class Companion:
     """One replica's companion.
 
     Args:
-        look: seconds between two checks of the files of roots.
+        look: seconds between two checks of the root certificate files.
     """
 
     def __init__(
@@ -58,7 +58,7 @@ class Companion:
 
         Raises:
             OSError: the directory cannot be written.
-            CertificateError: a file of roots cannot be read.
+            CertificateError: a root certificate file cannot be read.
         """
         self._identity = identity = self._kept() or await self._obtain()
         write_secrets(self._settings, identity)
@@ -97,7 +97,7 @@ class Companion:
     async def start_envoy(self) -> None:
         """Run Envoy as a child. It ends with this process, even if this process is killed.
 
-        An Envoy from an earlier run in the same directory is ended first, because it has the ports.
+        An Envoy from an earlier run in the same directory is ended first, because it holds the ports.
 
         Raises OSError: Envoy cannot be started, or another companion uses the directory.
         """
@@ -131,7 +131,7 @@ class Companion:
             await end(self._directory)
             log.warning("envoy_of_an_earlier_run_ended", directory=str(self._directory))
             async with asyncio.timeout(_LEFTOVER_SECONDS):
-                while True:  # until it does not answer
+                while True:  # until the old Envoy stops answering
                     await active(self._directory)
                     await asyncio.sleep(0.1)
 

@@ -15,8 +15,9 @@ class GatewaySettings(Record, frozen=True):
     families, separated by a comma). `xds` is peerd's gateway port, and `control_plane` the identity that
     answers there. `peers` is peerd's peer port, to which port 15012 leads. `ca` answers CreateCertificate.
     `roots_file` verifies `ca`, and is trusted for `trust_domain`; `other_roots` (files) and `other_pem` (PEM)
-    are for other trust domains. `bind` is the address for the gateway's ports; empty means all of `ip`'s
-    families. If `health` and `stats` are empty, the usual ports are used there. `directory` is Envoy's own.
+    are for other trust domains. `bind` is the address for the gateway's ports. If it is empty, they listen on
+    all addresses of the IP families in `ip`. If `health` and `stats` are empty, the usual ports are used
+    there. `directory` holds Envoy's files.
     """
 
     namespace: str

@@ -1,7 +1,7 @@
 """Runs this cluster's east-west gateways, which have class `istio-eastwest` (decisions D33, D39).
 
-Nothing watches their Deployments and parameters; these few objects are read every few seconds. Objects that
-are not needed any more are deleted only if peerd made them, and only after the source knows all Gateways.
+Nothing watches their Deployments and parameters; these few objects are read every few seconds. An unused
+object is deleted only if peerd made it, and only after the source knows all Gateways.
 """
 
 import asyncio
@@ -89,7 +89,7 @@ class GatewayController:
         self._wake.set()
 
     def facts(self, key: ObjectKey) -> GatewayFacts | None:
-        """Return the facts for a Gateway's status, or None if nothing is known yet or it is not ours."""
+        """Return the facts for a Gateway's status, or None if they are unknown or the Gateway is not ours."""
         return self._facts.get(key)
 
     async def run(self) -> None:
@@ -163,7 +163,7 @@ class GatewayController:
         self._tell(key, GatewayFacts(problem=problem))
 
     def _trouble(self, namespace: str, error: ApiError | ApiUnreachableError) -> None:
-        """Log an error once, although it may return every few seconds."""
+        """Log an error once, although it may occur again every few seconds."""
         if self._troubles.get(namespace) != str(error):
             self._troubles[namespace] = str(error)
             log.warning("gateways_not_looked_at", namespace=namespace, reason=str(error))
@@ -227,7 +227,7 @@ class GatewayController:
 
 
 def _replicas_left(name: str, objects: Mapping[Resource, Sequence[Mapping[str, Any]]]) -> int:
-    """Return how many replicas the autoscaler of Deployment *name* has set, or had set; 0 without one."""
+    """Return the replica count that an autoscaler last set for Deployment *name*; 0 if it never had one."""
     deployment = next((each for each in objects[DEPLOYMENT] if each["metadata"]["name"] == name), None)
     if deployment is None:
         return 0

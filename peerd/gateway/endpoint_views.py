@@ -54,7 +54,7 @@ class GatewayPlaces:
 class GatewayViews:
     """The endpoints in the order of their distance, for each place where gateways run.
 
-    Only services with a preference need this. A view is made when a gateway there asks for it, and then kept.
+    Only services with a preference need this. The view of a place is built on first request, and then cached.
     """
 
     def __init__(self, places: GatewayPlaces) -> None:

@@ -75,9 +75,9 @@ def bootstrap(settings: GatewaySettings) -> str:
         },
         "layered_runtime": {"layers": [{"name": "limits", "static_layer": _reset_limit()}]},
         "overload_manager": {"resource_monitors": [_connection_limit()]},
-        # There may be thousands of clusters, of which few are used. So statistics are made only for used
-        # clusters, and only those about tunnels. They are collected on request instead of every 5 s, because
-        # with 20,000 clusters this would delay the configuration by half a second.
+        # There may be thousands of clusters, but few are used. So Envoy keeps only tunnel statistics, and
+        # only for used clusters. It collects them on request. With 20,000 clusters, collecting them every 5 s
+        # would delay the configuration by half a second.
         "deferred_stat_options": {"enable_deferred_creation_stats": True},
         "stats_flush_on_admin": True,
         "stats_config": {"stats_matcher": {"exclusion_list": {"patterns": _USELESS}}},
@@ -159,7 +159,7 @@ def _connection_limit() -> dict[str, Any]:
 
 
 def _health_listener(settings: GatewaySettings) -> dict[str, Any]:
-    """Return the listener for health probes: ready after the first complete configuration, until draining."""
+    """Return the health listener. It reports ready from the first complete configuration until the drain."""
     check = {
         "name": "envoy.filters.http.health_check",
         "typed_config": {

@@ -37,15 +37,15 @@ _COMMON = pb.Cluster(
             )
         ]
     ),
-    # After three refused connections in a row, an endpoint is ejected for 10 s, and for longer each further
-    # time. At most half of the endpoints are ejected.
+    # After three refused connections in a row, an endpoint is ejected for 10 s, and for longer if that
+    # happens again. At most half of the endpoints are ejected.
     outlier_detection=pb.OutlierDetection(
         consecutive_5xx=UInt32Value(value=3),
         interval=Duration(seconds=5),
         base_ejection_time=Duration(seconds=10),
         max_ejection_percent=UInt32Value(value=50),
     ),
-    # A node that has vanished sends nothing. This finds it after 30 s and three probes of 5 s.
+    # A node that has vanished sends nothing. TCP keepalive detects that after 30 s and three probes of 5 s.
     upstream_connection_options=pb.UpstreamConnectionOptions(
         tcp_keepalive=pb.TcpKeepalive(
             keepalive_time=UInt32Value(value=30),
@@ -89,10 +89,11 @@ def encode_endpoints(endpoints: GatewayEndpoints) -> Resource:
 
 
 def _unseen(endpoints: GatewayEndpoints) -> bytes:
-    """Return data that is not in the message, but must give it a new version.
+    """Return data that is not in the message, but must still affect the message's version.
 
-    Envoy gets the endpoints again if the version is new. It needs them again for a new host or port, because
-    that is a new cluster. And their order, which depends on the place, is made only when they are sent.
+    Envoy gets the endpoints again if the version is new. It needs them again after a change of host or port,
+    because that creates a new cluster. Their order is not in the message either: it depends on the gateway's
+    place, and is computed when they are sent.
     """
     parts = [f"{scope:d}".encode() for scope in endpoints.prefers]
     parts += [host.encode() for host in endpoints.hosts]

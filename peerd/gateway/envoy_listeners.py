@@ -33,13 +33,13 @@ IDENTITY_SECRET = "identity"  # noqa: S105 (a name)
 TRUST_SECRET = "trust"  # noqa: S105 (a name)
 
 AUTHORITY = "[a-z0-9][a-z0-9.-]*[.][a-z][a-z0-9-]*:[1-9][0-9]*"
-"""A host name with several labels in lower case, without a trailing dot, not an IP; and its port."""
+"""Matches `host:port`. The host has several lower-case labels and no trailing dot. It is not an IP."""
 
 # Names of routes. They appear in the access log and say what happened to a request.
 EXPORTED, MALFORMED, NOT_CONNECT, REVOKED = "exported", "malformed-authority", "not-connect", "revoked"
 
 _SERIALS = "x-peerd-serials"
-"""A header for the route only, with the serial numbers of the caller's certificate and of its issuers."""
+"""This header has the serial numbers of the caller's certificate and its issuers. Only the route reads it."""
 
 _PREFIX = "type.googleapis.com/envoy."
 _NETWORK = "extensions.filters.network"
@@ -121,9 +121,9 @@ def encode_listener(listener: GatewayListener) -> Resource:
 
 
 def encode_route(revoked: Iterable[str] = ()) -> Resource:
-    """Return the only route configuration. It names no service, only *revoked* serial numbers.
+    """Return the only route configuration. It lists the *revoked* serial numbers, but no services.
 
-    It is checked for each request, so a new list also applies to open connections.
+    Envoy checks the route for each request, so a new list also applies to open connections.
     """
     refused = [
         pb.Route(
@@ -259,7 +259,7 @@ def _hbone_chain() -> pb.FilterChain:
 
 
 def _serials_header() -> pb.TypedExtensionConfig:
-    """Put the serial numbers of the caller's certificates into a header, replacing any value that it sent."""
+    """Put the serial numbers of the caller's certificates into a header. Overwrite any existing value."""
     value = pb.HeaderValue(key=_SERIALS, value=",%DOWNSTREAM_PEER_CHAIN_SERIALS%,")
     append = pb.HeaderValueOption(header=value, append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD)
     mutations = pb.HeaderMutations(mutations=[pb.HeaderMutations.HeaderMutation(append=append)])
@@ -315,7 +315,7 @@ _CHAINS = {
 
 
 def _log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
-    """Write one JSON object a line to standard output. JSON keeps a caller's text inside its field."""
+    """Write one JSON object per line to standard output. JSON keeps a caller's text inside its field."""
     json = Struct()
     json.update(fields)
     log = pb.StdoutAccessLog(log_format=pb.SubstitutionFormatString(json_format=json, omit_empty_values=True))

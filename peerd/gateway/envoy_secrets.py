@@ -82,7 +82,7 @@ def write_secrets(settings: GatewaySettings, identity: Identity) -> bool:
 
 
 def surplus_roots(settings: GatewaySettings, identity: Identity) -> str:
-    """Return the roots that came with the certificate but are not in the file of roots, as PEM.
+    """Return the roots that came with the certificate but are not in the roots file, as PEM.
 
     Raises CertificateError: the file cannot be read.
     """

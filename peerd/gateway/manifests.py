@@ -1,8 +1,8 @@
 """The objects that run a Gateway of class `istio-eastwest`, for server-side apply (decision D39).
 
-Deployment (an unmodified Envoy and its companion), Service, ServiceAccount, PodDisruptionBudget, and a
-HorizontalPodAutoscaler where its parameters ask for one. All of them, and the Pods, carry the labels and
-annotations of `spec.infrastructure`. The parameters are a ConfigMap that the Gateway names in its
+The objects are a Deployment (an unmodified Envoy and its companion), a Service, a ServiceAccount and a
+PodDisruptionBudget. The parameters may add a HorizontalPodAutoscaler. All of them, and the Pods, carry the
+labels and annotations of `spec.infrastructure`. The parameters are a ConfigMap that the Gateway names in its
 `parametersRef`: each key is an object whose fields are merged into ours.
 """
 
@@ -63,7 +63,7 @@ class Installation(Record, frozen=True):
 
     `image` has `peerd gateway`, and `envoy_image` an unmodified Envoy. `host` is peerd's own Service.
     `ca_host` is the Service of the CA: istiod, if there is one (decision D34). Gateways run in
-    `system_namespace` and `namespaces`. `any_parameter`: their parameters may set every field.
+    `system_namespace` and `namespaces`. With `any_parameter`, their parameters may set every field.
     """
 
     image: str
@@ -95,8 +95,8 @@ def workloads(
     *left* is the number of replicas that an autoscaler has set, or 0. When the autoscaler is turned off, this
     number stays until the parameters name another one.
 
-    *other_roots* are PEM by trust domain, whose callers are accepted, too. They are part of the Deployment,
-    so when they change, Kubernetes replaces the replicas one by one.
+    *other_roots* maps other accepted trust domains to their roots (PEM). The roots are part of the
+    Deployment, so when they change, Kubernetes replaces the replicas one by one.
 
     Raises ParameterError: the name is not valid for a Service or account, a key is unknown or not an object,
     or the roots are too large.
@@ -136,7 +136,7 @@ def workloads(
     for resource, tree in bodies.items():
         name = names.get(resource, gateway.metadata.name)
         ref = Ref(resource, gateway.metadata.namespace, name)
-        # Last, so that no parameter can remove the labels that mark the object as ours.
+        # Do this last, so that no parameter can remove the labels that mark the object as ours.
         objects[ref] = merge(tree, {"metadata": _metadata(gateway, name)})
     return objects
 

@@ -33,7 +33,7 @@ def _routed(value: Any) -> bool:
 
 
 def _harmless(value: Any) -> bool:
-    """Whether no label or annotation asks a webhook to inject containers or volumes into the Pod."""
+    """Return False if a label or annotation asks a webhook to inject containers or volumes into the Pod."""
     names = value if isinstance(value, Mapping) else {}
     return not any(name.startswith(_INJECTING) for name in names)
 
@@ -93,8 +93,11 @@ ALLOWED: Mapping[str, Allowed] = {
         "spec": dict.fromkeys(("behavior", "maxReplicas", "metrics", "minReplicas"), True),
     },
 }
-"""The allowed fields, by key of the ConfigMap. No field may affect more than the gateway: this excludes other
-images, commands, volumes and accounts, privileges, the node's network, and others' addresses and Pods."""
+"""The allowed fields, by key of the ConfigMap.
+
+No field may affect more than the gateway. This excludes other images, commands, volumes and accounts. It also
+excludes privileges, the node's network, and the addresses and Pods of other workloads.
+"""
 
 
 def read(data: Mapping[str, str], *, any_field: bool = False) -> dict[str, Any]:
@@ -166,4 +169,4 @@ def _refused(tree: Any, allowed: Allowed, path: str) -> Iterator[tuple[str, str]
             yield f"{path}.{name[:80]}", f"is not allowed in a ConfigMap; {fix}{_SETTING}"
 
 
-_SETTING = "whoever runs peerd can allow every field by --gateway-parameters=any"
+_SETTING = "peerd's operator can allow every field with --gateway-parameters=any"

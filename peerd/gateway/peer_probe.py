@@ -42,7 +42,7 @@ class ProbeError(Exception):
 
 
 def tls_probe(source: TlsSource) -> Probe:
-    """Return a probe that uses the certificate of *source*, which is that of our control plane."""
+    """Return a probe that uses *source*, which has the certificate of our control plane."""
 
     async def probe(host: str, port: int) -> tuple[str, ...]:
         material = source.current()
@@ -89,7 +89,7 @@ class _State:
             self.replaced |= any(each.reached and each.answered_at > self.failing_since for each in others)
             return
         self.failing_since = now
-        self.due = min(self.due, now + SECONDS)  # ask again soon
+        self.due = min(self.due, now + SECONDS)  # probe again soon
         for each in others:
             each.due = min(each.due, now)
 
@@ -160,7 +160,7 @@ class GatewayProbes:
         return PathFacts(Path.UNREACHABLE, problems)
 
     def answers(self, key: ObjectKey) -> Answers | None:
-        """Return which addresses ztunnels can use, spare ones included. None: it is not known now."""
+        """Return which addresses ztunnels can use, including spare ones, or None if that is unknown now."""
         states = self._states_of(key)
         reached = [each for each in states if each.reached]
         if not reached or any(not each.reached and not each.replaced for each in states):

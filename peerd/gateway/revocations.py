@@ -1,7 +1,7 @@
 """Certificate revocation for gateways. Like ztunnels, they use the lists in ConfigMap `istio-ca-crl`.
 
-Envoy's own check refuses every caller whose chain has an issuer without a list, and Istio has lists only for
-the root and the local CA. So the gateways compare serial numbers instead.
+Envoy's own check refuses a caller if any issuer in its chain has no revocation list. But Istio has lists only
+for the root and the local CA. So the gateways compare serial numbers instead.
 """
 
 import heapq
@@ -88,7 +88,7 @@ class Revocations:
 
 
 def revoked(text: str) -> tuple[tuple[str, ...], str]:
-    """Return the serial numbers in all lists of *text*, and what is wrong with lists that cannot be read.
+    """Return the serial numbers in all lists of *text*, and the errors of unreadable lists.
 
     Like ztunnel, also use lists that have expired.
     """

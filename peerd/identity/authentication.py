@@ -1,6 +1,6 @@
-"""Find out who calls (wire-contract §5.3): one authenticator for each kind of listener, or a chain of them.
+"""Authenticate callers (wire-contract §5.3). Each kind of listener has one authenticator, or a chain of them.
 
-A refused caller gets the one text that ztunnel knows; the reason is logged here.
+Every refused caller gets the same text, which ztunnel recognises. The real reason is only logged.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ Authenticate = Callable[[Call], Awaitable[Caller]]
 Step = Callable[[Call], Awaitable[Caller | None]]
 """Returns None without a credential of this kind, and raises NotAuthenticatedError for a bad one."""
 
-# When ztunnel sees this text, which istiod uses, too, it logs a hint for its operator.
+# istiod uses the same text. When ztunnel sees it, ztunnel logs a hint for its operator.
 REFUSAL = "authentication failure"
 
 _BEARER = "bearer "
@@ -33,7 +33,7 @@ class NotAuthenticatedError(Exception):
 
 
 def chain(*steps: Step) -> Authenticate:
-    """Return an authenticator that uses the first step that finds its kind of credential."""
+    """Return an authenticator that tries the steps in order, until one step finds a credential."""
     refusals = Refusals()
 
     async def authenticate(call: Call) -> Caller:

@@ -1,4 +1,4 @@
-"""Which caller may ask for which type: one table (decision D37). Everything else is refused."""
+"""One table says which caller may request which type (decision D37). Everything else is refused."""
 
 from collections.abc import Callable, Collection
 from enum import Enum, auto
@@ -36,7 +36,7 @@ TABLE: dict[Role, frozenset[str]] = {
     Role.LOOPBACK: _MESH | _DEBUG,
 }
 GOVERNED = frozenset[str]({resource.SECRET}).union(*TABLE.values())
-"""Types that some role may have, and secrets, which no role may have: they are files (decision D37)."""
+"""All types in the table, plus secrets. No role may request secrets, because they are files (D37)."""
 
 
 class Authorisation:

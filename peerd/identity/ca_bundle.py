@@ -1,8 +1,9 @@
 """The CA's files: a signing certificate and its key, the chain above it, and the roots that clients trust.
 
-Two layouts are read (wire-contract §5.2): Istio's `cacerts` (`ca-cert.pem`, `ca-key.pem`, `root-cert.pem`,
-`cert-chain.pem`, optionally `ca-crl.pem`) and that of a kubernetes.io/tls Secret (`tls.crt`, `tls.key`,
-`ca.crt`), as cert-manager writes it. If the files do not fit together, all of them are refused.
+Two layouts are read (wire-contract §5.2). One is Istio's `cacerts` (`ca-cert.pem`, `ca-key.pem`,
+`root-cert.pem`, `cert-chain.pem`, optionally `ca-crl.pem`). The other is that of a kubernetes.io/tls Secret
+(`tls.crt`, `tls.key`, `ca.crt`), as cert-manager writes it. If the files do not match each other, all of them
+are refused.
 """
 
 from collections.abc import Mapping
@@ -72,7 +73,7 @@ class CaBundle:
 
     @property
     def signing_roots(self) -> tuple[x509.Certificate, ...]:
-        """Return the roots at the end of the signing certificate's chain. It may be such a root itself."""
+        """Return the roots at the end of the signing chain. The signing certificate may itself be a root."""
         return tuple(root for root in self.roots if anchored(self.top, (root,)))
 
     @property
@@ -200,7 +201,7 @@ def _read(path: Path) -> bytes:
         raise BundleError(f"{path}: cannot be read: {error.strerror}") from error
     if len(content) > limit.value:
         limits.hit(limit)
-        raise BundleError(f"{path}: is larger than {limit.value} bytes, which no CA file is")
+        raise BundleError(f"{path}: is larger than {limit.value} bytes, too large for a CA file")
     return content
 
 
@@ -219,7 +220,7 @@ def _path_to_root(
     above: tuple[x509.Certificate, ...],
     roots: tuple[x509.Certificate, ...],
 ) -> tuple[x509.Certificate, ...]:
-    """Return the signing certificate and the CAs above it, without the root, unless the root itself signs.
+    """Return the signing certificate and the CAs above it. Omit the root unless it is the signer.
 
     Other certificates of the chain file are left out, such as a copy of the root, which clients have anyway.
     """
@@ -264,7 +265,7 @@ def _check_path(
 def _check_root(
     path: tuple[x509.Certificate, ...], roots: tuple[x509.Certificate, ...], file: Path, now: float
 ) -> None:
-    """Check that at least one root above the path is good. Roots are compared by key, not by name."""
+    """Check that at least one root above the path is valid. Roots are compared by key, not by name."""
     if path[-1] in roots:
         return
     above = [root for root in roots if issued(root, path[-1])]
@@ -286,8 +287,8 @@ def bundle_of(
 
     *now* and *changed*, the last change of the Secret, are in Unix seconds. *at_start*: as in `load_bundle`.
 
-    *self_made* means that a control plane made it for itself. Then istiod leaves some keys empty, such as the
-    chain. Old versions wrote no root either: the certificate is then the root.
+    *self_made* means that a control plane made the Secret for itself. Then istiod leaves some keys empty,
+    such as the chain. Old versions wrote no root either: the certificate is then the root.
 
     Raises BundleError: the Secret has no CA, an incomplete one, two CAs, or one that cannot sign.
     """

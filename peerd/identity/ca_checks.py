@@ -1,7 +1,8 @@
 """The requirements of a mesh's TLS verifiers for the CAs above a certificate.
 
-ztunnel verifies with rustls, peerd with OpenSSL, and Envoy with BoringSSL. These checks find a CA that one of
-them refuses, before workloads get certificates from it. Each function returns the fault, or an empty text.
+ztunnel verifies with rustls, peerd with OpenSSL, and Envoy with BoringSSL. These checks detect a CA that any
+of the three would refuse, before the CA issues certificates to workloads. Each function returns the fault, or
+an empty text.
 """
 
 import ipaddress
@@ -35,7 +36,7 @@ def validity_fault(certificate: x509.Certificate, now: float) -> str:
 
 
 def ca_fault(certificate: x509.Certificate, below: int) -> str:
-    """Return why *certificate* cannot be a CA with *below* CAs between it and workloads' certificates."""
+    """Return why *certificate* cannot be a CA. *below* is the number of CAs between it and the leaves."""
     fault = _constraints_fault(certificate, below) or _usage_fault(certificate)
     return f"{pem.name_of(certificate)!r} {fault}" if fault else ""
 
@@ -43,7 +44,7 @@ def ca_fault(certificate: x509.Certificate, below: int) -> str:
 def _constraints_fault(certificate: x509.Certificate, below: int) -> str:
     constraints = extension(certificate, x509.BasicConstraints)
     if constraints is None:
-        # Version 1 has no extensions. Some old corporate roots have it, and all verifiers accept them.
+        # Version 1 has no extensions. Some old corporate roots are version 1, and all verifiers accept them.
         old = certificate.version is x509.Version.v1 and certificate.subject == certificate.issuer
         return "" if old else "is not a CA (basicConstraints CA:TRUE is missing); issue it as a CA"
     if not constraints.ca:

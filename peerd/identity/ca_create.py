@@ -30,7 +30,8 @@ def make_root(organization: str, now: float, *, days: int = ROOT_DAYS, use_rsa: 
     """Make a root that signs itself. Its key should be kept offline. *now* is in Unix seconds."""
     key = pem.new_key(use_rsa=use_rsa)
     certificate = x509_builder.sign_ca(
-        # During a rotation there are two roots. They need different names, by which verifiers find an issuer.
+        # During a rotation there are two roots. Their names must differ, because verifiers find an issuer by
+        # name.
         _subject(organization, f"Root CA {sha256(pem.spki(key)).hexdigest()[:8]}"),
         key,
         x509_builder.utc(now),

@@ -31,7 +31,7 @@ def new_issuer(directory: Path, root: Issuer, now: float, *, days: int, use_rsa:
 
 
 def add_root(directory: Path, certificate: x509.Certificate, now: float) -> None:
-    """Make the cluster trust one more root. Raises BundleError if it does already."""
+    """Make the cluster trust one more root. Raises BundleError if the root is already trusted."""
     bundle = _load(directory, now)
     if certificate in bundle.roots:
         raise BundleError(f"{directory / _ROOTS}: already holds {pem.name_of(certificate)!r}")
@@ -39,7 +39,7 @@ def add_root(directory: Path, certificate: x509.Certificate, now: float) -> None
 
 
 def remove_root(directory: Path, certificate: x509.Certificate, now: float) -> None:
-    """Make the cluster trust one root less.
+    """Remove one of the cluster's trusted roots.
 
     Raises BundleError: it is not one of the cluster's roots, or the signing certificate was issued under it.
     """

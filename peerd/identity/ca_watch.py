@@ -1,7 +1,7 @@
 """A CA whose files may change while peerd runs (decision D42).
 
-The directory is checked at regular intervals. New files are used if they fit together and did not change for
-a whole interval. Otherwise the last good CA continues to sign, and `problem` has the reason.
+The directory is checked at regular intervals. New files are used if they match each other and did not change
+for a whole interval. Otherwise the last good CA continues to sign, and `problem` has the reason.
 """
 
 import asyncio
@@ -38,7 +38,7 @@ class CaDirectory:
         self.problem = ""
 
     def look(self) -> bool:
-        """Check the files once; True if `bundle` is a new one. It reads files: call it off the event loop."""
+        """Check the files once, and return whether `bundle` changed. Call it outside the event loop."""
         signature = _signature(self._directory)
         rested, self._seen = signature == self._seen, signature
         if signature == self._taken:
@@ -99,7 +99,10 @@ def root_expiry(bundle: CaBundle) -> float:
 
 
 def _signature(directory: Path) -> _Signature:
-    """Return a value that changes with the files: Secret volumes change inodes, editors times and sizes."""
+    """Return a value that changes with the files.
+
+    An update of a Secret volume changes the inodes. An editor changes the times and sizes.
+    """
     files = []
     within = f"{directory}/"  # faster than a Path for each file: this runs every second
     for name in (*CACERTS, CRL, *TLS_SECRET):
@@ -147,7 +150,7 @@ def from_files(config: ServeConfig, clock: Clock) -> WatchedCa:
 async def follow(authority: WatchedCa, clock: Clock, changed: Callable[[CaBundle], None]) -> None:
     """Watch *authority* until cancelled, and call *changed* now and after each change.
 
-    Log certificates that expire soon, now and daily, and files that cannot be used.
+    Log certificates that expire soon, at the start and once a day. Also log files that cannot be used.
     """
 
     def tell(bundle: CaBundle) -> None:

@@ -67,16 +67,18 @@ def _facts(pod: Pod) -> PodAccount:
 
 
 class ImpersonationRefusedError(Exception):
-    """The caller may not have this identity. The text is for our log; the caller gets a general one."""
+    """The caller may not have this identity. The text is for our log; the caller gets a generic one."""
 
 
 def check_impersonation(caller: Caller, wanted: str, trusted: Collection[str], pods: PodIndex) -> str:
     """Check that *caller* may have a certificate for *wanted*, a SPIFFE URI, and return *wanted*.
 
-    All of this must be true: the caller's account is one of *trusted* (`namespace/account`); its token is
-    bound to a Pod that exists with that uid and account; a Pod of the wanted account, not Failed, runs on the
-    same node; and the wanted trust domain is the caller's own. istiod does not check the last one, so there a
-    node could get identities of a trust domain that the CA is not responsible for.
+    All of these must be true:
+    - The caller's account is one of *trusted* (`namespace/account`).
+    - The caller's token is bound to an existing Pod with that uid and account.
+    - A Pod of the wanted account runs on the same node, and is not Failed.
+    - The wanted trust domain is the caller's own. istiod does not check this, so with istiod a node could get
+      identities of a trust domain that the CA is not responsible for.
 
     Raises ImpersonationRefusedError: one of these is not true; the text says which.
     """

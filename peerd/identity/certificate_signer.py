@@ -15,7 +15,7 @@ from peerd.limits import CSR_RSA_BITS, hit
 DEFAULT_TTL = 24 * 3600
 MAX_TTL = 90 * 24 * 3600
 MAX_TTL_FOR_OTHERS = 24 * 3600
-"""The longest lifetime that a ztunnel gets for a workload's certificate: not much more than a token's."""
+"""The maximum lifetime of a workload certificate for a ztunnel. It is not much longer than a token's."""
 
 
 class SigningFault(Enum):
@@ -37,9 +37,9 @@ class SigningError(Exception):
 def sign_request(bundle: CaBundle, csr: str, identity: str, ttl: int, now: float) -> tuple[str, ...]:
     """Sign one request.
 
-    Only the public key of *csr* (PEM) is used, after the proof that the caller holds its private key.
-    *identity* becomes the only SAN, a URI. *ttl* is in seconds: 0 or less means 24 hours, and more than 90
-    days is refused. The certificate never outlives the CA. *now* is in Unix seconds.
+    The signature of *csr* (PEM) must prove that the caller holds the private key. Only the public key is
+    taken from *csr*. *identity* becomes the only SAN, a URI. *ttl* is in seconds: 0 or less means 24 hours,
+    and more than 90 days is refused. The certificate never outlives the CA. *now* is in Unix seconds.
 
     Returns:
         PEM texts: the leaf, each intermediate, and last one text with all roots.

@@ -1,8 +1,8 @@
 """Access to `/` and `/debug` of `--http-addr` (decision D42): for operators with a token, and over loopback.
 
 A browser has no token, so requests over loopback need none. That is how port-forwards work. But a browser
-also runs untrusted pages: their requests come from loopback, too, and are refused based on the browser's
-headers.
+also runs untrusted pages, whose requests come from loopback too. peerd recognises these by their headers and
+refuses them.
 """
 
 import re
@@ -69,7 +69,7 @@ class DebugAccess:
 
 
 def is_loopback(host: str) -> bool:
-    """Return whether *host* is an IP address of this machine or Pod alone."""
+    """Return whether *host* is a loopback IP address, other than the source address of a sidecar."""
     try:
         address = ip_address(host.partition("%")[0])
     except ValueError:
@@ -82,8 +82,8 @@ def is_loopback(host: str) -> bool:
 def refuse_strangers(headers: Mapping[str, str]) -> Refusal | None:
     """Refuse a request from loopback that an untrusted page has made in the user's browser.
 
-    Such a page can give our address to its own host name (DNS rebinding), and so read the answer. `Host` then
-    has that name.
+    Such a page can point its own host name at our address (DNS rebinding), and so read the answer. The `Host`
+    header then has that name.
     """
     host = headers.get("host", "").lower()
     match = _HOST.fullmatch(host)

@@ -1,4 +1,4 @@
-"""The programs that got certificates from this replica, to find certificates from before a rotation."""
+"""Tracks which programs got certificates from this replica, to find certificates from before a rotation."""
 
 import asyncio
 
@@ -14,13 +14,13 @@ class Outdated(Record, frozen=True):
     """A program with certificates from before a change: how many, and when the last one expires.
 
     `holder` is `<namespace>/<Pod>`, or `<namespace>/<account>` without a Pod. It is a ztunnel, a gateway or a
-    program that asks for itself.
+    program that requests its own certificate.
     """
 
     holder: str
     certificates: int
     until: float  # Unix seconds
-    pod: bool = False  # whether it is named by its Pod
+    pod: bool = False  # whether `holder` names a Pod
 
 
 class Longest(Record, frozen=True):
@@ -49,7 +49,7 @@ class Holders:
         """Note a new certificate, which replaces the holder's last one for the same identity."""
         noted = self.longest
         if seconds > MAX_TTL_FOR_OTHERS and (seconds > noted.seconds or now + seconds > noted.until):
-            # Add an hour, so that the next such certificates need no update.
+            # Add an hour, so that the next long-lived certificates do not change the record.
             self.extend(Longest(int(seconds), int(now + seconds + _HOUR)))
             self.extended.set()
         if self._count >= CERTIFICATES_NOTED.value:
@@ -73,13 +73,13 @@ class Holders:
         self.longest = Longest(seconds, later.until)
 
     def lifetime(self, now: float) -> float:
-        """Return how long a certificate may be in use: a day, unless a program may have a longer one."""
+        """Return how long a certificate may be in use: a day, unless a longer-lived certificate may exist."""
         if not self.complete:
             return float(MAX_TTL)
         return float(self.longest.seconds if self.longest.until > now else MAX_TTL_FOR_OTHERS)
 
     def older(self, than: float, now: float) -> tuple[Outdated, ...]:
-        """Return the holders of valid certificates issued before *than*. Those with the most come first."""
+        """Return the holders of valid certificates issued before *than*, the highest count first."""
         outdated = []
         for (holder, is_pod), held in self._ends.items():
             ends = [end for issued, end in held.values() if issued < than and end > now]

@@ -1,4 +1,4 @@
-"""What peerd gets from an istiod beside it: a certificate by CSR (decision D34), and its flags (D41)."""
+"""In mode beside, peerd gets its certificate from istiod by CSR (decision D34), and reads its flags (D41)."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -79,7 +79,7 @@ class IstiodIdentity:
             await asyncio.sleep(wait)
 
     def ca_problems(self, _own: SpiffeId) -> tuple[Diagnostic, ...]:
-        """Return nothing: istiod's CA is not ours to check."""
+        """Return nothing: peerd does not check istiod's CA."""
         return ()
 
     @property

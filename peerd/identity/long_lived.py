@@ -22,7 +22,7 @@ log = structlog.get_logger("peerd")
 _NAME = "longest"
 _LEASE = f"{LEASE_NAME}-certificate-lifetime"
 _HOLDER = "certificates that last longer than a day"
-_LOOK = 60.0  # seconds until a replica knows a certificate that another one issued
+_LOOK = 60.0  # seconds until a replica learns of a certificate that another replica issued
 
 
 class OnDisk:

@@ -29,8 +29,8 @@ class Machines:
     """The accounts of machines: `apply` takes the same changes as derivation.
 
     A WorkloadEntry names a machine's account. The entry counts only if its Namespace has the label
-    `peerd.io/machines=true`: the right to write into a namespace must not include reading the addresses of
-    the whole mesh.
+    `peerd.io/machines=true`. Otherwise anyone who may write into a namespace could read the addresses of the
+    whole mesh.
     """
 
     def __init__(self) -> None:
@@ -80,7 +80,7 @@ class MachineTokens:
 
     Args:
         transport: the API server; None if the objects do not come from one.
-        audiences: those that peerd accepts.
+        audiences: the token audiences that peerd accepts.
     """
 
     def __init__(

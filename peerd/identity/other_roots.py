@@ -17,7 +17,7 @@ class OtherRoots:
     """Follows the mesh configuration: `apply` takes the same changes as derivation.
 
     The ConfigMap of our revision wins over the plain one. If it cannot be read, nothing changes. An entry
-    that is not PEM is logged and left out. An entry without trust domains is not about other trust domains.
+    that is not PEM is logged and left out. An entry that lists no trust domains is ignored.
     """
 
     def __init__(self, settings: Settings) -> None:
@@ -26,7 +26,7 @@ class OtherRoots:
         self._roots: Mapping[str, bytes] = {}
 
     def current(self) -> Mapping[str, bytes]:
-        """Return the roots as PEM, by trust domain. It is the same object until something changes."""
+        """Return the roots as PEM, by trust domain. The result is the same object until something changes."""
         return self._roots
 
     def apply(self, changes: Iterable[Change]) -> None:

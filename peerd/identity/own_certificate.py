@@ -1,6 +1,6 @@
-"""peerd's own certificates, and the TLS material made of them (decision D42).
+"""peerd's own certificates, and the TLS material built from them (decision D42).
 
-Each is renewed at half its lifetime, and at once under a new CA.
+Each certificate is renewed after half of its lifetime, and at once when the CA changes.
 """
 
 from collections.abc import Callable, Mapping
@@ -56,7 +56,7 @@ def server_certificate(
 
 
 def identity_certificate(bundle: CaBundle, identity: str, now: float, ttl: int = OWN_TTL) -> OwnCertificate:
-    """Issue a certificate for a SPIFFE identity. peerd uses its own as client and as server of peer streams.
+    """Issue a certificate for a SPIFFE identity. peerd uses its own certificate on both ends of peer streams.
 
     Raises SigningError: the CA has expired.
     """
@@ -150,7 +150,7 @@ class OwnTls:
 
 
 class CaIdentity:
-    """The certificate of peerd's identity, from its own CA. Beside an istiod, this is `IstiodIdentity`."""
+    """The certificate of peerd's identity, from its own CA. Mode beside uses `IstiodIdentity` instead."""
 
     diagnostics: tuple[Diagnostic, ...] = ()
 
@@ -176,7 +176,7 @@ class CaIdentity:
         """Do nothing: `peerd.identity.ca_watch.follow` follows the CA."""
 
     def chain(self) -> tuple[x509.Certificate, ...]:
-        """Return the CAs that certify this cluster, the issuing one first; the root only if it issues."""
+        """Return this cluster's CA chain, the issuer first. Omit the root unless it is the issuer."""
         return self._ca.bundle.intermediates or (self._ca.bundle.certificate,)
 
     def roots(self) -> tuple[x509.Certificate, ...]:

@@ -24,7 +24,7 @@ class PemError(ValueError):
 
 
 def read_certificates(text: bytes) -> tuple[x509.Certificate, ...]:
-    """Return all certificates of *text*, in order. An empty text gives none. Text between them is ignored.
+    """Return all certificates of *text*, in order. An empty text has none. Other text is ignored.
 
     Raises PemError: no PEM, a truncated block, or a certificate that cannot be parsed.
     """

@@ -1,8 +1,8 @@
-"""Verify tokens by the cluster's API server (TokenReview), and keep its answers for a while.
+"""Verify tokens by the cluster's API server (TokenReview), and cache its answers.
 
 Unlike a key set, the API server knows when a Pod or an account was deleted, and refuses its tokens. Answers
-are kept for a minute, so that many reconnecting ztunnels do not overload it; a revoked token is refused after
-a minute at most.
+are cached for a minute, so that many reconnecting ztunnels do not overload the API server. A revoked token is
+refused after a minute at most.
 """
 
 import asyncio
@@ -69,7 +69,7 @@ class TokenReviewVerifier:
         self._transport = transport
         self._audiences = tuple(audiences)
         self._clock = clock
-        # Separate, so that many bad tokens cannot push out good ones.
+        # Two caches, so that many bad tokens cannot evict the good ones.
         self._good: OrderedDict[bytes, _Kept] = OrderedDict()
         self._bad: OrderedDict[bytes, _Kept] = OrderedDict()
         self._asking: dict[bytes, asyncio.Future[_Kept]] = {}
@@ -144,7 +144,7 @@ def _read(response: Response) -> _Status:
 
 
 def _left(token: str, now: float) -> float:
-    """Return the seconds until an accepted token expires, or infinity if it does not say."""
+    """Return the seconds until an accepted token expires, or infinity if it has no expiry time."""
     try:
         _, claims, _ = token.split(".")
         padded = claims + "=" * (-len(claims) % 4)

@@ -144,8 +144,8 @@ def read_claims(
 ) -> VerifiedToken:
     """Check the claims of a token whose signature is good. *now* is in Unix seconds.
 
-    Raises TokenRefusedError: wrong issuer, audience or time, or claims without an account or with two
-    different ones.
+    Raises TokenRefusedError: wrong issuer, audience or time, or the claims name no account or two different
+    accounts.
     """
     try:
         given = msgspec.convert(claims, _Claims)

@@ -27,9 +27,9 @@ def trusted_roots(
 class TrustHistory:
     """Remembers when the roots and the issuer last changed.
 
-    A workload gets the roots together with its certificate. So it may lack a new root, and show a certificate
-    of the old issuer, until that certificate expires. For state older than this process, the time is the
-    last change of the CA's files: earlier changes are not known.
+    A workload gets the roots together with its certificate. So it may lack a new root, and present a
+    certificate of the old issuer, until that certificate expires. For roots and issuers that are older than
+    this process, peerd uses the time when the CA's files last changed. It knows no earlier changes.
     """
 
     def __init__(self) -> None:
@@ -51,7 +51,7 @@ class TrustHistory:
 
         Args:
             chain: the CAs of this cluster, the issuing one first.
-            roots: those that it trusts, each with its trust domain; our own domain comes first.
+            roots: the trusted roots, each with its trust domain; our own domain comes first.
             changed: when the files of the CA last changed; 0: unknown.
             now: the current time. All times are in Unix seconds.
             lifetime: the longest time that workloads use a certificate, in seconds.

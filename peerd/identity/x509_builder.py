@@ -66,7 +66,7 @@ def sign_leaf(
 ) -> x509.Certificate:
     """Sign a leaf for client and server use. Its subject is empty, so its SAN is critical.
 
-    *not_after* is used as it is: callers make sure that it is not after the end of *issuer*.
+    *not_after* is used as it is: the caller must ensure that it is not after the expiry of *issuer*.
     """
     builder = (
         _builder(x509.Name([]), issuer.certificate.subject, public_key, now, not_after)
@@ -117,7 +117,7 @@ def _builder(
 
 
 def authority_key(issuer: x509.Certificate) -> x509.AuthorityKeyIdentifier:
-    """Return the identifier of the issuer's key, as in the issuer's own certificate if it is there."""
+    """Return the identifier of the issuer's key. Use the one in the issuer's certificate, if there is one."""
     own = extension(issuer, x509.SubjectKeyIdentifier)
     if own is None:
         return x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer.public_key())  # type: ignore[arg-type]

@@ -1,7 +1,7 @@
-"""The CA in a Secret of the system namespace (wire-contract §5.2): read, followed, and created if missing.
+"""Reads and watches the CA's Secret in the system namespace, or creates it if missing (wire-contract §5.2).
 
 The operator provides Secret `cacerts`; a control plane creates Secret `istio-ca-secret` for itself. Peerd
-decides once, at the start, which of the two signs: a later switch between unrelated roots would break every
+decides once, at the start, which of the two signs. A later switch between unrelated roots would break every
 connection of the mesh (decision D42 describes the rotation).
 """
 
@@ -200,7 +200,7 @@ def _read(label: str, tree: _Tree, now: float, name: str, *, at_start: bool = Fa
 
 
 def _changed(tree: _Tree) -> float:
-    """Return when the Secret was last written, which the API server records for each writer."""
+    """Return when the Secret was last written. The API server records this time for each writer."""
     metadata = tree.get("metadata") or {}
     times = [metadata.get("creationTimestamp")]
     times += [entry.get("time") for entry in metadata.get("managedFields") or ()]

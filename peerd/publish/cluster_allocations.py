@@ -2,8 +2,8 @@
 
 As with istiod, addresses are stored in `status.addresses`: in generated ServiceEntries for global names, and
 in users' ServiceEntries for their hosts. Every replica reads this field, so all serve the same address. One
-replica chooses and writes new ones. A recorded address always wins, whoever wrote it. Derivation receives an
-address when it is read back.
+replica chooses and writes new ones. A recorded address always wins, no matter who wrote it. Derivation
+receives an address when it is read back.
 
 A released address is not used again for an hour. Each process remembers that for itself. If all replicas
 restart within that hour, only a name with the same hash could receive the address.
@@ -112,7 +112,7 @@ class ClusterAllocations:
         return set() if entry is None else set(entry.recorded)
 
     def _serve(self, hosts: Set[str]) -> None:
-        """Serve the recorded addresses of *hosts*. If two share an address, the first by name gets it."""
+        """Serve the recorded addresses of *hosts*. If two hosts share one, the first by name gets it."""
         changes: list[AllocationChange] = []
         owners = {address: host for host, each in self._served.items() for address in addresses_of(each)}
         for host in sorted(hosts):

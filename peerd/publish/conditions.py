@@ -19,7 +19,7 @@ PROBLEM = "peering.peerd.io/Problem"
 
 
 class Condition(Record, frozen=True):
-    """`status` is `True`, `False` or `Unknown`, `reason` one CamelCase word, `message` for people."""
+    """`status` is `True`, `False` or `Unknown`. `reason` is one CamelCase word. `message` is for people."""
 
     type: str
     status: str

@@ -26,7 +26,7 @@ Choose = Callable[[str, str, Set[bytes]], Allocation | None]
 
 
 def exhausted(hosts: Mapping[str, str]) -> tuple[Diagnostic, ...]:
-    """Return a diagnostic for each host that has no address because its pool (the value) has none left."""
+    """Return a diagnostic for each host that has no address because its pool is exhausted."""
     return tuple(
         Diagnostic(
             f"Host/{host}",
@@ -44,7 +44,7 @@ def addresses_of(allocation: "Allocation | _Entry") -> tuple[bytes, ...]:
 
 
 _UNFINISHED = ""
-"""The key of a mark: the table was lost, and names that other clusters use may have no address yet."""
+"""An entry with this key means that the table was lost. Names that other clusters use may lack an address."""
 
 
 class _Entry(Record, frozen=True, omit_defaults=True):

@@ -1,8 +1,8 @@
-"""Kubernetes Events on objects of the local cluster: each change once, at a limited rate.
+"""Sends Kubernetes Events about local objects. Each change is reported once, at a limited rate.
 
-The name of an Event is made from its content. So the same content, from this process or another, raises the
-count of one Event. Events are best effort: peerd retries a failed write a few times, and nothing waits for
-it.
+The name of an Event is made from its content. So repeated content only increases the count of one Event, even
+if it comes from another process. Events are best effort: peerd retries a failed write a few times, and
+nothing waits for it.
 """
 
 import asyncio
@@ -41,7 +41,8 @@ _REMEMBERED = 10_000  # how many sent Events are remembered
 class InvolvedObject(Record, frozen=True):
     """The object of an Event. Without `uid`, it is looked up before the Event is sent.
 
-    With `may_be_absent`, the Event is sent even if the object does not exist, because it explains that.
+    With `may_be_absent`, the Event is sent even if the object does not exist, because the Event explains why
+    it is missing.
     """
 
     resource: Resource
@@ -57,7 +58,7 @@ class InvolvedObject(Record, frozen=True):
 
 
 class Event(Record, frozen=True):
-    """`type` is `Normal` or `Warning`, `reason` one CamelCase word, `time` in wall-clock seconds."""
+    """`type` is `Normal` or `Warning`. `reason` is one CamelCase word. `time` is in wall-clock seconds."""
 
     involved: InvolvedObject
     type: str
@@ -97,7 +98,7 @@ class Events:
         """Events by outcome: `written`, `repeated` (not sent again), `dropped`."""
 
     def record(self, involved: InvolvedObject, type_: str, reason: str, message: str) -> None:
-        """Queue an Event, unless it was sent lately or its object has too many."""
+        """Queue an Event, unless it was sent recently or its object has too many Events."""
         if self._permit.remaining() <= 0:
             return
         now = self._clock.monotonic()
@@ -170,7 +171,7 @@ class Events:
         self._queue.appendleft((event, failures + 1))
 
     async def _add_uid(self, event: Event) -> Event | None:
-        """Return the Event with its object's uid, which `kubectl describe` needs; None without an object."""
+        """Return the Event with its object's uid, which `kubectl describe` needs; None if it is gone."""
         involved = event.involved
         if involved.uid:
             return event

@@ -44,7 +44,7 @@ class Path(Enum):
     SAME_NETWORK = ("SameNetwork", "True")  # directly, without a gateway
     PROBING = ("Probing", "Unknown")  # no probe has ended yet
     REACHED = ("Reached", "True")  # a gateway with the expected identity answers on port 15008
-    UNREACHABLE = ("Unreachable", "False")  # no gateway answers, or one with another identity
+    UNREACHABLE = ("Unreachable", "False")  # no gateway answers with the expected identity
 
 
 class PathFacts(Record, frozen=True):
@@ -125,7 +125,7 @@ def remote_status(
 ) -> dict[str, Any]:
     """Return the status of an istio-remote Gateway.
 
-    Beside istiod peerd writes only `gloo.solo.io/*`, and istiod the rest (D33).
+    In mode beside, peerd writes only `gloo.solo.io/*`, and istiod writes the rest (D33).
     """
     generation = gateway.metadata.generation
     if beside:
@@ -256,6 +256,6 @@ def gateway_status(gateway: Gateway, facts: GatewayFacts) -> dict[str, Any]:
     status = {"conditions": conditions_tree(conditions, gateway.metadata.generation)}
     if facts.problem and not facts.addresses:
         return status  # another controller may have written the addresses
-    # With a problem, the gateway runs on as before, and peers receive its addresses from here.
+    # With a problem, the gateway keeps running as before, and peers receive its addresses from here.
     addresses = [{"type": type_, "value": value} for type_, value in facts.addresses]
     return {"addresses": addresses, **status}

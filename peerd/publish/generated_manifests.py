@@ -46,7 +46,7 @@ Without it istiod assumes a sidecar behind an entry with an account.
 
 
 def ref_of(key: str) -> Ref:
-    """Return the object with a key of `Commit.generated`: `<Kind>/<namespace>/<name>`."""
+    """Return the reference for a key of `Commit.generated` (`<Kind>/<namespace>/<name>`)."""
     kind, namespace, name = key.split("/")
     return Ref(RESOURCES[kind], namespace, name)
 
@@ -59,8 +59,8 @@ def order_of(ref: Ref) -> int:
 def manifest(generated: Generated, takeover: Takeover | None = None, clusters: str = "") -> dict[str, Any]:
     """Return the manifest of a generated object.
 
-    A ServiceEntry records *takeover* (decision D23). It shows *clusters*, which serve the name, if no Service
-    of this cluster shows them (D33).
+    A ServiceEntry records *takeover* (decision D23). It also lists the *clusters* that serve the name, unless
+    a local Service lists them (D33).
     """
     if isinstance(generated, GeneratedServiceEntry):
         return _service_entry(generated, takeover, clusters)

@@ -1,11 +1,11 @@
-"""Keep the generated objects in the cluster as derivation wants them.
+"""Keep the generated objects in the cluster in sync with the results of derivation.
 
 Peerd deletes nothing without proof (decision D13), and writes nothing before `start`. The objects themselves
 record the exports of peers, so ztunnels lose nothing after a restart with an empty state directory:
 
-- While a peer is *silent* (not connected since the start, and without stored imports), everything that may
-  come from it stays: its WorkloadEntries, and hosts, ports and identities of ServiceEntries, which it may
-  share with other peers.
+- A peer is *silent* if it has not connected since the start and has no stored imports. Everything that may
+  come from a silent peer stays. That covers its WorkloadEntries, and the hosts, ports and identities in
+  ServiceEntries, which it may share with other peers.
 - While a peer is *unsynced*, its stored imports may be outdated: another replica may have written newer
   objects. So objects of that peer stay if this process never wanted them.
 
@@ -54,7 +54,7 @@ class GeneratedObjects:
     def __init__(self, writer: Writer) -> None:
         self._writer = writer
         self._wanted: dict[str, Generated] = {}
-        self._ever_wanted: set[str] = set()  # keys once wanted; this process knows why they were dropped
+        self._ever_wanted: set[str] = set()  # keys that this process has wanted at any time
         self._live: dict[str, _LiveEntry] = {}
         self._started = False
         self._silent: frozenset[str] = frozenset()  # Gateways of peers
@@ -106,7 +106,7 @@ class GeneratedObjects:
                 self._request_service(either.service)
 
     def set_addresses(self, key: str, addresses: Mapping[str, Sequence[str]] | None) -> None:
-        """Record addresses by host in the status of a ServiceEntry (decision D28); None: it is gone."""
+        """Record addresses by host in the status of a ServiceEntry (decision D28). None removes them."""
         ref = _status(ref_of(key))
         if addresses is None:
             if key in self._with_status:
@@ -261,7 +261,7 @@ def _status(ref: Ref) -> Ref:
 
 
 def _name_key(entry: GeneratedServiceEntry) -> str:
-    """Return the key of its global name in `Commit.federation`."""
+    """Return the key of the entry's global name in `Commit.federation`."""
     return f"{entry.service.partition('/')[0]}/{entry.hosts[0]}"
 
 

@@ -54,11 +54,13 @@ def link(
 ) -> dict[str, Any]:
     """Return the Gateway in namespace *where* that leads to *peer*. *own* is the identity of this peerd.
 
-    *marks* and *notes* are extra labels and annotations. Invalid labels and empty annotations are left out.
+    *marks* has extra labels, and *notes* has extra annotations. Invalid labels and empty annotations are left
+    out.
     """
     first = peer.addresses[0]
     annotations = {
-        # This names an account in the Gateway's namespace. If empty, the peer announces name and namespace.
+        # This names an account in the Gateway's namespace. If it is empty, peerd uses the account and the
+        # namespace that the peer announces.
         ACCOUNT: peer.gateway_service_account if where == peer.gateway_namespace else "",
         TRUST_DOMAIN: peer.trust_domain,
         CONTROL_NAMESPACE: "" if peer.namespace == own.namespace else peer.namespace,
@@ -89,7 +91,7 @@ def link_name(cluster: str) -> str:
 
 
 def object_name(cluster: str) -> str:
-    """Return the id of a cluster, or a similar name if objects cannot have the id as a name."""
+    """Return the id of a cluster, or a similar name if the id is not a valid object name."""
     plain = re.sub(r"[^a-z0-9.-]+", "-", cluster.lower()).strip("-.")
     return plain if plain == cluster else f"{plain}-{sha256(cluster.encode()).hexdigest()[:8]}"
 
@@ -97,7 +99,7 @@ def object_name(cluster: str) -> str:
 def automatic_link(
     member: Member, where: str, own: SpiffeId, revision: str, expire_after: str
 ) -> dict[str, Any]:
-    """Return the Gateway by which peerd itself links to *member*. *revision* is the name of its revision."""
+    """Return the Gateway by which peerd itself links to *member*. *revision* names peerd's revision."""
     marks = {GENERATED_LABEL: GENERATED_VALUE}
     notes = {EXPIRY: expire_after, REVISION: revision}
     return link(link_name(member.cluster), where, member, own, marks=marks, notes=notes)

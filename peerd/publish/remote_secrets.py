@@ -1,7 +1,7 @@
 """Secrets of Istio's classic multicluster that still hold credentials of other clusters (decision D36).
 
-Peering does not need them, and an istiod that still reads them watches those clusters itself. Peerd reads
-only their names, not their data.
+Peering does not need these Secrets. If an istiod still reads them, it watches those clusters itself. Peerd
+reads only the names of the Secrets, not their data.
 """
 
 import random

@@ -4,7 +4,8 @@ Only a standalone peerd writes them; beside istiod, istiod does (decision D33). 
 list, ConfigMap `istio-ca-crl` holds it. That ConfigMap stays when the list is removed, because an old list is
 better than none.
 
-Peerd takes over ConfigMaps that an istiod left: the names belong to the mesh, whoever created the objects.
+Peerd takes over ConfigMaps that an istiod left: the names belong to the mesh, no matter who created the
+objects.
 """
 
 import asyncio
@@ -38,7 +39,7 @@ log = structlog.get_logger("peerd.roots")
 
 _IGNORED_NAMESPACES = frozenset({"kube-system", "kube-public", "kube-node-lease", "local-path-storage"})
 _LABELS = {GENERATED_LABEL: GENERATED_VALUE, "istio.io/config": "true"}
-_PARALLEL_WRITES = {False: 32, True: 8}  # by whether they are retries
+_PARALLEL_WRITES = {False: 32, True: 8}  # the key is True for retries
 _PERMIT_SECONDS = 1.0  # between two checks of the permit
 
 _Data = dict[str, str]
@@ -114,7 +115,7 @@ class RootConfigMaps:
 
     @property
     def behind(self) -> bool:
-        """Whether ConfigMaps still have other roots. New ones, which have none yet, are left out."""
+        """Whether any ConfigMap still has outdated roots. ConfigMaps that do not exist yet are ignored."""
         wanted = self._wanted.get(ROOTS_CONFIG_MAP)
         return any(
             key.name == ROOTS_CONFIG_MAP and self._live.get(key, wanted) != wanted

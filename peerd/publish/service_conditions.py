@@ -1,6 +1,6 @@
 """Conditions of Services and ServiceExports: pure functions of derived data (decisions D25, D27, D32).
 
-They do not change while Pods come and go: no counts, no names of Pods.
+The conditions contain no counts or Pod names, so they do not change while Pods come and go.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -71,7 +71,7 @@ def export_conditions(
 ) -> tuple[Condition, ...]:
     """Return the conditions of a ServiceExport, in the words of the Multi-Cluster Services API.
 
-    *names* are those of its Service, the other arguments as above.
+    *names* are the global names of its Service. The other arguments are as in `service_conditions`.
     """
     topics = _by_topic(diagnostics)
     for topic, reason in ((MISSING, "NoService"), (TYPE, "InvalidServiceType")):

@@ -1,6 +1,6 @@
 """Keep the statuses of Gateways, GatewayClasses, Services and ServiceExports current.
 
-The publisher stores what peerd knows, by object. A change marks the objects that it affects, and `flush`
+The publisher stores the known state of each object. A change marks the objects that it affects, and `flush`
 requests their new statuses from the writer. Their conditions are made in gateway_conditions.py and
 service_conditions.py.
 """
@@ -240,9 +240,9 @@ class StatusPublisher:
         return gateways.remote_status(gateway, present, beside=self._beside, record=record)
 
     def _steady(self, gateway: Gateway, condition: Condition, now: float) -> Condition | None:
-        """Return *condition*, or the previous one while the new one is premature or changes only its message.
+        """Return *condition*. If it is premature, or only its message is new, return the old one for now.
 
-        None: the Gateway gets no such condition yet.
+        Return None if the Gateway should not get this condition yet.
         """
         key = gateway.key
         live = next((each for each in gateway.status.conditions if each.type == condition.type), None)
@@ -297,7 +297,7 @@ class StatusPublisher:
 
 
 def _remove(tables: dict[str, dict[str, _T]], name: str, key: str) -> None:
-    """Remove *key* from the table of *name*, and the table if it is empty then."""
+    """Remove *key* from the table of *name*. Remove the table too if it becomes empty."""
     table = tables.get(name)
     if table is not None:
         table.pop(key, None)
