@@ -28,10 +28,10 @@ ADVICE: dict[str, Advice] = {
     "certs": Advice("Make a new CA: `peerd certs rotate`.", "certs"),
     "roots": Advice("Add a new root to every cluster, then change the CAs: `peerd certs rotate`.", "roots"),
     "rotation": Advice(
-        "Solve what the reason names. `peerd certs rotate --contexts` checks that a step is safe.", "roots"
+        "Fix the reported cause. `peerd certs rotate --contexts` checks that a step is safe.", "roots"
     ),
     "peers": Advice("Run `peerd multicluster check`. It says which step of a connection fails.", "control"),
-    "peers-refused": Advice("Correct what the reason names: a certificate, or the Gateway.", "control"),
+    "peers-refused": Advice("Fix the reported cause: a certificate, or the Gateway.", "control"),
     "peers-expired": Advice(
         "Its services come back with the next connection. If it is gone for good, delete its Gateway."
     ),
@@ -45,7 +45,7 @@ ADVICE: dict[str, Advice] = {
         " or let that Prometheus read the metrics of ztunnels."
     ),
     "drift": Advice("Correct the addresses of the Gateway: `peerd multicluster link`.", "drift"),
-    "imports": Advice("Correct it in the peer's cluster. `/debug/peers` lists all that is not imported."),
+    "imports": Advice("Correct it in the peer's cluster. `/debug/peers` lists all refused resources."),
     "services": Advice("Look at the Pods, and at `kubectl describe service` in each cluster.", "services"),
     "services-stale": Advice("The cluster's row under Peers says why it does not answer.", "peers"),
     "conflict": Advice("Make the Services equal in all clusters. Until then the oldest applies.", "services"),

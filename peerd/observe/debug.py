@@ -76,8 +76,8 @@ class WorkView(Record, frozen=True):
     """Counters of peerd's work since the start, for metrics.
 
     `push_sizes` (bytes) and `push_times` (seconds) are those of responses, by type URL. `triggers` counts
-    changes of resources by reason, `internal_errors` streams that an error of peerd ended. `events` counts
-    changed objects of the API server by kind, and then by `add`, `update` and `delete`.
+    changes of resources by reason. `internal_errors` counts streams that ended because of an error in peerd.
+    `events` counts changed objects of the API server by kind, and then by `add`, `update` and `delete`.
     """
 
     push_sizes: Mapping[str, HistogramView] = {}
@@ -91,7 +91,7 @@ class PublishingView(Record, frozen=True):
     """The state of this replica's writes into its own cluster.
 
     `writes` is true if this replica holds the Lease; `holder` names the holder. `pending` counts objects that
-    wait for a write, `requests` and `events` count by outcome, `leftovers` names old remote Secrets.
+    wait for a write. `requests` and `events` are counts by outcome. `leftovers` names old remote Secrets.
     """
 
     writes: bool
@@ -105,10 +105,11 @@ class PublishingView(Record, frozen=True):
 class Snapshot(Record, frozen=True):
     """The state of peerd at one moment. `not_ready` is why `/ready` returns 503; empty when it returns 200.
 
-    `resources` counts served resources by type URL, `pushes` sent responses, `rejects` rejected ones.
-    `withheld` counts names that ztunnels do not receive until the peers of the Gateways `withheld_for` have
-    synced (decision D13). `convergence` is the time from a change until it was sent. `accepted_peers` are the
-    identities that may connect to the peer port. Times are Unix seconds.
+    `resources` counts served resources by type URL. `pushes` counts sent responses, and `rejects` counts
+    rejected responses. `withheld` counts the names that are withheld from ztunnels until some peers have
+    synced (decision D13). `withheld_for` has the Gateways of these peers. `convergence` is the time from a
+    change until it was sent. `accepted_peers` are the identities that may connect to the peer port. Times are
+    Unix seconds.
     """
 
     cluster: str

@@ -21,7 +21,7 @@ _IDLE_SECONDS = 2.0
 
 
 class QueryError(Exception):
-    """The parameters of a debug page make no sense. The caller gets the text."""
+    """The parameters of a debug page are invalid. The caller gets the text."""
 
 
 class Answer(NamedTuple):
@@ -76,7 +76,7 @@ class HttpServer:
         self._views = views
         self._authorise = authorise
         self._server = TcpServer(self._serve)
-        # Connections without a request so far, oldest first, and when they were accepted.
+        # The accept time of each connection that has sent no request yet, oldest first.
         self._idle: dict[asyncio.StreamWriter, float] = {}
 
     async def start(self) -> str:

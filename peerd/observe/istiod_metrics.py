@@ -1,7 +1,7 @@
-"""Metrics that istiod has, too, under its exact names (wire-contract §5.9).
+"""Metrics that istiod also has, under exactly the same names (wire-contract §5.9).
 
-istiod's counters have no suffix `_total`. peerd has each of them with and without it. The name without it is
-untyped: programs that remove the suffix from names of counters would count twice otherwise.
+istiod's counters have no suffix `_total`. peerd exports each counter with and without the suffix. The metric
+without the suffix is untyped. Otherwise programs that strip the suffix from counters would count twice.
 """
 
 from collections.abc import Iterable, Iterator
@@ -85,7 +85,7 @@ def _work(work: WorkView) -> Iterator[Metric]:
             histogram.add_metric([short(url)], _buckets(view), view.sum)
         yield histogram
     yield from _counter(
-        "pilot_total_xds_internal_errors", "Streams that an error of peerd ended.", work.internal_errors
+        "pilot_total_xds_internal_errors", "Streams ended by an error in peerd.", work.internal_errors
     )
     triggers = [([reason], count) for reason, count in work.triggers.items()]
     yield from _counters("pilot_push_triggers", "Changes of resources by reason.", ["type"], triggers)

@@ -20,12 +20,12 @@ _NOT_KNOWN = "an unknown cluster"  # a link that never worked may not say where 
 
 
 class MeshCluster(Member, frozen=True):
-    """One cluster, as it describes itself. `unknown_since` is its last heartbeat; None: it is connected."""
+    """One cluster, as it describes itself. `unknown_since` is its last heartbeat, or None while connected."""
 
     state: str = ""
     """The state of our link to it; empty if we have none."""
     known_by: str = ""
-    """The first peer that is linked to it, if we are not."""
+    """If we have no link to this cluster: the first peer that has one."""
     view: SharedView | None = None
     """The state that the cluster shares; None if it shares nothing."""
 
@@ -37,7 +37,7 @@ class MeshCluster(Member, frozen=True):
 
     @property
     def trouble(self) -> tuple[Neighbour, ...]:
-        """Its links that do not work."""
+        """The broken links of this cluster."""
         neighbours = () if self.view is None else self.view.neighbours
         return tuple(
             msgspec.structs.replace(each, cluster=each.cluster or _NOT_KNOWN)

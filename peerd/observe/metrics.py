@@ -1,4 +1,4 @@
-"""`/metrics`: metrics that istiod has, too (istiod_metrics.py), and our own."""
+"""`/metrics`: metrics that istiod also has (istiod_metrics.py), and our own."""
 
 from collections.abc import Callable, Iterator
 

@@ -1,6 +1,6 @@
 """Asks the Prometheus of `--prometheus-url` for the traffic between clusters.
 
-A page never waits long for it: after a second it shows the last answer, while the request goes on.
+A page waits at most a second for Prometheus. Then it shows the last answer, while the request continues.
 """
 
 import asyncio
@@ -60,7 +60,7 @@ class Prometheus:
         finally:
             self._request = None
         if fault:
-            # Drop the old numbers, because readers would take them for current ones.
+            # Drop the old numbers, because readers would think that they are current.
             self._last = Traffic(self._last.server, fault=printable(fault[:1000]))
 
     async def _ask(self) -> bytes:

@@ -39,7 +39,7 @@ class Urgency(IntEnum):
 
 
 class Obstacle(Record, frozen=True):
-    """A cluster that a step would cut off, or may cut off: why, and what to do first."""
+    """A cluster that a rotation step would or might cut off, with the reason and the fix."""
 
     cluster: str
     text: str
@@ -70,7 +70,8 @@ def _before_signing(
             # ztunnels of different trust domains do not call each other; other programs reload the files.
             if member.trust_domain == domain and until > now:
                 text = f"its workloads may not have the root {root.name!r} until {moment(until)}"
-                # Some workload surely lacks a root that was added later. In a new cluster, no root is newer.
+                # If the root was added later, some workload surely lacks it. In a new cluster, all roots have
+                # the same age.
                 late = in_use and held.since > min(each.since for each in trust.roots)
                 yield Obstacle(
                     member.cluster, text, "wait until then", Urgency.UNKNOWN if late else Urgency.WAITS
@@ -197,7 +198,7 @@ def _is_new(members: Iterable[Member], root: Root, in_use: Iterable[Root]) -> bo
         held, trust = member.root(root.key_sha256, root.trust_domain), member.trust
         if held and trust and member.trust_domain == root.trust_domain and held.since != trust.issuer_since:
             return held.since > trust.issuer_since
-    # No peerd ran when the roots changed, so the times say nothing. The newer root probably expires later.
+    # No peerd ran when the roots changed, so the times do not help. The newer root probably expires later.
     return all(root.not_after > each.not_after for each in in_use if each.trust_domain == root.trust_domain)
 
 

@@ -77,7 +77,8 @@ def query(cluster: str) -> str:
     """Return the PromQL expression for all connections from and to *cluster*.
 
     If a gateway of an unknown cluster does not answer, the caller's metrics have a service without a
-    workload. Such connections are counted for the cluster "unknown". Those without a service leave the mesh.
+    workload. Such connections are counted for the cluster "unknown". Connections without a service go outside
+    the mesh.
     """
     own = msgspec.json.encode(cluster).decode()
     parts = []

@@ -16,7 +16,7 @@ Rules for an implementation (tests/conformance/test_transport.py checks them):
 3. `send()` returns when flow control has taken the message. It waits while the far end does not read, so at
    most one message per stream is in memory here. It raises `StreamClosed` once the stream has ended.
 4. One task may receive while another sends. Cancelling either leaves no task behind. On the client it may
-   also end the stream; to stop waiting without that, keep the task and await it later.
+   also end the stream. To stop waiting but keep the stream, keep the task and await it later.
 5. `metadata` is the ASCII metadata of the request, with keys in lower case, without pseudo headers and binary
    keys.
 6. `certificate` is the far end's *verified* certificate, or None if none was requested.
@@ -81,7 +81,7 @@ Shortcut = Callable[[bytes], bool]
 
 
 class Call(Protocol):
-    """The caller and the called method: all that authentication needs."""
+    """The caller and the called method. Authentication needs nothing else."""
 
     @property
     def method(self) -> str: ...

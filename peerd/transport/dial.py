@@ -25,9 +25,9 @@ class Step(StrEnum):
 
     NAME = "name"  # the host name resolves
     TCP = "tcp"  # something accepts a connection
-    TLS = "tls"  # it has a certificate that we trust
+    TLS = "tls"  # the server has a certificate that we trust
     IDENTITY = "identity"  # the certificate names the expected identity
-    ANSWER = "answer"  # it accepts our certificate, and speaks HTTP/2
+    ANSWER = "answer"  # the server accepts our certificate, and speaks HTTP/2
 
 
 class DialError(Exception):
@@ -41,7 +41,7 @@ class DialError(Exception):
 async def dial(ip: str, port: int, material: TlsMaterial, check: Callable[[PeerCertificate], str]) -> None:
     """Connect to an IP address, get one answer, and hang up.
 
-    *check* returns why a certificate is not that of the wanted server; empty if it is.
+    *check* returns why a certificate does not belong to the expected server, or an empty string.
 
     Raises DialError: a step failed.
     """

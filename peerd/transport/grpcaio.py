@@ -5,7 +5,7 @@ import os
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
-# gRPC reads it once, at import. No thread forks, so fork handlers are not needed.
+# gRPC reads this variable once, at import. No thread forks, so fork handlers are not needed.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 
 import grpc

@@ -44,7 +44,7 @@ FOR_ZTUNNELS = Http2Options(
 class Http2Server:
     """Listens on `host:port` (port 0: the OS chooses) and runs `handlers[method path]` per stream.
 
-    With *tls*, each new connection uses the newest material of the source; without it, plaintext.
+    With *tls*, each new connection uses the newest TLS material. Without *tls*, connections are plaintext.
     """
 
     def __init__(
@@ -260,7 +260,7 @@ async def _run(handler: Callable[[Http2Stream], Awaitable[None]], stream: Http2S
         await handler(stream)
     except StreamClosed as closed:
         stream.finish(closed.code, closed.message)
-        closed.__traceback__ = closed.__context__ = None  # they would keep the stream in a cycle
+        closed.__traceback__ = closed.__context__ = None  # avoid a reference cycle with the stream
     except asyncio.CancelledError:
         stream.finish(StatusCode.UNAVAILABLE, "the server is stopping")
         raise

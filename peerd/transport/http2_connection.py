@@ -28,7 +28,7 @@ class Http2Options:
 
     stream_window: int = 1 << 20
     connection_window: int = 16 << 20
-    """More than the windows of all streams of a peer: unread data cannot delay heartbeats (decision D17)."""
+    """Larger than the sum of a peer's stream windows, so that unread data cannot delay heartbeats (D17)."""
     max_message: Limit = PEER_MESSAGE_BYTES
     max_headers: int = 64 << 10
     max_streams: int = 100
@@ -45,8 +45,8 @@ class Http2Options:
 class Http2Connection(asyncio.Protocol):
     """The protocol of one connection.
 
-    A server passes *accept*, which receives each new stream with its headers, and the *turns* that all its
-    connections share. A connection is in *registry* from its handshake until its end.
+    A server passes *accept* and *turns*. *accept* receives each new stream with its headers. All connections
+    of the server share *turns*. A connection is in *registry* from its handshake until its end.
     """
 
     def __init__(
@@ -145,7 +145,7 @@ class Http2Connection(asyncio.Protocol):
             self._take_turn()  # the server's last frames may say why
         cause = f": {exc}" if exc is not None else ""
         if self.is_client and self.certificate is not None and not self.far_settings:
-            # With TLS 1.3 the server checks our certificate when the client already counts as connected.
+            # With TLS 1.3, the server checks our certificate only after our side has finished the handshake.
             cause = f"{cause}, before it sent anything: it probably refused our certificate; its log says why"
         code = StatusCode.UNAVAILABLE if self.is_client else StatusCode.CANCELLED
         self.end(StreamClosed(code, f"the connection to {self.remote} was lost{cause}"))
@@ -271,7 +271,10 @@ class Http2Connection(asyncio.Protocol):
                 stream.interrupt(StreamClosed(StatusCode.INTERNAL, f"HTTP/2 protocol error: {error}"))
 
     def _check(self, kind: int, stream_id: int, *, counts: bool) -> None:
-        """Raise Http2Error if this frame is not allowed now. *counts*: the frame has no message data."""
+        """Raise Http2Error if this frame is not allowed now.
+
+        *counts* is true for a frame without message data. The number of such frames is limited.
+        """
         self._allowed_frames -= counts
         if self._allowed_frames < 0:
             hit(CONTROL_FRAMES)
@@ -380,7 +383,7 @@ class Http2Connection(asyncio.Protocol):
 
     def _retire(self) -> None:
         self.go_away()
-        reason = StreamClosed(StatusCode.CANCELLED, "the connection has reached its greatest age")
+        reason = StreamClosed(StatusCode.CANCELLED, "the connection has reached its maximum age")
         self._later(self.options.age_grace, lambda: self.end(reason))
 
 

@@ -135,7 +135,7 @@ class Http2Stream:
         self._reset(Code.NO_ERROR, StreamClosed(code, message))
 
     async def answer_plain_http(self) -> None:
-        """Answer a request that is not gRPC, on a server. It may take a few seconds at most."""
+        """Answer a request that is not gRPC, on a server. Wait at most 3 s for the request's end."""
         with suppress(TimeoutError):
             async with asyncio.timeout(3):
                 while not self._far_end_done and self._closed is None:

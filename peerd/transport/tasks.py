@@ -39,7 +39,7 @@ _ACCEPT_TURNS = 3  # turns of the loop from accepting a connection until its han
 
 
 async def stop_listening(server: asyncio.Server) -> None:
-    """Accept no more connections. On return the server's protocols know every accepted connection.
+    """Stop accepting connections. Return when every accepted connection has been given to its protocol.
 
     asyncio accepts a connection in one turn of the loop, and sets it up in a task of the next turn. If the
     server were closed between the two, that task would fail and the socket would stay open until it is
@@ -54,7 +54,7 @@ async def stop_listening(server: asyncio.Server) -> None:
 
 
 class Turns:
-    """Runs one waiting callback per loop turn. Many busy connections then delay no more than one."""
+    """Runs one waiting callback per loop turn, so many busy connections cause no more delay than one does."""
 
     def __init__(self) -> None:
         self._waiting: deque[Callable[[], None]] = deque()

@@ -38,9 +38,9 @@ class TlsMaterial:
     """Our certificate, its key and the trusted roots, all PEM.
 
     `certificate_chain` is the leaf, then its intermediates. `private_key` is the leaf's, unencrypted. `roots`
-    are trusted for any trust domain. If `roots_by_trust_domain` is not empty (it then includes our own
-    domain), a URI SAN is valid only under the roots of its own trust domain, so the CA of one domain cannot
-    issue for another.
+    are trusted for any trust domain. If `roots_by_trust_domain` is not empty, it includes our own domain. A
+    URI SAN is then valid only under the roots of its own trust domain. So the CA of one domain cannot issue
+    certificates for another.
     """
 
     certificate_chain: bytes
@@ -73,11 +73,12 @@ class FixedTls:
 def server_context(
     source: TlsSource, refused: Callable[[str], None], *, mutual: bool = True
 ) -> ssl.SSLContext:
-    """Return a server context that follows *source* without a restart. *mutual*: clients need a certificate.
+    """Return a server context that follows *source* without a restart.
 
-    It uses ALPN h2 and no session tickets: a resumed session would skip the checks that a rotation
-    changes. *refused* receives the reason of each failed handshake, because event loops do not report it. It
-    also receives the error if later material is invalid; the last valid material then stays.
+    With *mutual*, clients need a certificate. The context uses ALPN h2 and no session tickets: a resumed
+    session would skip the checks that a rotation changes. *refused* receives the reason of each failed
+    handshake, because event loops do not report it. It also receives the error if later material is invalid;
+    the last valid material then stays.
 
     Raises TlsError: the present material cannot be loaded.
     """
@@ -107,7 +108,7 @@ def server_context(
 
 
 def client_context(material: TlsMaterial) -> ssl.SSLContext:
-    """Return a client context that shows our certificate and verifies the server's chain, not its host name.
+    """Return a client context with our certificate. It verifies the server's chain, but not its host name.
 
     Raises TlsError: the material cannot be loaded.
     """
@@ -228,7 +229,7 @@ def _load(context: ssl.SSLContext, material: TlsMaterial) -> None:
     # Trust every certificate in root-cert.pem, self-signed or not, as ztunnel does.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
-        if mutual:  # as DER: OpenSSL silently skips what it cannot read in a PEM text
+        if mutual:  # as DER: OpenSSL silently skips unreadable parts of a PEM text
             context.load_verify_locations(cadata=b"".join(_roots_der(material.all_roots())))
         with _as_file(material.certificate_chain + b"\n" + material.private_key) as path:
             context.load_cert_chain(path)
@@ -310,7 +311,7 @@ async def explain(error: ssl.SSLCertVerificationError, host: str, port: int, mat
 
 
 async def _root_of(host: str, port: int, material: TlsMaterial) -> str:
-    """Return the name of the root of the certificate that `host:port` shows, or the empty string."""
+    """Return the name of the root above the certificate of the server at `host:port`, or the empty string."""
     try:
         context = client_context(material)
         context.verify_mode = ssl.CERT_NONE

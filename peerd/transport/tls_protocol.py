@@ -68,19 +68,19 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
             self._read()
 
     def pause_writing(self) -> None:
-        """Pass on that the socket's buffer is full."""
+        """Tell the protocol that the socket's buffer is full."""
         self._socket_full = True
         if self._established:
             self._protocol.pause_writing()
 
     def resume_writing(self) -> None:
-        """Pass on that the socket's buffer has room again."""
+        """Tell the protocol that the socket's buffer has room again."""
         self._socket_full = False
         if self._established:
             self._protocol.resume_writing()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Pass on the end of the TCP connection with its reason."""
+        """Tell the protocol that the TCP connection has ended, and why."""
         self._closing = True
         self._stop_timer()
         reason = self._failure or exc
@@ -124,7 +124,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
             self._flush()
 
     def close(self) -> None:
-        """Announce the end. The far end has some seconds to answer, so that it can read all that was sent."""
+        """Start the TLS shutdown. The far end gets a few seconds to read the remaining data and to answer."""
         if self._closing:
             return
         self._closing = True

@@ -28,8 +28,8 @@ from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import TypeView
 
 _CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds
-_MANY, _MOST = 0.05, 0.5  # shares of failed connections; a few fail always, such as those that callers reset
-_SOME = 10  # failed connections: with fewer, it is only a warning
+_MANY, _MOST = 0.05, 0.5  # shares of failed connections; a few always fail, as when a caller resets one
+_SOME = 10  # fewer failed connections than this give only a warning
 
 
 class Level(IntEnum):
@@ -270,7 +270,7 @@ def client_kind(stream: StreamView) -> str:
 
 
 def client(stream: StreamView, now: float) -> Finding:
-    """Whether a client is in sync with peerd. Its resource type with the worst state decides."""
+    """Whether a client is in sync with peerd. The worst state among its resource types is used."""
     if not stream.types:
         return Finding(Level.GOOD, "connected")
     return worst_first(*(_subscription(view, now) for view in stream.types))[0]

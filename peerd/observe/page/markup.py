@@ -47,7 +47,7 @@ def name(text: str) -> Markup:
 
 
 def prose(text: str) -> Markup:
-    """Return a text of peerd, with the parts between backticks as code."""
+    """Return one of peerd's own texts. Parts between backticks are formatted as code."""
     return join(element("code", part) if number % 2 else part for number, part in enumerate(text.split("`")))
 
 

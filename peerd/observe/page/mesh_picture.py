@@ -84,7 +84,7 @@ def group(sites: Sequence[Site]) -> tuple[Site, ...]:
 
 
 def _line(start: _Point, end: _Point, level: Level) -> Markup:
-    """Return a link's line: straight to the middle site, or an arc around it between two outer sites."""
+    """Return a link's line. It is straight if it leads to the middle site, and an arc between outer sites."""
     bend = ((start[0] + end[0]) / 2, (start[1] + end[1]) / 2)
     if _MIDDLE not in (start, end):
         away = (bend[0] - _MIDDLE[0], bend[1] - _MIDDLE[1])

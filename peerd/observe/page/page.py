@@ -102,7 +102,7 @@ def _summary(own: Iterable[tuple[str, Finding]], shown: Sequence[Table]) -> tupl
     links = [element("a", "this cluster", href="#cluster")] if cluster is level else []
     for table, each in zip(shown, levels, strict=True):
         if each[level]:
-            whole = table.id != "problems"  # this table has only problems, the others have all rows
+            whole = table.id != "problems"  # the table of problems has no healthy rows, so no total is shown
             text = (
                 f"{each[level]:,} of {_amount(table, each.total())}" if whole else _amount(table, each[level])
             )

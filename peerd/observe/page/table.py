@@ -61,7 +61,7 @@ class Table:
 
 
 class Choice:
-    """The reader's choice: a search, and the page of each table. The links of the page keep it."""
+    """The reader's search text and chosen page of each table. Links on the status page preserve both."""
 
     def __init__(self, query: Mapping[str, str]) -> None:
         self.search = query.get("q", "").strip()
