@@ -216,7 +216,7 @@ A new root, step by step, with a day between the steps (docs/install.md#rotate-c
     " gateway or a ztunnel, nothing is changed.",
 )
 @kubeconfig_option
-@click.option("--force", is_flag=True, help="With --contexts: only warn of who will be cut off.")
+@click.option("--force", is_flag=True, help="With --contexts: only warn if the step cuts something off.")
 @_days(default=ca_create.CLUSTER_DAYS)
 @_rsa
 @_short_errors

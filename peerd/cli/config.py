@@ -1,4 +1,4 @@
-"""Read the settings of `peerd serve`: a flag wins over the environment, then `--config` file, then default.
+"""Read the settings of `peerd serve`. The order of priority is flag, environment, `--config` file, default.
 
 The settings themselves are described in peerd/model/config.py.
 """
@@ -47,7 +47,7 @@ def options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _complete(choices: tuple[str, ...]) -> Callable[[click.Context, click.Parameter, str], list[str]]:
-    """Suggest *choices* to the shell. Errors of `click.Choice` would not say where a value came from."""
+    """Suggest *choices* to the shell. `click.Choice` is not used: its errors omit the value's origin."""
     return lambda _context, _parameter, start: [choice for choice in choices if choice.startswith(start)]
 
 

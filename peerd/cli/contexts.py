@@ -83,7 +83,7 @@ def run(command: Callable[[], Coroutine[Any, Any, int]]) -> None:
 def exit_code(command: Callable[[], Coroutine[Any, Any, int]]) -> int:
     """Run *command*, and return the exit code that it returns.
 
-    Without usable credentials the exit code is 2; if a cluster refuses or does not answer, 3.
+    The exit code is 2 without usable credentials, and 3 if a cluster refuses or does not answer.
     """
     # Imported late: these libraries take half a second to import.
     from peerd.kube.http import CredentialsError
@@ -120,7 +120,7 @@ def run_all(
 def run_each(
     kubeconfig: str, contexts: tuple[str, ...], work: "Callable[[Cluster], Coroutine[Any, Any, object]]"
 ) -> None:
-    """Run *work* for each cluster, also after an error in another one, and exit with the worst code."""
+    """Run *work* for each cluster, even if an earlier cluster failed, and exit with the worst code."""
 
     async def all_of_them(clusters: "tuple[Cluster, ...]", codes: list[int]) -> None:
         for cluster in clusters:

@@ -58,7 +58,7 @@ async def _show(kubeconfig: str, context: str, port: int | None, *, browser: boo
 
 
 def _has_screen() -> bool:
-    """Return whether a browser can open a window. Without one, a text browser would take the terminal."""
+    """Return whether a browser can open a window. Otherwise a text browser would take over the terminal."""
     return sys.platform == "darwin" or any(
         os.environ.get(name) for name in ("BROWSER", "DISPLAY", "WAYLAND_DISPLAY")
     )

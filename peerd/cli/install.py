@@ -52,7 +52,7 @@ def install(
         click.echo(text, nl=False)
         return
     if subprocess.run(["sh", "-c", text], check=False).returncode:  # noqa: S603, S607 (what --generate prints)
-        say("peerd: error: a command failed; correct what it says, and run this again", error=True)
+        say("peerd: error: a command failed; fix its error, and run this again", error=True)
         if not wanted.takes_ownership:
             say("To take over objects that others installed, write `onConflict: Force`", error=True)
         sys.exit(FINDINGS)

@@ -8,7 +8,7 @@ _HELPS = {
     "expose": "Make the gateway through which other clusters come in.",
     "card": "Print what other clusters need to know to link to this one.",
     "link": "Let clusters use each other's global services.",
-    "unlink": "Delete links, after showing which names end.",
+    "unlink": "Delete links, after showing which names stop resolving.",
     "drain": "Send new connections to other clusters, for maintenance.",
     "check": "Check that clusters are linked, and that their links work now.",
 }

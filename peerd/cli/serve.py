@@ -49,7 +49,7 @@ def serve(config_file: Path | None, **flags: str | None) -> None:
 
 @contextlib.contextmanager
 def _quick_imports() -> Iterator[None]:
-    """Hide rich from structlog, which would import it for tracebacks: that costs 40 ms.
+    """Hide rich from structlog, which would spend 40 ms to import it for tracebacks.
 
     Also stop the garbage collector until the first sync is complete (peerd/app/run.py). Until then there is
     no garbage.

@@ -1,4 +1,4 @@
-"""`peerd uninstall`: remove from a cluster what peerd wrote there."""
+"""`peerd uninstall`: remove everything that peerd wrote into a cluster."""
 
 import asyncio
 import sys

@@ -1,1 +1,1 @@
-"""`peerd demo`: two whole clusters on one machine. Each step is checked by what a client has received."""
+"""`peerd demo`: two whole clusters on one machine. Each step checks the data that a client received."""

@@ -1,4 +1,4 @@
-"""The demo's application: manifests from the package, with the ports of this run, edited as by a user."""
+"""Writes the demo's manifests with the ports of this run, and edits them as a user would."""
 
 import string
 from collections.abc import Mapping

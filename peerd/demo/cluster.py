@@ -102,8 +102,8 @@ class Cluster:
         self._process = self._started()
 
     def _started(self) -> subprocess.Popen[bytes]:
-        # Not with asyncio, which kills its child processes when the event loop closes: --keep leaves these
-        # running.
+        # Do not use asyncio here. It kills its child processes when the event loop closes, but --keep must
+        # leave them running.
         with self.log.open("ab") as log:
             try:
                 return subprocess.Popen(  # noqa: S603 (our own command, or the user's)
@@ -159,7 +159,7 @@ class Cluster:
 
     async def check_certificate(self, roots: bytes) -> None:
         """Connect to the xDS port by TLS with *roots*, so that a wrong CA gives a clear error."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # as strict as clients are, not as Python's default
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # Python's default is stricter than real clients
         context.check_hostname = False
         context.load_verify_locations(cadata=roots.decode("ascii"))
         try:

@@ -1,4 +1,4 @@
-"""Both ends of a minimal HBONE: they act as ztunnels that call through a gateway (wire-contract §3.4, §3.5).
+"""Both ends of a minimal HBONE. They act as ztunnels that call through a gateway (wire-contract §3.4, §3.5).
 
 The caller opens an outer tunnel to the gateway, and an inner one inside it, each with mutual TLS. The
 receiver is a Pod's ztunnel with the application behind it. The demo and the tests use this.

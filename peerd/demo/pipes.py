@@ -41,7 +41,7 @@ class HboneError(Exception):
 
 
 class RefusedError(HboneError):
-    """The answer to CONNECT has another status than 200."""
+    """The answer to CONNECT has a status other than 200."""
 
     def __init__(self, where: str, authority: str, status: int, reason: str = "") -> None:
         super().__init__(f"{where} answers CONNECT {authority} with {status}{reason and ': '}{reason}")
@@ -55,7 +55,7 @@ class Pipe(Protocol):
         """Return the received data, at least one byte; empty after the far end has closed."""
 
     async def write(self, data: bytes) -> None:
-        """Send."""
+        """Send the data."""
 
     async def close(self) -> None:
         """Close this pipe and the one below it. Never raises."""

@@ -36,7 +36,7 @@ class Show:
         self._console.print(Padding(f"[dim]{escape(text)}[/dim]", _INDENT, expand=False))
 
     def facts(self, rows: list[tuple[str, str]]) -> None:
-        """Print names and values, one pair a line."""
+        """Print names and values, one pair per line."""
         table = Table.grid(padding=(0, 2))
         table.add_column(style="magenta", no_wrap=True)
         table.add_column(overflow="fold")

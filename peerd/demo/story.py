@@ -19,7 +19,7 @@ from peerd.model.address import NamespacedHostname, NetworkAddress, Service, Tun
 from peerd.model.resource import ADDRESS
 
 RESYNC_BYTES = 1024
-"""The most bytes that a reconnect without changes may need in gRPC messages (decision D18)."""
+"""The maximum size of the gRPC messages, in bytes, for a reconnect without changes (decision D18)."""
 
 _GLOBAL = f"{application.SERVICE}.{application.NAMESPACE}.mesh.internal"
 _NAME = f"{application.NAMESPACE}/{_GLOBAL}"
@@ -35,7 +35,7 @@ class Story:
 
     Args:
         command: the command that runs as `peerd serve`.
-        patience: the most seconds that a step may take.
+        patience: the time limit of a step, in seconds.
     """
 
     def __init__(self, root: Path, command: Sequence[str], show: Show, patience: float) -> None:
@@ -338,7 +338,7 @@ def _check_service(service: Service) -> None:
             f"east: {_GLOBAL} lacks the identity {_IDENTITY}; it has {', '.join(service.subject_alt_names)}"
         )
     if [port.service_port for port in service.ports] != [80]:
-        raise DemoError(f"east: {_GLOBAL} has not exactly port 80")
+        raise DemoError(f"east: {_GLOBAL} does not have exactly port 80")
 
 
 def _check_remote(remote: list[Workload], client: Ztunnel) -> Workload:

@@ -1,4 +1,4 @@
-"""Write objects for an operator, except those that a deployment tool owns, and return the changes."""
+"""Write objects for an operator, and return the changes. Skip objects that a deployment tool owns."""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -101,7 +101,7 @@ async def apply_gateway(
 
 
 def _needed_changes(before: Tree, manifest: Tree) -> tuple[str, ...]:
-    """Return the changes that an object of a deployment tool needs in order to work like *manifest*.
+    """Return the changes that would make an object work like *manifest*. A deployment tool owns the object.
 
     Region and zone are optional. The chart `peering` gives a link one address, and no data port for a
     NodePort.

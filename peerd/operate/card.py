@@ -1,4 +1,4 @@
-"""The card of a cluster: everything that another cluster needs to know to link to it, and nothing secret."""
+"""The card of a cluster has all the data that other clusters need to link to it. It has no secrets."""
 
 import difflib
 import re

@@ -56,10 +56,9 @@ def _files(kubeconfig: str) -> str:
 
 
 def _read_contexts(files: str) -> tuple[list[str], str]:
-    """Return all contexts, and the current one or an empty text; raises CredentialsError.
+    """Return all contexts and the current context (empty if there is none); raises CredentialsError.
 
-    As for kubectl, some files may be missing, and the current context is that of the first file that names
-    one.
+    As in kubectl, some files may be missing. The first file that sets a current context wins.
     """
     known: dict[str, None] = {}
     current = ""

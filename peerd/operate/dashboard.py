@@ -1,4 +1,4 @@
-"""Keep a local port open that leads to the page of one replica, also when its Pod is replaced."""
+"""Forward a local port to the status page of one replica. The port stays open when the Pod is replaced."""
 
 import asyncio
 from collections.abc import Callable

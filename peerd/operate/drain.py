@@ -12,7 +12,7 @@ from peerd.operate.trees import Tree, annotation, key_of
 
 
 async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -> tuple[Side, list[Tree]]:
-    """Return the Gateways by which connections enter *cluster*, and the cluster where they are.
+    """Return the Gateways that lead into *cluster*, and the cluster that holds these Gateways.
 
     These are its own Gateways, or the links in *source* if given. Raises NotDoneError if there are none.
     """

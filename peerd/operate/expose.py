@@ -87,7 +87,7 @@ def choose_namespace(overview: Overview, wanted: str, context: str) -> str:
 
 
 def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
-    """Return the region and the zone of all *nodes*; each is empty where they differ."""
+    """Return the region and the zone that all *nodes* share. A value is empty if the nodes differ in it."""
     marks = [node["metadata"].get("labels") or {} for node in nodes]
     regions, zones = ({each.get(name, "") for each in marks} for name in (labels.REGION, labels.ZONE))
     region = regions.pop() if len(regions) == 1 else ""
@@ -95,7 +95,7 @@ def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
 
 
 async def _nodes(cluster: Cluster) -> Sequence[Tree]:
-    """Return the Nodes; none without the right to list them, because region and zone are optional."""
+    """Return the Nodes, or nothing if we may not list them. Region and zone are optional."""
     try:
         return await cluster.client.list(NODE)
     except ApiError as error:

@@ -50,7 +50,7 @@ def deletions(side: Side, links: Iterable[Link]) -> File:
 
 
 def _values(side: Side, links: Sequence[PlannedLink]) -> File:
-    """Return the Helm values. They include the existing links, because Helm replaces `remote.items` whole."""
+    """Return the Helm values. They include existing links, because Helm replaces all of `remote.items`."""
     trees = {str(link): link.tree for link in side.links} | {str(link): link.gateway for link in links}
     namespace = links[0].gateway["metadata"]["namespace"]
     owners = [owner_of(link.tree) for link in side.links]

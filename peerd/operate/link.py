@@ -22,9 +22,9 @@ _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
 
 
 class Wanted(Record, frozen=True):
-    """Which links to make: for `pairs` of contexts, and from each cluster to those of `cards`.
+    """The links to make: one for each of the `pairs` of contexts, and one from each cluster to each card.
 
-    Without a `namespace` a namespace is chosen for each link.
+    If `namespace` is empty, a namespace is chosen for each link.
     """
 
     pairs: tuple[tuple[str, str], ...] = ()

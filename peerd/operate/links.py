@@ -40,7 +40,7 @@ class Link(Record, frozen=True):
 
     @property
     def automatic(self) -> bool:
-        """Whether peerd made it (`--linking=automatic`), and would make it again."""
+        """Whether peerd made this link (`--linking=automatic`), and would make it again."""
         return label(self.tree, GENERATED_LABEL) == GENERATED_VALUE and self.name.startswith(LINK_PREFIX)
 
     @property

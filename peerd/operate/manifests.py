@@ -38,7 +38,7 @@ def east_west_gateway(
 
 
 def service_type(tree: Tree) -> str:
-    """Return how an east-west gateway is reached, as its annotation says; empty if it does not."""
+    """Return how an east-west gateway is reached, as its annotation says; empty without the annotation."""
     return annotation(tree, SERVICE_TYPE).lower()
 
 

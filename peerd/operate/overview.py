@@ -28,7 +28,7 @@ class Certificates(_Part, frozen=True):
 
 
 class Entrance(_Part, frozen=True):
-    """An address of a gateway, its port for HBONE, and the one for control planes: 0 if there is none."""
+    """An address of a gateway, its HBONE port, and its port for control planes (0 if there is none)."""
 
     type: str
     value: str
@@ -45,7 +45,7 @@ class GatewayPart(_Part, frozen=True):
 
 
 class Overview(_Part, frozen=True):
-    """The control plane of one cluster. `network` is empty if nothing names it. `identity` is a SPIFFE id."""
+    """The control plane of one cluster. `network` is empty if it is not set. `identity` is a SPIFFE id."""
 
     cluster: str
     network: str

@@ -1,7 +1,7 @@
 """A local port that leads to a port of a Pod, through the API server, like `kubectl port-forward`.
 
-Each local connection is one WebSocket to the API server with the subprotocol `v4.channel.k8s.io`: the first
-byte of a message is its channel (0: data, 1: errors), and the first message of each channel repeats the port.
+Each local connection is one WebSocket to the API server with the subprotocol `v4.channel.k8s.io`. The first
+byte of a message is its channel (0: data, 1: errors). The first message of each channel repeats the port.
 """
 
 import asyncio

@@ -28,7 +28,10 @@ _REDIRECTION = "ambient.istio.io/redirection"
 
 
 class TypeState(Record, frozen=True):
-    """One type that a client follows. `status` is in istiod's words. `seconds`: since the last push."""
+    """One type that a client follows. `status` uses istiod's terms.
+
+    `seconds` is the time since the last push.
+    """
 
     name: str
     status: str
@@ -41,16 +44,16 @@ class TypeState(Record, frozen=True):
 
     @property
     def failed(self) -> bool:
-        """Whether the client has rejected something."""
+        """Whether the client has rejected a response of this type."""
         return self.status == "ERROR"
 
     @property
     def late(self) -> bool:
-        """Whether the client has not answered for too long."""
+        """Whether the client's answer is overdue."""
         return self.status == "STALE" and (self.seconds or 0) >= _LATE_SECONDS
 
     def __str__(self) -> str:
-        """As istioctl writes it."""
+        """Format the state as istioctl does."""
         status = self.status.replace("_", " ")
         return status if self.seconds is None else f"{status} ({age(self.seconds)})"
 
@@ -66,12 +69,12 @@ class Client(Record, frozen=True):
 
     @property
     def failed(self) -> bool:
-        """Whether it has rejected something, or is not connected."""
+        """Whether the client has rejected a response, or is not connected."""
         return not self.replica or any(each.failed for each in self.types)
 
     @property
     def late(self) -> bool:
-        """Whether it has not answered for too long."""
+        """Whether the client's answer is overdue for any type."""
         return any(each.late for each in self.types)
 
     @property
@@ -109,7 +112,7 @@ async def _read_syncz(cluster: Cluster, replica: Replica) -> list[Tree]:
     except PageError:
         if "deletionTimestamp" not in replica.tree["metadata"]:
             raise
-        return []  # it is about to end, and its clients have gone to another one
+        return []  # the replica is terminating, and its clients have moved to another replica
     return page
 
 
@@ -221,7 +224,7 @@ def _summary(client: Client) -> str:
 
 
 def details(client: Client) -> list[list[str]]:
-    """Return a table with all that is known of one client."""
+    """Return a table with all details of one client."""
     head = ["TYPE", "STATUS", "SENT", "ACCEPTED", "LAST ERROR"]
     states = (
         [each.name, str(each), each.sent or "-", each.acked or "-", each.error or "-"]

@@ -22,8 +22,8 @@ async def obstacles(
 ) -> tuple[Obstacle, ...]:
     """Ask every peerd of *clusters*, and return the clusters for which a step with *root* is not safe.
 
-    *changed* are the ids of the clusters that take the step. If all are known, only their trust domains are
-    looked at.
+    *changed* are the ids of the clusters that take the step. If all of these clusters are known, only their
+    trust domains are checked.
     Raises ApiError, ApiUnreachableError: a cluster cannot be reached.
     """
     pages: list[Sequence[Tree]] = []

@@ -6,7 +6,7 @@ _UNITS = ((86_400, "d", 3600, "h"), (3600, "h", 60, "m"), (60, "m", 1, "s"))
 
 
 def seconds_of(time: object) -> float:
-    """Return a time of RFC 3339 in Unix seconds; 0 without one."""
+    """Convert an RFC 3339 time to Unix seconds. Return 0 if there is no time."""
     return dt.datetime.fromisoformat(str(time)).timestamp() if time else 0.0
 
 

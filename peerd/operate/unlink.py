@@ -129,7 +129,7 @@ async def delete_all(
     say: Callable[[str], None],
     attempt: Attempt,
 ) -> None:
-    """Delete links, after *drain_seconds* in which new connections go to other clusters."""
+    """Send new connections to other clusters for *drain_seconds*, then delete the links."""
     flat = [(side, link) for side, group in links for link in group]
     if drain_seconds:
         for side, link in flat:

@@ -1,7 +1,7 @@
 """Write the facts of a check into a directory, for people without access to the clusters.
 
-No Secret is read. Only known programs keep their arguments, and only known variables their values, because
-others may hold passwords. At the end, everything that looks like a token or a private key is removed.
+No Secret is read. The report has only the arguments of known programs and the values of known variables,
+because others may hold passwords. At the end, everything that looks like a token or a private key is removed.
 """
 
 import re
@@ -95,7 +95,7 @@ async def write(directory: Path, clusters: Sequence[Cluster], mesh: Mesh, result
 
 
 def _objects(here: ClusterFacts) -> Iterator[tuple[str, Iterator[Tree]]]:
-    """Yield the objects that matter, by the name of their file."""
+    """Yield the relevant objects, each group with its file name."""
     yield "gateways", map(_clean, here.objects.get("gateways", ()))
     services = [
         tree

@@ -11,7 +11,7 @@ from peerd.operate.check.findings import Level, Line, only
 class Check(Record, frozen=True):
     """One check.
 
-    `look` takes a cluster and the Mesh, or only the Mesh. With `linked`, the check needs linked clusters.
+    `look` takes a cluster and the Mesh, or only the Mesh. With `linked`, --precheck skips the check.
     """
 
     id: str

@@ -18,7 +18,7 @@ from peerd.transport.tls import public_key_sha256
 
 
 def certs(mesh: Mesh) -> Iterator[Line]:
-    """No CA expires soon, and linked clusters trust each other's CAs."""
+    """Check that no CA expires soon, and that linked clusters trust each other's CAs."""
     findings = [finding for here in mesh.clusters for finding in _expiry(here)]
     findings += [finding for here, other in _pairs(mesh) for finding in _trusts(here, other)]
     findings += _absent(mesh)
@@ -108,7 +108,7 @@ def _trusts(here: ClusterFacts, other: ClusterFacts) -> Iterator[Finding]:
 
 
 def roots(mesh: Mesh) -> Iterator[Line]:
-    """Ztunnels and gateways have the roots that are in use, and clusters are ready for the next step."""
+    """Check that ztunnels and gateways have the roots in use, and that the next rotation step is safe."""
     replicas = [replica for here in mesh.clusters for replica in here.replicas if "mesh" in replica.pages]
     members = read_members(replica.pages["mesh"] for replica in replicas)
     stages = root_stages(members, mesh.clusters[0].now)
@@ -147,9 +147,9 @@ def _outdated(here: ClusterFacts) -> Iterator[Finding]:
 
 
 def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
-    """Yield the roots that ztunnels and gateways of a cluster need and do not have.
+    """Yield the roots that ztunnels and gateways of a cluster need but do not have.
 
-    Only clusters of the same trust domain matter: ztunnels of different ones do not call each other.
+    Only clusters of the same trust domain matter: ztunnels of different trust domains do not call each other.
     """
     try:
         own, domain = here.overview("certificates"), here.overview("trustDomain")

@@ -10,7 +10,7 @@ from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, conditions, key_of, label
 
 _START_SECONDS = 120.0
-"""A new Pod may be unready for this time."""
+"""How long a new Pod may take to become ready."""
 _RESTART_SECONDS = 3600.0
 _MINOR = re.compile(r"1\.(\d+)")
 _PROGRAMS = {
@@ -48,7 +48,7 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def pods(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Every Pod of the control plane and the data plane is ready."""
+    """Check that every Pod of the control plane and the data plane is ready."""
     for part, needed in _PROGRAMS.items():
         trees = here.items(f"{part} pods")
         if trees or needed:
@@ -67,7 +67,7 @@ def pods(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Istio's programs are at most one minor version apart, as Istio supports it."""
+    """Check that Istio's programs are at most one minor version apart. Istio supports no larger gap."""
     tags = {part: _tags(here.items(f"{part} pods")) for part in ("ztunnel", "istio-cni", "istiod")}
     pages = [replica.pages.get("overview") or {} for replica in here.replicas]
     own = sorted({page["version"] for page in pages if "version" in page})
@@ -96,7 +96,7 @@ def _tags(trees: Iterable[Tree]) -> list[str]:
 
 
 def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) -> Line:
-    """Return the line about the Pods of one program. *needed*: what to do if there are none."""
+    """Return the line about the Pods of one program. *needed* is the fix if it has no Pods."""
     present = [
         tree
         for tree in trees
@@ -155,7 +155,7 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
 
 
 def _without_pod(here: ClusterFacts, part: str) -> Iterator[Finding]:
-    """Yield a DaemonSet that has fewer Pods than Nodes to run on."""
+    """Yield a finding for each DaemonSet that lacks a Pod on some of its Nodes."""
     for tree in here.objects.get("daemon sets", ()):
         template = tree["spec"]["template"]["metadata"].get("labels") or {}
         wanted = {"ztunnel": ("app", "ztunnel"), "istio-cni": ("k8s-app", "istio-cni-node")}.get(part)

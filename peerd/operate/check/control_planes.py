@@ -18,7 +18,7 @@ _LEASE_SECONDS = 60.0
 
 
 def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """An istiod beside peerd has the flags that peerd needs."""
+    """Check that an istiod beside peerd has the flags that peerd needs."""
     mode = here.overview("mode")
     if mode == "standalone":
         yield only(Level.OK, "peerd runs without an istiod")
@@ -62,7 +62,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """One replica writes status, Events and generated objects."""
+    """Check that one replica writes status, Events and generated objects."""
     asked = [each for each in here.replicas if "overview" in each.pages]
     writers = [each for each in asked if (each.pages["overview"]["writer"] or {}).get("here")]
     lease = next(iter(here.objects.get("leases", ())), None)
@@ -117,7 +117,7 @@ def _refused_rights(here: ClusterFacts) -> list[Tree]:
 
 
 def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """No objects are left from former links or from other ways to link clusters."""
+    """Check that no objects are left from former links or from other ways to link clusters."""
     findings = (*_entries(here), *_secrets(here))
     yield Line(summary(findings, "nothing is left over"), findings)
 

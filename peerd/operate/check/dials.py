@@ -104,7 +104,7 @@ def _field(step: str, plane: str) -> str:
 def dial_fix(here: ClusterFacts, mesh: Mesh, link: Link, *, refused: bool) -> str:
     """Return the fix for a lost connection, based on the last dial of the peer's control plane.
 
-    *refused*: one side rejects the other, mostly because the link says something wrong about the peer.
+    *refused* means that one side rejects the other, usually because the link has wrong data about the peer.
     """
     for replica in here.replicas:
         for dial in (replica.probes.get(link.key) or {}).get("controlPlane") or ():

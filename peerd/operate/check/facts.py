@@ -14,7 +14,7 @@ TRUST_DOMAIN = "gateway.istio.io/trust-domain"
 
 
 class UnknownError(Exception):
-    """A check needs something that could not be read. The text says what, and why."""
+    """A check needs something that could not be read. The text names it and gives the reason."""
 
 
 class ReplicaFacts(Record, frozen=True):
@@ -113,7 +113,7 @@ class ClusterFacts(Record, frozen=True):
 
 
 class Mesh(Record, frozen=True):
-    """All clusters that are checked together. `precheck`: they are not linked yet."""
+    """All clusters that are checked together. `precheck` means that they are not linked yet."""
 
     clusters: tuple[ClusterFacts, ...]
     precheck: bool = False

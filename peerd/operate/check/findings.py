@@ -21,11 +21,11 @@ class Finding(Record, frozen=True):
     """The result for one thing that a check looks at.
 
     Args:
-        level: how bad it is.
-        text: what is wrong, or right.
+        level: the severity.
+        text: describes the problem, or the good result.
         object: `<Kind>/<namespace>/<name>` of the object to correct, and `field` in it.
-        reason: why it is so, for example the last error.
-        since: when it began, as RFC 3339.
+        reason: the cause, for example the last error.
+        since: when the problem began, as RFC 3339.
         works: what still works meanwhile.
         fix: the command or the change that fixes it.
         details: lines for `--verbose`.
@@ -65,7 +65,7 @@ def only(level: Level, text: str, *about: Any, part: str = "", **more: Any) -> L
 
 
 def summary(findings: Sequence[Finding], fine: str) -> str:
-    """Return *fine* if there is no problem, the text of a single problem, or else the number of problems."""
+    """Return *fine* for no problems, the problem's text for one, and the number of problems for several."""
     bad = [finding for finding in findings if finding.level > Level.INFO]
     if not bad:
         return fine

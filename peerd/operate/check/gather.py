@@ -23,7 +23,7 @@ from peerd.operate.trees import Tree
 DAEMON_SET = Resource("apps", "v1", "daemonsets", "DaemonSet")
 
 _PROBE_SECONDS = 60.0
-"""No dial begins after this time: each takes up to 20 s if there is no answer."""
+"""No new dial starts after this many seconds. Each dial takes up to 20 s if there is no answer."""
 
 PAGES = ("overview", "peers", "diagnostics", "mesh")
 """The debug pages that checks need."""

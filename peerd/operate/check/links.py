@@ -21,7 +21,7 @@ _CONNECT_SECONDS = 120.0  # peerd tries again after a minute at the latest
 
 
 def gateway(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """The cluster's own gateways have an address."""
+    """Check that the cluster's own gateways have an address."""
     gateways = here.gateways
     if not gateways:
         level = Level.WARNING if mesh.precheck else Level.INFO
@@ -69,7 +69,7 @@ def _entrances(here: ClusterFacts, tree: Tree) -> list[str]:
 
 
 def peers(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """Every link is connected, on every replica."""
+    """Check that every link is connected, on every replica."""
     links = here.links
     findings = [finding for link in links for finding in _peer(here, mesh, link)] + [*_one_way(here, mesh)]
     if not findings:
@@ -131,7 +131,7 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
 
 
 def _connects_again(here: ClusterFacts, link: Link, replica: str, row: Tree) -> bool:
-    """Whether a peerd has just lost its connection, and a new one is possible: the peer is being upgraded."""
+    """Whether a peerd has just lost its connection but can connect again, as when the peer is upgraded."""
     probes = next(each.probes.get(link.key) or {} for each in here.replicas if each.name == replica)
     return (
         row["state"] == "connecting"
@@ -192,7 +192,7 @@ def _kept(here: ClusterFacts, link: Link, row: Tree) -> str:
 
 
 def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
-    """Yield clusters that call this one, and share services that this one cannot call.
+    """Yield a finding for each cluster that links to this one, if there is no link back.
 
     A link in one direction is valid. It is a problem only if the other cluster shares services.
     """
@@ -218,7 +218,7 @@ def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
 
 
 def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """Links have the addresses and ports that the peer's gateway has now."""
+    """Check that each link has the current addresses and ports of the peer's gateway."""
     here.page("peers")
     findings = []
     for link in here.links:
@@ -245,7 +245,7 @@ data = partial(dial_findings, plane="dataPlane")
 
 
 def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """Clusters that are not among the contexts have no broken links."""
+    """Check that the clusters outside the given contexts have no broken links."""
     pages = [replica.pages["mesh"] for replica in here.replicas if "mesh" in replica.pages]
     if not pages:
         yield only(Level.INFO, "this peerd shows no other clusters")

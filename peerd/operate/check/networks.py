@@ -10,7 +10,7 @@ from peerd.operate.trees import Tree, annotation, key_of, label
 
 
 def trust(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """Links name the trust domain that the peer has."""
+    """Check that each link names its peer's actual trust domain."""
     findings = [finding for link in here.links for finding in _trust_domain(here, mesh, link)]
     yield Line(summary(findings, "links name the right trust domains"), tuple(findings))
 
@@ -44,7 +44,7 @@ def _set(here: ClusterFacts, tree: Tree, what: str, value: str) -> str:
 
 
 def network(mesh: Mesh) -> Iterator[Line]:
-    """Namespace, gateways, ztunnels and links agree on the name of each cluster's network."""
+    """Check that Namespace, gateways, ztunnels and links agree on the name of each cluster's network."""
     findings = [*_ids(mesh)]
     names = {}
     for here in mesh.clusters:
@@ -152,7 +152,7 @@ def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
 
 
 def _guess(here: ClusterFacts, mesh: Mesh) -> str:
-    """Return the name that other clusters use for the network of a cluster that sets no name itself."""
+    """For a cluster that sets no network name, return the name that other clusters use for its network."""
     names = [label(tree, labels.NETWORK) for tree in here.gateways]
     for other in mesh.clusters:
         if "gateways" in other.objects:

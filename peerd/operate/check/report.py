@@ -98,7 +98,7 @@ def _wanted(checks: Collection[Check], mesh: Mesh, wanted: Collection[str]) -> I
 
 
 def text(report: Report, *, symbols: bool, verbose: bool = False, short: bool = False) -> Iterator[str]:
-    """Yield the lines of the report. *short*: only problems."""
+    """Yield the lines of the report. With *short*, yield only the problems."""
     marks = _SYMBOLS if symbols else {level: level.name for level in Level}
     for section in report.sections:
         shown = [each for each in section.results if not short or each.line.level > Level.INFO]

@@ -34,7 +34,7 @@ _FIELDS = {
 
 
 def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Global services are the same everywhere, and other clusters reach them."""
+    """Check that global services are the same everywhere, and that other clusters reach them."""
     shared = [tree for tree in here.items("services") if FEDERATED in conditions(tree)]
     if not shared:
         fix = "kubectl label service NAME solo.io/service-scope=global"
@@ -71,7 +71,7 @@ def _service(here: ClusterFacts, tree: Tree) -> Iterator[Finding]:
 
 
 def policy(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """Policies of global services admit callers of the linked clusters."""
+    """Check that policies of global services admit callers of the linked clusters."""
     own = here.overview("trustDomain")
     others = _trust_domains(here, mesh) - {own}
     if not others:

@@ -1,4 +1,4 @@
-"""A user's description of a cluster: a file with the fields of a ServiceMeshController, or such an object."""
+"""Reads a user's description of a cluster: a ServiceMeshController, or a file with only its fields."""
 
 import difflib
 from collections.abc import Iterator, Mapping
@@ -41,7 +41,7 @@ class Description(Record, frozen=True):
     """A repository, an OCI registry or a directory."""
     skips_tls_verify: bool = False
     takes_ownership: bool = False
-    """Whether objects that others made are taken over."""
+    """Whether to take over objects that other tools created."""
     image: str = ""
     """The image of peerd."""
     charts: str = "manifests/charts"

@@ -1,4 +1,4 @@
-"""The releases of Helm that make up a cluster's mesh. One description gives all values, so they agree."""
+"""The Helm releases that make up a cluster's mesh. One description gives all values, so they agree."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -11,7 +11,7 @@ Values = dict[str, Any]
 
 
 class Release(Record, frozen=True):
-    """One release. `chart` lies in `charts`: a repository, an OCI registry or a directory."""
+    """One release. `charts` is the location of `chart`: a repository, an OCI registry or a directory."""
 
     name: str
     purpose: str
@@ -121,7 +121,7 @@ class _Plan:
         }
         shared = {**self._images(), **self._platform()}
         values |= {"global": shared} if shared else {}
-        return self._upstream("istio-cni", "cni", "What leads the traffic of Pods into ztunnel", values)
+        return self._upstream("istio-cni", "cni", "Redirects the traffic of Pods into ztunnel", values)
 
     def ztunnel(self) -> Release:
         wanted = self._wanted
@@ -194,7 +194,7 @@ class _Plan:
         return Release(name, purpose, self._wanted.charts, name, __version__, self._wanted.namespace, merged)
 
     def _merge(self, release: str, fixed: Values, scale: Values) -> Values:
-        """Return all values. The user's own replace those of *scale*, but must not differ from *fixed*."""
+        """Return all values. The user's values override *scale*, but must not differ from *fixed*."""
         own = self._wanted.values.get(release) or {}
         if not isinstance(own, Mapping):
             self.problems.append(f"values.{release}: is not a mapping; write Helm values below it, indented")

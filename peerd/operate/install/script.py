@@ -115,7 +115,7 @@ class _Script:
 
 
 def _chart(release: Release) -> str:
-    """Return the arguments by which helm finds a chart. One in a directory needs no version."""
+    """Return the arguments that tell helm where a chart is. A chart in a directory needs no version."""
     if "://" not in release.charts:
         return shlex.quote(f"{release.charts.rstrip('/')}/{release.chart}")
     if release.charts.startswith("oci://"):

@@ -37,12 +37,12 @@ def files_of(machine: Machine, overview: Overview, access: Access) -> dict[str, 
 
 
 def write_folder(folder: Path, files: Mapping[str, str]) -> None:
-    """Write the files for their owner only; raises OSError."""
+    """Write the files so that only their owner can read them; raises OSError."""
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     for name, text in files.items():
         path = folder / name
         path.touch(mode=0o600)
-        path.chmod(0o600)  # before the text is in it
+        path.chmod(0o600)  # before the text is written
         path.write_text(text)
 
 

@@ -21,13 +21,13 @@ class Port(Record, frozen=True):
 
     @property
     def protocol(self) -> str:
-        """As Istio reads it from the name: `http-web` is HTTP."""
+        """The protocol, as Istio reads it from the name: `http-web` is HTTP."""
         word = self.name.partition("-")[0]
         return word.upper() if word in _PROTOCOLS else "TCP"
 
 
 class Machine(Record, frozen=True):
-    """A machine. Without a `network` it is on the cluster's own."""
+    """A machine. If `network` is empty, the machine is on the cluster's network."""
 
     namespace: str
     name: str
@@ -40,7 +40,8 @@ class Machine(Record, frozen=True):
     def entry(self) -> str:
         """The name of its WorkloadEntry.
 
-        The name must differ from the ServiceEntry's, which its endpoints share: ztunnel finds itself by name.
+        ztunnel finds its own workload by name. So this name must differ from the ServiceEntry's name, which
+        the ServiceEntry's endpoints also have.
         """
         return f"{self.name}-machine"
 
@@ -49,7 +50,7 @@ class Machine(Record, frozen=True):
 
 
 def read_machine(entry: Tree) -> Machine:
-    """Return the machine of a WorkloadEntry that has the label of one."""
+    """Return the machine that a WorkloadEntry describes. The entry must have the machine label."""
     meta, spec = entry["metadata"], entry.get("spec") or {}
     return Machine(
         meta["namespace"],
@@ -64,7 +65,7 @@ def read_machine(entry: Tree) -> Machine:
 def objects_of(machine: Machine, domain: str, peerd: tuple[str, str]) -> Iterator[tuple[Resource, Tree]]:
     """Yield the objects of a machine, in the order in which they are written.
 
-    *domain* is that of the cluster, *peerd* the namespace and the name of peerd's service account.
+    *domain* is the cluster's domain. *peerd* is the namespace and the name of peerd's service account.
     """
     yield NAMESPACE, {"metadata": {"name": machine.namespace, "labels": {labels.MACHINES: "true"}}}
     yield resources.SERVICE_ACCOUNT, {"metadata": _metadata(machine, machine.account)}
@@ -107,8 +108,8 @@ def _workload_entry(machine: Machine) -> Tree:
 def _service_entry(machine: Machine, domain: str) -> Tree:
     """Return the machine's service.
 
-    On another network, the machine calls through gateways. But this cluster still calls it at its address, so
-    the service has an endpoint of its own instead of the WorkloadEntry.
+    On another network, the machine calls through gateways. But this cluster still calls the machine directly
+    at its address. So the service has an endpoint of its own instead of the WorkloadEntry.
     """
     metadata = _metadata(machine, machine.name)
     metadata["labels"]["app"] = machine.name

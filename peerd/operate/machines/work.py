@@ -32,7 +32,7 @@ _ALL = (
     resources.ROLE,
     resources.SERVICE_ACCOUNT,
 )
-"""The resources that `remove` deletes. Those through which callers reach the machine come first."""
+"""The resources that `remove` deletes. Those that send traffic to the machine come first."""
 
 
 async def plan(cluster: Cluster, machine: Machine) -> tuple[Overview, list[tuple[Resource, Tree]]]:
@@ -159,7 +159,7 @@ async def remove(cluster: Cluster, namespace: str, name: str, say: Callable[[str
 
 
 async def find_entrance(cluster: Cluster, overview: Overview) -> str:
-    """Return `HOST:PORT` of the load balancer that leads to peerd's port for ztunnels; or NotDoneError."""
+    """Return `HOST:PORT` of the load balancer in front of peerd's port for ztunnels; raises NotDoneError."""
     system = overview.system_namespace
     pods = [replica.tree["metadata"].get("labels") or {} for replica in await find_replicas(cluster)]
     inside = "istiod"
@@ -252,7 +252,7 @@ async def check_names(cluster: Cluster, machine: Machine, objects: Iterable[tupl
 
 
 def check_fields(machine: Machine) -> None:
-    """Raise NotDoneError if the WorkloadEntry has values that do not belong into the machine's settings."""
+    """Raise NotDoneError if the WorkloadEntry has values that are invalid as settings of a machine."""
     try:
         forms.check(forms.OBJECT, "spec.serviceAccount", machine.account)
         if machine.network:
