@@ -66,7 +66,7 @@ _EXAMPLE = """
     required=True,
     metavar="FILE",
     type=NonEmptyPath(),
-    help="The root certificates (PEM) of the own trust domain and of the CA.",
+    help="The root certificates (PEM) of the gateway's trust domain and of the CA.",
 )
 @click.option(
     "--token",

@@ -249,8 +249,8 @@ def _trust(installation: Installation, other_roots: Mapping[str, bytes]) -> list
     if len(text) > GATEWAY_TRUST_BYTES.value:
         hit(GATEWAY_TRUST_BYTES)
         raise ParameterError(
-            f"the mesh configuration's caCertificates of other trust domains have {len(text)} bytes, and"
-            f" {GATEWAY_TRUST_BYTES.value} are the most that a gateway gets; remove unused roots"
+            f"the mesh configuration's caCertificates of other trust domains have {len(text)} bytes, but"
+            f" a gateway gets at most {GATEWAY_TRUST_BYTES.value}; remove unused roots"
         )
     return [{"name": "PEERD_GATEWAY_TRUST_JSON", "value": text}] if roots else []
 

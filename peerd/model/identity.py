@@ -96,7 +96,8 @@ def check_peer(
         raise _not_accepted(identity, accepted)
     if pins and issuer not in pins:
         raise PeerRefusedError(
-            f"{identity} was issued by the CA with key {issuer}", f", pinned is {' or '.join(sorted(pins))}"
+            f"{identity} was issued by the CA with key {issuer}",
+            f", but the pinned key is {' or '.join(sorted(pins))}",
         )
     return identity
 

@@ -110,7 +110,7 @@ def read_answer(body: bytes, cluster: str) -> tuple[tuple[Pair, ...], bool]:
             raise AnswerError(answer.error or f"its status is {answer.status!r}")
         series = msgspec.convert(answer.data.result, list[_Series])
     except msgspec.MsgspecError as error:
-        raise AnswerError(f"this is no answer of Prometheus: {error}") from error
+        raise AnswerError(f"this is not a Prometheus response: {error}") from error
     return _pairs(series, cluster), bool(series)
 
 

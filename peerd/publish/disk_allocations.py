@@ -32,7 +32,7 @@ def exhausted(hosts: Mapping[str, str]) -> tuple[Diagnostic, ...]:
             f"Host/{host}",
             "address",
             f"pool {pool} has no free address",
-            "make fewer services global, or wait: a freed address rests for an hour",
+            "make fewer services global, or wait: a freed address is reused only after an hour",
         )
         for host, pool in sorted(hosts.items())
     )

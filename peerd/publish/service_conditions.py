@@ -122,7 +122,7 @@ def _federated(
     others = serving_clusters(most, stale)
     if not any(name.own for name in names):
         fix = (
-            "of type ExternalName it has no endpoints to share"
+            "an ExternalName Service has no endpoints to share"
             if external
             else "label it solo.io/service-scope=global to serve it from here too"
         )
@@ -155,7 +155,7 @@ def _reachable(
     if sidecars:
         callers = "other clusters do not reach them"
         if any(name.passthrough for name in names):
-            callers = "of other clusters, only sidecars and ingress gateways reach them"
+            callers = "only sidecars and ingress gateways reach them from other clusters"
         fix = "put a waypoint before the Service (istio.io/use-waypoint), or use ambient"
         problems.append(
             f"Pods of {', '.join(sidecars)} have a sidecar: {callers};"

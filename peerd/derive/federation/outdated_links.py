@@ -63,7 +63,7 @@ def find_outdated(
     if gone.issuperset(old):
         message = f"the gateway of cluster {info.cluster} is no longer at {old_names} but at {new_names}"
     else:
-        message = f"{old_names} does not answer, but {new_names} does, which cluster {info.cluster} names"
+        message = f"{old_names} does not answer; cluster {info.cluster} announces {new_names}, which answers"
     used = link.data
     if not data:
         message += "; peerd connects there until this is corrected"

@@ -255,14 +255,14 @@ def _in_system_namespace(where: str, kind: str) -> Diagnostic:
 def _check_other_protocols(where: str, service: Service) -> Iterable[Diagnostic]:
     others = [f"{port.port}/{port.protocol}" for port in service.spec.ports if port.protocol != "TCP"]
     if others:
-        text = f"{', '.join(others)} can be called in this cluster only: others are reached by TCP"
+        text = f"{', '.join(others)} works only in this cluster: only TCP crosses clusters"
         yield warning(where, "spec.ports", text, "offer it over TCP too, if other clusters need it")
 
 
 def _check_workload_entry(_ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Diagnostic]:
     if SCOPE not in entry.metadata.labels:
         return {}
-    text = "has no effect: an endpoint is global if the Service or ServiceEntry that selects it is"
+    text = "has no effect: an endpoint gets its scope from its Service or ServiceEntry"
     fix = "label that Service or ServiceEntry instead"
     return keyed((warning(name_of("WorkloadEntry", entry), _SCOPE_FIELD, text, fix),), "scope")
 

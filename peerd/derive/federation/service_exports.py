@@ -70,7 +70,9 @@ class ServiceExports:
 
 def _without_effect(where: str, export: ServiceExport, service: Service) -> Iterable[Diagnostic]:
     if service.spec.cluster_ip == "None":
-        text = "the Service is headless, but its global name has one address, and not those of the Pods"
+        text = (
+            "the Service is headless, but its global name resolves to one address, not to the Pods' addresses"
+        )
         fix = "call the name, and any Pod answers; to reach a certain one, give it a Service of its own"
         yield warning(where, "metadata.name", text, fix)
     if service.spec.session_affinity == "ClientIP":

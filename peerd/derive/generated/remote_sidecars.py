@@ -100,7 +100,9 @@ class RemoteSidecars:
         gateway, cluster, network = peer
         if self._addresses(ctx, gateway, network) or not self._remote.entrances(ctx, gateway, network):
             return {}
-        text = f"sidecars do not reach those of cluster {cluster}: istiod uses only an IP address for them"
+        text = (
+            f"sidecars cannot call sidecars in cluster {cluster}: istiod needs an IP address for its gateway"
+        )
         fix = "write the IP addresses of its gateway"
         return keyed((warning(f"Gateway/{gateway}", "spec.addresses", text, fix),), "sidecars")
 

@@ -37,7 +37,7 @@ class _Script:
         yield (
             "#!/bin/sh\n"
             f"# Cluster {wanted.cluster}: peerd {__version__} in mode {wanted.mode}, Istio {wanted.version}\n"
-            "# Needs kubectl and helm 3.17 or later. Run it again to upgrade: what it does not name stays\n"
+            "# Needs kubectl and helm 3.17 or later. Run it again to upgrade; other Helm values are kept.\n"
             "set -eu\n"
         )
         yield self._guard()

@@ -127,7 +127,7 @@ def test_a_failing_address_is_replaced_by_an_announced_one_until_it_answers_agai
     east = East(info(NEW))
     east.probed(answering=(NEW,), silent=(OLD,))
     assert east.used == {f"{NEW}:15008"}
-    text = f"{OLD} does not answer, but {NEW} does, which cluster west names"
+    text = f"{OLD} does not answer; cluster west announces {NEW}, which answers"
     assert east.link_problems == [f"{text}; peerd uses the new address until this is corrected"]
     east.probed(answering=(OLD, NEW))
     assert (east.used, east.link_problems) == ({f"{OLD}:15008"}, [])

@@ -122,5 +122,5 @@ def test_a_gateway_without_an_ip_address_is_reported():
     labels = {"topology.istio.io/network": "west-net"}
     importer = east(west(GATEWAY), gateway("istio-remote", "ew.example.com", name="peer-west", labels=labels))
     assert endpoints(importer) == []
-    message = "sidecars do not reach those of cluster west: istiod uses only an IP address for them"
+    message = "sidecars cannot call sidecars in cluster west: istiod needs an IP address for its gateway"
     assert message in importer.problems("Gateway/istio-system/peer-west")

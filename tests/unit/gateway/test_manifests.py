@@ -205,7 +205,7 @@ def test_roots_of_other_trust_domains_are_in_the_deployment():
 def test_too_many_roots_are_reported_and_change_nothing():
     """The limit is GATEWAY_TRUST_BYTES. A Pod with more roots could not start."""
     before = hits(GATEWAY_TRUST_BYTES)
-    with pytest.raises(ParameterError, match="100000 are the most that a gateway gets; remove unused roots"):
+    with pytest.raises(ParameterError, match="a gateway gets at most 100000; remove unused roots"):
         workloads(gateway(), {}, INSTALLATION, {"a.example": b"x" * 100_001})
     assert hits(GATEWAY_TRUST_BYTES) == before + 1
 

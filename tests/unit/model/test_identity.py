@@ -36,7 +36,7 @@ def test_other_values_are_refused_with_a_reason(uris, reason):
 
 
 def test_a_certificate_from_another_ca_than_the_pinned_one_is_refused():
-    with pytest.raises(PeerRefusedError, match="with key abc, pinned is def"):
+    with pytest.raises(PeerRefusedError, match="with key abc, but the pinned key is def"):
         check_peer([str(WEST)], "abc", [WEST], ["def"])
 
 

@@ -74,7 +74,7 @@ async def test_a_silent_server_keeps_no_page_waiting(monkeypatch):
         (503, b"starting", "it answered 503 Service Unavailable: starting"),
         (302, b"<a>", "it answered 302 Found: /base/api/v1/query"),
         (200, b"x" * 2_000, "its answer has more than 1,000 bytes"),
-        (200, b"<html>", "no answer of Prometheus"),
+        (200, b"<html>", "not a Prometheus response"),
     ],
     ids=["status", "redirect", "size", "another server"],
 )

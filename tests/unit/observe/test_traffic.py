@@ -62,10 +62,10 @@ def test_traffic_inside_the_cluster_only_shows_that_ztunnels_count():
 @pytest.mark.parametrize(
     ("body", "message"),
     [
-        (b"<html>", "no answer of Prometheus"),
+        (b"<html>", "not a Prometheus response"),
         (b'{"status": "error", "error": "query timed out"}', "query timed out"),
         (b'{"status": "success", "data": {"resultType": "scalar", "result": [1, "2"]}}', "no answer of"),
-        (b"[]", "no answer of Prometheus"),
+        (b"[]", "not a Prometheus response"),
     ],
 )
 def test_another_answer_is_an_error(body, message):

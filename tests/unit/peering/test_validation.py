@@ -197,7 +197,7 @@ def test_a_pinned_issuer_must_have_signed():
     uris = (GOOD_URI,)
     pinned = with_(REMOTE, issuer="ab")
     check_certificate(pinned, PeerCertificate(uris, "ab", 0))
-    with pytest.raises(PeerRefusedError, match="with key cd, pinned is ab"):
+    with pytest.raises(PeerRefusedError, match="with key cd, but the pinned key is ab"):
         check_certificate(pinned, PeerCertificate(uris, "cd", 0))
 
 

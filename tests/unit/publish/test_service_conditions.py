@@ -58,7 +58,7 @@ def test_a_service_that_only_others_export_says_how_to_join():
     assert "solo.io/service-scope=global" in message
     state, message = conditions(name("west", own=False), external=True)[FEDERATED]
     assert state == "False, NotExported"
-    assert message.endswith("is served by clusters west; of type ExternalName it has no endpoints to share")
+    assert message.endswith("is served by clusters west; an ExternalName Service has no endpoints to share")
 
 
 def test_of_thousands_of_clusters_a_few_are_named():
@@ -105,7 +105,7 @@ def test_sidecars_are_distinguished_from_pods_outside_the_mesh():
     assert "put a waypoint before the Service (istio.io/use-waypoint)" in message
     offered = msgspec.structs.replace(name(sidecars=("old",)), passthrough=True)
     _, message = conditions(offered)[REACHABLE]
-    assert "of other clusters, only sidecars and ingress gateways reach them" in message
+    assert "only sidecars and ingress gateways reach them from other clusters" in message
     _, message = conditions(name(sidecars=("old",)), waypoints_help=False)[REACHABLE]
     assert message.endswith("do not reach them; use ambient")
     state, message = conditions(name(outside=("web",), sidecars=("old",)))[REACHABLE]
