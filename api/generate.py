@@ -1,4 +1,4 @@
-"""Generate `peerd/api` from the `.proto` files beside this script, or check that it is fresh.
+"""Generate `peerd/api` from the `.proto` files beside this script, or check that it is up to date.
 
 Usage: python api/generate.py [--check] TARGET
 """
@@ -35,7 +35,7 @@ def generate(target: Path) -> None:
 
 
 def difference(fresh: Path, committed: Path) -> list[str]:
-    """Names of files that differ, are missing or are left over."""
+    """Return the names of files that differ, are missing or are left over."""
     wanted = {p.relative_to(fresh) for p in fresh.rglob("*.py*") if p.is_file()}
     present = {p.relative_to(committed) for p in committed.rglob("*.py*") if p.suffix in {".py", ".pyi"}}
     changed = {p for p in wanted & present if not filecmp.cmp(fresh / p, committed / p, shallow=False)}
@@ -43,7 +43,7 @@ def difference(fresh: Path, committed: Path) -> list[str]:
 
 
 def main(arguments: list[str]) -> int:
-    """Generate, or with `--check` report what is stale and return 1."""
+    """Generate the code. With `--check`, only list outdated files, and return 1 if there are any."""
     check = "--check" in arguments
     target = Path(arguments[-1])
     if not check:

@@ -9,7 +9,7 @@ _HELPERS = {"__init__", "__main__", "figures"}
 
 
 def names() -> dict[str, str]:
-    """Every benchmark and the first line of its docstring, without importing any."""
+    """Return each benchmark with the first line of its docstring, without importing it."""
     summaries: dict[str, str] = {}
     for path in sorted(Path(__file__).parent.glob("*.py")):
         if path.stem in _HELPERS or path.stem.startswith("_"):

@@ -1,7 +1,8 @@
-"""The processes of bench/ca: one peerd whose one Pod changes all the time, and 1,000 callers of its CA.
+"""The processes of bench/ca: one peerd whose Pod changes all the time, and 1,000 callers of its CA.
 
-`python -m bench._ca_stage serve DIR` serves and prints its address; `... ask DIR ADDRESS COUNT ROUNDS`
-connects and, at each line on standard input, asks for COUNT certificates at once and prints when.
+`python -m bench._ca_stage serve DIR` runs peerd and prints its address. `... ask DIR ADDRESS COUNT ROUNDS`
+connects to it. For each line on standard input, it requests COUNT certificates at once, and prints the start
+and end time.
 """
 
 import asyncio
@@ -95,6 +96,7 @@ async def ask(directory: Path, address: str, count: int, rounds: int) -> None:
     token = (directory / "token").read_text()
     metadata = {"authorization": f"Bearer {token}", "clusterid": "bench"}
     request = encode_certificate_request(CertificateRequest(csr(), 3600, WEB))
+    # Each channel has its own connection.
     channels = [GrpcChannel(address, roots=roots, server_name=SERVER_NAME) for _ in range(count)]
     gate = asyncio.Semaphore(20)
 

@@ -1,4 +1,4 @@
-"""The load of bench/fanout: clients that speak as ztunnel does, one TLS connection each."""
+"""The load of bench/fanout: clients that behave like ztunnel, each with its own TLS connection."""
 
 import asyncio
 import sys

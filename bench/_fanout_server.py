@@ -1,4 +1,4 @@
-"""The servers of bench/fanout: peerd's ADS, and a bare tuned grpc.aio server doing the same."""
+"""The two servers of bench/fanout: peerd's ADS, and a minimal, tuned grpc.aio server for comparison."""
 
 import asyncio
 import contextlib
@@ -39,7 +39,10 @@ def resource(name: str, payload: bytes, type_url: str = ADDRESS) -> ResourceChan
 
 
 def stamped(size: int) -> bytes:
-    """A payload that says when it was made: 8 bytes of CLOCK_MONOTONIC, one clock for all processes."""
+    """Return a payload that starts with its creation time: 8 bytes of CLOCK_MONOTONIC.
+
+    All processes share that clock.
+    """
     return time.monotonic_ns().to_bytes(8) + b"x" * max(0, size - 8)
 
 
@@ -63,7 +66,7 @@ class Peerd:
             clock=SystemClock(),
             limits=AdmissionLimits(streams_per_second=100_000),
         )
-        # So that a pushed message is PUSHED bytes long.
+        # Choose the payload size so that a pushed message has PUSHED bytes.
         probe = len(resource("churn-00", b"").resource.frame) + 70  # type: ignore[union-attr]
         self._size = PUSHED - probe
         self._numbers = itertools.count()
@@ -153,7 +156,7 @@ class Bare:
             self._streams -= 1
 
     async def _serve(self, stream: Any) -> None:
-        for type_url in (AUTHORIZATION, ADDRESS):  # as from ztunnel, one request a type
+        for type_url in (AUTHORIZATION, ADDRESS):  # ztunnel sends one request for each type
             request = await stream.read()
             if self._parse and request:
                 dict(self._request.FromString(request).initial_resource_versions)

@@ -1,4 +1,4 @@
-"""The peerd of bench/gateway. This process plays its API server and reports Envoy's ACKs."""
+"""The peerd of bench/gateway. This process simulates its API server and reports Envoy's ACKs."""
 
 import asyncio
 import time
@@ -68,7 +68,7 @@ class Server:
         raise ValueError(command["op"])
 
     async def _event(self, changes: Sequence[ObjectChange]) -> Command:
-        """Apply changes. Return the seconds until Envoy's last ACK, and what was sent."""
+        """Apply changes. Return the seconds until Envoy's last ACK, and the number of bytes sent."""
         before, pushes = self._bytes(), self._pushes()
         began = time.time()
         self._source.event(changes)
@@ -109,7 +109,7 @@ def put(kind: str, tree: dict[str, Any]) -> ObjectChange:
 
 
 def objects(command: Command) -> Iterator[tuple[str, dict[str, Any]]]:
-    """The cluster: its gateway, and this many exported services with two Pods each."""
+    """Yield the cluster's gateway, and the requested number of exported services with two Pods each."""
     yield (
         "Namespace",
         {"metadata": {"name": "istio-system", "labels": {"topology.istio.io/network": "bench"}}},
@@ -132,7 +132,7 @@ def objects(command: Command) -> Iterator[tuple[str, dict[str, Any]]]:
 
 
 def exported(name: str, number: int, address: str) -> Iterator[tuple[str, dict[str, Any]]]:
-    """A global Service and its Pods; *address* is where something really listens."""
+    """Yield a global Service and its Pods. If *address* is given, a real server listens there."""
     a, b = divmod(number, 250)
     yield (
         "Service",

@@ -1,4 +1,4 @@
-"""A cluster of many Pods in a real API server: made once, then changed one Pod at a time."""
+"""A cluster of many Pods in a real API server. It is created once, then changed one Pod at a time."""
 
 import asyncio
 import ssl
@@ -23,7 +23,7 @@ _CREATED = "2026-01-10T06:00:00Z"
 
 @contextmanager
 def api_server() -> Iterator[ApiServer]:
-    """An API server in a folder of its own. Without its programs, the benchmark ends and says why."""
+    """Run an API server in a temporary folder. If its programs are missing, exit with a message."""
     try:
         binaries = find()
     except MissingError as missing:
@@ -49,18 +49,18 @@ async def session(server: ApiServer) -> AsyncIterator[aiohttp.ClientSession]:
 
 
 async def fill(api: aiohttp.ClientSession, nodes: int, services: int, pods: int) -> None:
-    """Create it all: objects by POST, the status of Nodes and Pods through its subresource."""
+    """Create all objects by POST. Write the status of Nodes and Pods through the subresource."""
     for kind in manifests(nodes, services, pods):
         await _each(api, kind, _create)
 
 
 async def add_pods(api: aiohttp.ClientSession, numbers: range, services: int) -> None:
-    """Create more Pods, with as many Nodes as Services."""
+    """Create more Pods. The cluster must have as many Nodes as Services."""
     await _each(api, _pods(numbers, services, services), _create)
 
 
 async def set_ready(api: aiohttp.ClientSession, number: int, services: int, *, ready: bool) -> float:
-    """Write one Pod's readiness; returns the moment (monotonic) of the answer."""
+    """Write one Pod's readiness. Return the monotonic time of the response."""
     path = f"/api/v1/namespaces/{namespace_of(number, services)}/pods/{pod_name(number)}/status"
     status = {"conditions": _conditions(ready=ready)}
     headers = {"Content-Type": "application/strategic-merge-patch+json"}
@@ -119,7 +119,7 @@ async def _send(api: aiohttp.ClientSession, method: str, path: str, body: dict[s
 
 
 def manifests(nodes: int, services: int, pods: int) -> tuple[Iterator[dict[str, Any]], ...]:
-    """The objects by kind, in the order in which they can be created."""
+    """Return the objects by kind, in an order in which they can be created."""
     return _namespaces(), _nodes(nodes), _services(services), _pods(range(pods), nodes, services)
 
 

@@ -12,12 +12,12 @@ from bench._processes import Command, serve
 
 WORK_MS = 10.0
 """Processor time of `fixed_work` on the machine of docs/sizing.md."""
-_PAUSE = 2.0  # seconds between two measurements: they need about one per cent of a core
-_FEWEST = 9  # measurements of a phase
+_PAUSE = 2.0  # seconds between two measurements, so that they use about 1 % of a core
+_FEWEST = 9  # the minimum number of measurements in a phase
 
 
 def fixed_work() -> None:
-    """Do what peerd does most, without its code: objects, JSON, protobuf, small messages on a socket."""
+    """Do work that is typical of peerd, without its code: objects, JSON, protobuf and socket messages."""
     near, far = socket.socketpair()
     with near, far:
         for number in range(195):
@@ -59,5 +59,5 @@ class Machine:
 
 if __name__ == "__main__":
     for _ in range(3):
-        fixed_work()  # the first ones take longer
+        fixed_work()  # warm up
     serve(Machine().handle)

@@ -130,7 +130,7 @@ class Peers:
 
     async def serve(self, root: Path, peers: int, names: int, *, distinct: bool) -> None:
         """Serve *peers* clusters with *names* services each."""
-        gc.disable()  # these objects stay, and looking at millions of them would delay the changes
+        gc.disable()  # these objects are never freed, and scanning millions would delay the changes
         for number in range(peers):
             authorizer = PeerAuthorizer(lambda: parse_spiffe_id(IDENTITY), f"c{number}")
             peer = PeerService(
@@ -162,9 +162,9 @@ class Peers:
     async def change(
         self, rate: int, seconds: float, seed: int, first: int
     ) -> list[tuple[int, str, int, float]]:
-        """Commit *rate* changes a second: (peer, name, healthy, monotonic time) of each.
+        """Commit *rate* changes per second. Return (peer, name, healthy, monotonic time) for each change.
 
-        Their capacities are counted from *first* on, so that no two changes are alike.
+        The capacities count up from *first*, so that no two changes are equal.
         """
         source = random.Random(seed)
         sent = []
@@ -210,7 +210,7 @@ class Peers:
 
 
 async def _open(channel: Http2Channel, hello: Hello) -> ClientStream:
-    """A data stream; the peer port opens a moment after `/ready`."""
+    """Open a data stream, with retries: the peer port opens shortly after `/ready` succeeds."""
     deadline = time.monotonic() + 10
     while True:
         try:

@@ -32,18 +32,18 @@ class Helper:
         )
 
     def ask(self, op: str, **options: Any) -> Command:
-        """Send a command and return its answer; RuntimeError where the helper died."""
+        """Send a command and return its answer. Raises RuntimeError if the helper has died."""
         self.tell(op, **options)
         return self.answer()
 
     def tell(self, op: str, **options: Any) -> None:
-        """Send a command; `answer` takes the answer later."""
+        """Send a command without waiting. Call `answer` later for the result."""
         assert self._process.stdin is not None
         self._process.stdin.write(json.dumps({"op": op, **options}) + "\n")
         self._process.stdin.flush()
 
     def answer(self) -> Command:
-        """The answer to the oldest command."""
+        """Wait for the answer to the oldest unanswered command."""
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:

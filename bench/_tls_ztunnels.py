@@ -1,8 +1,7 @@
 """Many ztunnels over TLS, one connection each. They record and ACK every response.
 
-Real ztunnels have machines of their own. These share one with the control plane that is measured, so they do
-as little as they can: HTTP/2 frames by hand, without a gRPC library, which would need more time than the
-control plane.
+Unlike real ztunnels, these share a machine with the measured control plane, so they must be cheap. They write
+HTTP/2 frames by hand, because a gRPC library would need more CPU time than the control plane.
 """
 
 import asyncio
@@ -43,7 +42,7 @@ def message(content: bytes) -> bytes:
 
 
 def opening(token: str) -> bytes:
-    """What a client sends before its requests: windows that never fill, and headers."""
+    """Return the start of a connection: the preface, windows of the maximum size, and the headers."""
     headers = (
         (":method", "POST"),
         (":scheme", "https"),
@@ -70,7 +69,7 @@ def acknowledge(content: bytes) -> tuple[str, bytes]:
 
 
 class Ztunnel(asyncio.Protocol):
-    """One connection. *arrived* gets each response after the first ones, with its moment (monotonic)."""
+    """One connection. After the initial responses, each response is added to *arrived* with its time."""
 
     def __init__(self, begin: bytes, requests: bytes, arrived: list[tuple[float, bytes]]) -> None:
         self._begin = begin
@@ -158,7 +157,7 @@ class Load:
             for moment, resource in self._take():
                 moments[resource.name].append(moment)
             return {"arrivals": moments}
-        elif command["op"] == "ages":  # in bench/fanout, a resource begins with the moment when it was made
+        elif command["op"] == "ages":  # in bench/fanout, a resource starts with its creation time
             return {
                 "ages": [
                     at * 1e3 - int.from_bytes(each.resource.value[:8]) / 1e6 for at, each in self._take()

@@ -1,4 +1,4 @@
-"""A client that follows a peerd as ztunnel does: wildcard, an ACK for all, a new stream for a lost one."""
+"""A ztunnel-like client: it subscribes to everything, ACKs each response, and reopens a lost stream."""
 
 import asyncio
 import sys
@@ -12,21 +12,21 @@ from peerd.xds.core.messages import DeltaResponse, Node
 
 
 class Ztunnel:
-    """Over the plaintext listener on 127.0.0.1. `take` is what a benchmark makes of it."""
+    """Connects to the plaintext listener on 127.0.0.1. Each benchmark overrides `take`."""
 
     def __init__(self, port: int) -> None:
         self._channel = GrpcChannel(f"127.0.0.1:{port}")
         self.resumed = 0
-        """Streams after the first one; a peerd that serves well needs none."""
+        """How often the stream was reopened. This stays 0 if peerd works well."""
         self.changed = asyncio.Event()
         """Set after each response."""
 
     def take(self, response: DeltaResponse, now: float) -> None:
-        """A response of Addresses, received *now* (monotonic seconds) and ACKed."""
+        """Handle an Address response that arrived at *now* (monotonic seconds) and was ACKed."""
         raise NotImplementedError
 
     async def run(self) -> None:
-        """Follow until cancelled."""
+        """Receive resources until cancelled."""
         node = Node("ztunnel~127.0.0.1~bench.bench~bench.svc.cluster.local", "", {})
         client = DeltaClient((ADDRESS, AUTHORIZATION), node)
         while True:

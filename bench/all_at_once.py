@@ -1,9 +1,9 @@
-"""One peerd with everything it is made for: 50,000 Pods, 1,000 ztunnels, 1,999 peers with 100 services each.
+"""One peerd at its full design load: 50,000 Pods, 1,000 ztunnels, 1,999 peers with 100 services each.
 
-Each peer has a link in both directions, and the 100 names are the same in all peers. One service of a peer
-changes each second. Measured are the time until the last ztunnel knows it, peerd's share of a core, and the
-longest time for which its event loop answered nobody. All other ztunnels use TLS. Other sizes:
-`python -m bench.all_at_once 1000 20 10` for this many Pods, ztunnels and peers.
+Each peer has a link in both directions, and all peers export the same 100 names. Each second, one service of
+a peer changes. The benchmark measures how long the change takes to reach the last ztunnel. It also measures
+peerd's CPU use, and the longest time for which its event loop is blocked. Two ztunnels use plaintext, all
+others TLS. `python -m bench.all_at_once 1000 20 10` sets other numbers of Pods, ztunnels and peers.
 """
 
 import asyncio
@@ -34,7 +34,7 @@ _FILE_OBJECTS = 10_000
 
 
 class Holds(threading.Thread):
-    """Pings peerd's event loop all the time, and notes the longest time for which it did not answer."""
+    """Pings peerd's event loop all the time, and records how long each answer takes."""
 
     def __init__(self, port: int) -> None:
         super().__init__(daemon=True)
@@ -55,7 +55,7 @@ class Holds(threading.Thread):
             self.milliseconds.append((time.perf_counter() - asked) * 1000)
 
     def stop(self) -> None:
-        """End it, and wait."""
+        """Stop the thread, and wait for it."""
         self._stopping.set()
         self.join()
         self._connection.close()
@@ -74,7 +74,7 @@ def write_cluster(source: Path, pods: int) -> None:
 
 
 async def synced(port: int, workloads: int) -> tuple[Latencies, asyncio.Future[None]]:
-    """Return a ztunnel once it has this many workloads, and its task."""
+    """Start a ztunnel, and wait until it has this many workloads. Return the ztunnel and its task."""
     ztunnel = Latencies(port)
     following = asyncio.ensure_future(ztunnel.run())
     await ztunnel.until(workloads, 900, following)

@@ -1,8 +1,9 @@
 """Signatures per second compared with raw cryptography, and push latency in a storm of requests.
 
-Raw is the same certificate made with `cryptography` alone: parse the request, check its signature, build,
-sign, PEM. The storm is 1,000 connected ztunnels that all ask at once, ten times; a client in another process
-takes the time from the object event in the server to the message, idle and during the storms.
+"Raw" makes the same certificate with `cryptography` alone: it parses and verifies the request, then builds,
+signs and encodes the certificate. In a storm, 1,000 connected ztunnels all request a certificate at once.
+There are ten storms. A client measures the time from an object event in the server process until the push
+arrives, both during and between the storms.
 """
 
 import asyncio
@@ -80,7 +81,7 @@ def _raw(bundle: CaBundle, request: str, now: float) -> bytes:
     parsed = x509.load_pem_x509_csr(request.encode())
     key = parsed.public_key()
     if not parsed.is_signature_valid or not isinstance(key, ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
-        raise ValueError("the request is not good")
+        raise ValueError("the certificate request is invalid")
     begin = dt.datetime.fromtimestamp(int(now), dt.UTC)
     usage = x509.KeyUsage(
         digital_signature=True,

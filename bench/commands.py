@@ -1,9 +1,9 @@
 """Operators' commands on a cluster with 2,000 peers, 20,000 global names and 5,000 clients.
 
-Each command is a new process, as a user starts it. It reads objects from a real API server, and the debug
-pages through a port-forward from a server in this process (see bench/page.py). `peerd --help` is the
-comparison: a command that does nothing. `check` runs without new dials, which take longer with 2,000 peers.
-`unlink` shows which names end, and asks; nobody says yes.
+Each command runs as a new process, and reads objects from a real API server. It reads the debug pages through
+a port-forward to a server in this process (see bench/page.py). `peerd --help` is the baseline, because it
+does no work. `check` runs without new dials, which take longer with 2,000 peers. `unlink` lists the names
+that would disappear, and gets no confirmation.
 """
 
 import asyncio
@@ -34,7 +34,7 @@ COMMANDS = {
 
 
 def _objects() -> list[dict[str, Any]]:
-    """What the commands list: links, and the ServiceEntries of the names."""
+    """Return the objects that the commands list: links, and the ServiceEntries of the global names."""
     gateways = [
         {
             "apiVersion": "gateway.networking.k8s.io/v1",
@@ -80,7 +80,7 @@ def _pod(node: str) -> dict[str, Any]:
 
 
 async def _run(kubeconfig: Path, words: tuple[str, ...]) -> tuple[float, str]:
-    """Run a command; return its seconds and its output. It may find something wrong (exit code 1)."""
+    """Run a command. Return its duration and output. Exit code 1 (it found a problem) is accepted."""
     options = () if words == ("--help",) else ("--kubeconfig", str(kubeconfig))
     before = time.perf_counter()
     process = await asyncio.create_subprocess_exec(

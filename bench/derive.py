@@ -160,7 +160,7 @@ REMOTE_GATEWAY = _json(
 
 
 def put(kind: Kind, raw: bytes) -> ObjectChange:
-    """One object, decoded as the source does it."""
+    """Decode one object as the source does, and return its change."""
     obj = decode_json(kind, raw)
     return ObjectChange(kind.name, obj.key, obj)
 
@@ -217,7 +217,7 @@ async def holds_of(work: Coroutine[Any, Any, None]) -> tuple[list[float], list[f
 
 
 def resident() -> float:
-    """MiB of memory this process holds."""
+    """Return the resident memory of this process in MiB."""
     text = Path("/proc/self/statm").read_text("ascii")
     return int(text.split()[1]) * os.sysconf("SC_PAGE_SIZE") / (1 << 20)
 
@@ -289,7 +289,7 @@ async def measure(pods: int) -> dict[str, Any]:
 
 
 def reference_seconds(pods: int) -> float:
-    """How long protobuf alone takes to encode as many ready Workload messages."""
+    """Return how long protobuf alone takes to encode *pods* prepared Workload messages."""
     world = World(Settings())
     world.apply([put(POD, pod(0)), put(SERVICE, service(0)), put(NODE, node(0))])
     world.work()

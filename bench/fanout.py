@@ -1,8 +1,8 @@
-"""Pushes to many ztunnels: CPU, memory, latency, reconnects, cold starts, beside a bare grpc.aio server.
+"""Pushes to many ztunnels: CPU, memory, latency, reconnects, cold starts; compared with bare grpc.aio.
 
-Servers and load are processes of their own, over TLS, one connection a client. The bare server only writes
-and waits for the ACK. Both servers take turns in one run.
-`python -m bench.fanout PART...` runs only some parts.
+The servers and the clients run in separate processes. Each client has its own TLS connection. The bare server
+only writes and waits for the ACK. Both servers take turns in one run. `python -m bench.fanout PART...` runs
+only some parts.
 """
 
 import os
@@ -60,7 +60,7 @@ def load(folder: str, module: str = "bench._fanout_clients", *, nice: int = 0) -
 
 
 def cpu(figures: Figures, folder: str) -> None:
-    """1,000 streams, one push a second: CPU a message, memory a stream, latency."""
+    """Measure CPU per message, memory per stream and latency, with 1,000 streams and one push per second."""
     per_message: dict[str, list[float]] = {"peerd": [], "bare": []}
     ages: dict[str, list[float]] = {"peerd": [], "bare": []}
     memory: dict[str, float] = {}
@@ -113,7 +113,7 @@ def cpu(figures: Figures, folder: str) -> None:
 
 
 def latency(figures: Figures, folder: str) -> None:
-    """20 streams, from 1 to 1,000 changes a second."""
+    """Measure latency with 20 streams, at 1 to 1,000 changes per second."""
     with (
         server("peerd", folder) as (peerd, peerd_address),
         server("bare", folder) as (bare, bare_address),
@@ -210,7 +210,7 @@ def differing(figures: Figures, _folder: str) -> None:
 
 
 def withheld(figures: Figures, _folder: str) -> None:
-    """Release 5,000 and 50,000 withheld names to a client. The time must grow like their number."""
+    """Release 5,000 and 50,000 withheld names to a client. The time must grow linearly."""
     seconds = []
     for count in (5_000, 50_000):
         missing = Missing(*(f"remote-{number}" for number in range(count)))
@@ -245,7 +245,7 @@ def cold(figures: Figures, folder: str) -> None:
 
 def main(parts: tuple[str, ...] = PARTS) -> int:
     """Run *parts*. Return 1 if a bar was missed."""
-    # The cheapest settings of grpcio: without them, a message costs a third more.
+    # Use the cheapest settings of grpcio. Without them, a message costs a third more.
     os.environ["GRPC_EXPERIMENTS"] = "-event_engine_listener,-event_engine_client"
     figures = Figures("fanout")
     with tempfile.TemporaryDirectory() as folder:
@@ -256,7 +256,7 @@ def main(parts: tuple[str, ...] = PARTS) -> int:
 
 
 def certificates(folder: Path) -> None:
-    """A CA and a server certificate under it, where the helpers look for them."""
+    """Write a CA and a server certificate to the folder where the helpers look for them."""
     bundle = load_bundle(ensure_self_signed(folder / "ca", "bench", time.time()), time.time())
     own = server_certificate(bundle, server_names("istio-system"), time.time())
     (folder / "roots.pem").write_bytes(bundle.roots_pem)

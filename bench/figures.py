@@ -1,12 +1,13 @@
 """What every benchmark prints and keeps (decision D40).
 
-One line per figure: `figure <name> <value> <unit> bar <= <bar>`, or `>=`, or without a bar. The samples, the
-seed and the machine go to `bench/results/<benchmark>.json`, so that a figure can be checked afterwards.
+Each figure is printed on one line: `figure <name> <value> <unit> bar <= <bar>`. The bar may also be `>=`, or
+be missing. The samples, the seed and the machine go to `bench/results/<benchmark>.json`, so that a figure can
+be checked afterwards.
 
-Machines differ, so a bar in seconds or per cent of a core is given as `within`. It is for the machine of
-docs/sizing.md. If a fixed piece of work (`bench/_machine.py`) needs twice as much processor time in the same
-phase, the bar is twice as high. It is never lower, because many times include fixed waits, such as the merge
-window.
+Machines differ, so a bar in seconds or per cent of a core is given as `within`. Such a bar is for the machine
+of docs/sizing.md, and is scaled for slower machines. If a fixed piece of work (`bench/_machine.py`) takes
+twice the processor time in the same phase, the bar is doubled. A bar is never lowered, because many times
+include fixed waits, such as the merge window.
 """
 
 import json
@@ -37,9 +38,9 @@ class Figures:
         self._machine: Helper | None = None
 
     def begin(self) -> None:
-        """Begin a phase: the next bars are for the speed of the machine from now on.
+        """Begin a phase. The next bars are scaled by the machine's speed from now on.
 
-        Without it, the speed is measured at the first bar.
+        Without this call, the speed is measured at the first bar.
         """
         if self._machine is None:
             self._machine = Helper("bench._machine")
@@ -58,14 +59,14 @@ class Figures:
     ) -> None:
         """Print one figure with its bar, if any, and keep its samples. *within* is for times and `%core`."""
         if 3 - (at_most, at_least, within).count(None) > 1:
-            raise ValueError(f"figure {name}: one bar, not two")
+            raise ValueError(f"figure {name}: only one bar is allowed")
         if within is not None:
             at_most = within * max(1.0, self._slowness())
         line = f"figure {name} {_number(value)} {unit}"
         missed = False
         if at_most is not None:
             line += f" bar <= {_number(at_most)}"
-            missed = not value <= at_most  # so that NaN misses
+            missed = not value <= at_most  # a NaN counts as a miss
         elif at_least is not None:
             line += f" bar >= {_number(at_least)}"
             missed = not value >= at_least

@@ -1,9 +1,9 @@
 """A gateway with 10,000 exported services: bytes and time until Envoy ACKs a change, and request costs.
 
 It runs a whole peerd with an in-process source, and a real Envoy under `peerd gateway`. Services are added
-and endpoints changed one by one. Each time runs from the watch event to Envoy's last ACK, including its
-requests for endpoints. Tunnel latency and throughput are compared with a static Envoy with one service. They
-have no bar, because they measure Envoy and the client.
+and endpoints changed one by one. Each change is timed from the watch event to Envoy's last ACK, including
+Envoy's requests for endpoints. Tunnel latency and throughput are compared with a static Envoy with one
+service. They have no bar, because they measure Envoy and the client.
 """
 
 import asyncio
@@ -306,7 +306,7 @@ async def _echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 
 async def _tunnel(http: Http2) -> float:
-    """Milliseconds from CONNECT to the first byte back."""
+    """Return the milliseconds from CONNECT until the first byte comes back."""
     began = time.perf_counter()
     tunnel = await http.connect(AUTHORITY, {})
     await tunnel.write(b"x" * 100)
@@ -317,7 +317,7 @@ async def _tunnel(http: Http2) -> float:
 
 
 async def _bulk(http: Http2) -> float:
-    """MB a second of one tunnel, towards the Pod."""
+    """Return the throughput of one tunnel towards the Pod, in MB per second."""
     tunnel = await http.connect(AUTHORITY, {})
     began = time.perf_counter()
     chunk = b"x" * (1 << 18)

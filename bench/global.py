@@ -126,7 +126,7 @@ def view(peer: int) -> PeerView:
 
 
 class Stage:
-    """The application's own derivation and store; addresses are allocated as they are wanted."""
+    """The application's own derivation and store. Addresses are allocated on demand."""
 
     def __init__(self) -> None:
         self.world = World(Settings())
@@ -211,7 +211,7 @@ async def measure(case: str) -> dict[str, Any]:
     if sample is None or b"-of-0" not in sample.frame:
         raise AssertionError("the services of peers are not served")
     picks = [divmod(pick, SERVICES) for pick in chance.sample(range(PEERS * SERVICES), CHANGES)]
-    # The global service changes. With the same names, so does the local one (takeover).
+    # The global service changes. If the names are the same, the local service changes too (takeover).
     services = 2 if case == SAME else 1
     capacity = [
         one_change(stage, peer, federated(case, peer, number, healthy=4 + turn), 1)
@@ -234,10 +234,10 @@ async def measure(case: str) -> dict[str, Any]:
 
 
 def reading(*, changed: bool) -> float:
-    """Microseconds to read and check a service of a peer: a new one, or one with another capacity."""
+    """Return the microseconds to decode and check a peer's service: a new one, or a *changed* one."""
     info, local = view(0).info, LocalCluster("home", "istio-system", "own")
     if info is None:
-        raise AssertionError("the peer says nothing of itself")
+        raise AssertionError("the peer has no PeerInfo")
     name = federated(DISTINCT, 0, 0).resource_name
     first, second = (
         decode_frame(encode_federated_service(federated(DISTINCT, 0, 0, healthy=healthy)).frame).payload

@@ -1,9 +1,9 @@
-"""How time grows with what users write: ten times the size may take ten times as long, not a hundred times.
+"""How time grows with the size of users' input: ten times the size may take ten times as long, not a hundred.
 
-Each row is an input that has grown in somebody's cluster. It is derived at the size that users bring and at
-ten times that size; a figure is the ratio of the two times. Time that grows with the square of the size gives
-a ratio of 100. Then a real `peerd serve` is given the large one: its `/ready` answers all the while, and it
-stays within the memory that the chart gives it. Some rows only: `python -m bench.growth "policies"`.
+Each row is an input that has become large in a real cluster. It is derived at a size that users have, and at
+ten times that size. A figure is the ratio of the two times. Quadratic growth gives a ratio of 100. Then a
+real `peerd serve` gets the large input. Its `/ready` must keep answering, and it must stay within the memory
+that the chart gives it. To run only some rows: `python -m bench.growth "policies"`.
 """
 
 import contextlib
@@ -52,7 +52,7 @@ from peerd.model.mesh import Settings
 
 GROWTH = 10
 SLOWER = 30  # linear growth gives 10, quadratic growth 100
-LONGEST_STEP = 0.3  # seconds in which the event loop serves nobody
+LONGEST_STEP = 0.3  # seconds for which the event loop may be blocked
 ANSWER = 1.0  # seconds: the timeout of a probe
 MEMORY = 768  # MiB: the chart's value for a small cluster
 SHORTEST = 0.000_5  # shorter times are only noise
@@ -64,8 +64,8 @@ Labels = Mapping[str, str]
 class Row(NamedTuple):
     """One input.
 
-    `measure` takes a size and gives the seconds of each thing that is timed. `world` makes the objects of a
-    size for a real peerd; None if the input is not objects.
+    `measure` takes a size and returns the seconds of each timed step. `world` takes a size and returns the
+    objects for a real peerd. It is None if the input does not consist of objects.
     """
 
     name: str
@@ -75,7 +75,10 @@ class Row(NamedTuple):
 
 
 def put(kind: str, name: str, namespace: str = "shop", **fields: Any) -> ObjectChange:
-    """An object; *fields* are metadata's (labels, annotations) and the object's own (spec, status, ...)."""
+    """Return the change for an object.
+
+    *fields* go into its metadata (labels, ...) or its top level (spec, ...).
+    """
     inner = {"labels", "annotations", "creationTimestamp"}
     metadata = {"name": name, "namespace": namespace} | {k: v for k, v in fields.items() if k in inner}
     tree = {"metadata": metadata} | {k: v for k, v in fields.items() if k not in inner}
@@ -118,7 +121,7 @@ def service(
 def timed(
     world: Callable[[int], Iterable[Change]], change: Callable[[int], Iterable[Change]]
 ) -> Callable[[int], Seconds]:
-    """Time the derivation and encoding of a *world* from nothing, and of one *change* after it."""
+    """Time the derivation and encoding of a *world* from scratch, and of one *change* after it."""
 
     def measure(size: int) -> Seconds:
         derivation = _Derivation()
@@ -186,7 +189,7 @@ WEST = ObjectKey("istio-system", "west")
 
 
 def peer(network: str, nodes: int = 1) -> list[Change]:
-    """A linked cluster on *network*, whose gateway is entered by NodePort; ours is on network `flat`."""
+    """A linked cluster on *network*, with a NodePort gateway. Our own cluster is on network `flat`."""
     gateway = put(
         "Gateway",
         WEST.name,
@@ -207,7 +210,7 @@ def _system() -> Namespace:
 
 
 def imported(number: int, places: int = 3, healthy: int = 2) -> Change:
-    """A service of that cluster, with endpoints in this many racks."""
+    """A service of the linked cluster, with endpoints in *places* racks."""
     name = f"imported-{number}"
     service = FederatedService(
         name=name,
@@ -222,7 +225,7 @@ def imported(number: int, places: int = 3, healthy: int = 2) -> Change:
 
 
 def endpoint(number: int, *, healthy: bool = True) -> Change:
-    """An endpoint of that cluster on our own network; all of them name one address."""
+    """An endpoint of the linked cluster on our own network. All these endpoints have the same address."""
     uid = f"west//Pod/shop/web-{number}"
     workload = Workload(
         uid=uid,
@@ -244,14 +247,14 @@ def application(number: int) -> dict[str, str]:
 
 
 def policy(number: int, kind: str = "AuthorizationPolicy", selects: int | None = None) -> ObjectChange:
-    """A policy for one application, by default that of its number."""
+    """A policy that selects the application *selects*, by default the application *number*."""
     selector = {"matchLabels": application(number if selects is None else selects)}
     spec: dict[str, Any] = {"rules": [{}]} if kind == "AuthorizationPolicy" else {"mtls": {"mode": "STRICT"}}
     return put(kind, f"policy-{number}", spec={"selector": selector, **spec})
 
 
 def entry(hosts: int, endpoints: int) -> ObjectChange:
-    """A ServiceEntry that names its endpoints."""
+    """A ServiceEntry with inline endpoints."""
     spec = {
         "hosts": [f"host-{number}.example" for number in range(hosts)],
         "resolution": "STATIC",
@@ -262,7 +265,7 @@ def entry(hosts: int, endpoints: int) -> ObjectChange:
 
 
 def aliased(size: int) -> Iterable[ObjectChange]:
-    """Services that all want one alias."""
+    """Yield Services that all claim the same alias."""
     yield put("Namespace", "istio-system", "", labels={"admin.solo.io/segment": "acme"})
     segment = {"domain": "mesh.acme", "aliases": [{"pattern": "all.example"}]}
     yield put("Segment", "acme", "istio-system", spec=segment)
@@ -341,7 +344,7 @@ ROWS: tuple[Row, ...] = (
 
 
 class Watched:
-    """A real `peerd serve` on a directory, and how long its `/ready` takes to answer meanwhile."""
+    """Runs a real `peerd serve` on a directory, and records the response times of its `/ready`."""
 
     def __init__(self, root: Path, objects: Iterable[ObjectChange]) -> None:
         source = root / "manifests"

@@ -3,7 +3,8 @@
 It runs a real `peerd serve`, a healthy peer with 100 services and 100 changes per second, and a ztunnel-like
 client. The hostile peers (bench/_hostile.py) run at full speed in another process. The baseline is measured
 before each kind, once the previous one is fully removed. The last kind is an honest peer of the maximum size,
-which is unlinked during the measurement. Some kinds only: `python -m bench.hostile flaps million-pods`.
+which is unlinked during the measurement. To run only some kinds:
+`python -m bench.hostile flaps million-pods`.
 """
 
 import asyncio
@@ -114,7 +115,8 @@ class Bench:
     async def _rests(self, done: Callable[[int], bool]) -> None:
         """Wait until peerd is idle and *done* accepts the number of served resources.
 
-        Withdrawing imports continues after their Gateway is deleted, and would distort the next baseline.
+        peerd goes on withdrawing imports after their Gateway is deleted. That would distort the next
+        baseline.
         """
         async with asyncio.timeout(300):
             while True:
@@ -132,7 +134,7 @@ class Bench:
         return int(float(lines[0].rpartition(" ")[2]))
 
     async def _latencies(self, ztunnel: Latencies) -> list[float]:
-        """Milliseconds from the healthy peer's change to the ztunnel, for some seconds."""
+        """Measure for some seconds how long the healthy peer's changes take to reach the ztunnel, in ms."""
         first = 10 + self._changes
         self._changes += int(RATE * SECONDS)
         answer = await asyncio.to_thread(

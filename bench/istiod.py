@@ -1,8 +1,8 @@
 """peerd compared with a real istiod on the same API server: 0.5 means that peerd needs half as much.
 
-ISTIOD names the program `pilot-discovery`. Both run in turn with the same clients. Everything runs in a
-network of its own without a way out, because istiod may look for a cloud's metadata server: that needs root.
-`python -m bench.istiod 1000 200` is for 1,000 Pods, and 200 ztunnels where there are many.
+Set ISTIOD to the path of `pilot-discovery`. peerd and istiod run in turn with the same clients. Everything
+runs in an isolated network namespace, because istiod may look for a cloud's metadata server. Creating that
+namespace needs root. `python -m bench.istiod 1000 200` uses 1,000 Pods, and 200 ztunnels in the large round.
 """
 
 import asyncio
@@ -38,15 +38,15 @@ _ALONE = "PEERD_BENCH_ALONE"
 
 Samples = dict[str, list[float]]
 ROWS = {
-    "change": (0.5, "ms", 0.15),  # until one of few ztunnels knows a changed Pod: one a second, median
-    # istiod waits for a pause of 100 ms. At this rate it finds one by chance, so the ratio varies too much.
+    "change": (0.5, "ms", 0.15),  # median latency of a Pod change, with few ztunnels and 1 change/s
+    # istiod waits for a pause of 100 ms. At 10 changes/s it finds one by chance, so the ratio has no bar.
     "change-fast": (0.99, "ms", None),
-    "change-faster": (0.99, "ms", 0.01),  # twenty a second
-    "change-many": (0.5, "ms", 0.4),  # one a second, each of many ztunnels, over TLS
-    "message-cpu": (0.5, "us", 0.6),  # processor time of each of these messages
+    "change-faster": (0.99, "ms", 0.01),  # 99th percentile, with 20 changes/s
+    "change-many": (0.5, "ms", 0.4),  # median, with many ztunnels over TLS and 1 change/s
+    "message-cpu": (0.5, "us", 0.6),  # processor time per message, with many ztunnels
     "ready": (0.5, "s", 0.4),  # cold start until ready
-    "ready-cpu": (0.5, "s", 0.3),  # processor time of it
-    "memory": (0.5, "MiB", 0.2),  # after the first ztunnel
+    "ready-cpu": (0.5, "s", 0.3),  # processor time of that start
+    "memory": (0.5, "MiB", 0.2),  # after the first ztunnel has connected
 }
 """For each figure: its quantile, its unit, and the highest allowed ratio of peerd to istiod."""
 
@@ -122,7 +122,7 @@ class Comparison:
         finally:
             load.stop()
         took = [(each - written[name]) * 1000 for name in written for each in arrived.get(name, ())]
-        print(f"{len(took)} messages about {SLOW} changes came to {ztunnels} ztunnels", flush=True)
+        print(f"{len(took)} messages about {SLOW} changes reached {ztunnels} ztunnels", flush=True)
         rows["change-many"] += took
         rows["message-cpu"].append(used / len(took) * 1e6)
 
@@ -158,7 +158,7 @@ async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, 
     async with cluster.session(server) as api:
         await cluster.fill(api, few, few, few)
         comparison = Comparison(server, api, root, program)
-        # Each of many ztunnels begins with all Pods: with 50,000 that would take most of an hour.
+        # Each ztunnel first receives all Pods. With many ztunnels and 50,000 Pods that takes most of an hour.
         for name in comparison.samples:
             await comparison.turn(name, few, ztunnels)
         await cluster.add_pods(api, range(few, pods), few)
@@ -186,7 +186,7 @@ def main(pods: int = cluster.PODS, ztunnels: int = MANY) -> int:
     with cluster.api_server() as server, tempfile.TemporaryDirectory(prefix="bench-") as folder:
         make_cas(Path(folder))
         samples = asyncio.run(compare(server, Path(folder), program, (pods, ztunnels)))
-    print(f"{pods} Pods; {ztunnels} ztunnels, with {min(cluster.SERVICES, pods)} Pods, where there are many")
+    print(f"{pods} Pods; the large round has {ztunnels} ztunnels and {min(cluster.SERVICES, pods)} Pods")
     for row, (share, unit, bar) in ROWS.items():
         ours, theirs = (quantile(samples[name][row], share) for name in ("peerd", "istiod"))
         figures.figure(

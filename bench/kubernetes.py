@@ -1,7 +1,7 @@
 """One peerd on a real API server with 50,000 Pods: time to ready, memory, a Pod's change to a ztunnel.
 
-The API server and its etcd run beside it, on the same cores (`make apiserver`); peerd has exactly the rights
-of manifests/base. What it asked of the API server is counted in the audit log. Other sizes:
+The API server and its etcd (`make apiserver`) run on the same cores as peerd. peerd has exactly the rights of
+manifests/base. Its requests to the API server are counted in the audit log. Other sizes:
 `python -m bench.kubernetes 1000` for this many Pods.
 """
 
@@ -28,13 +28,13 @@ from tests.support.apiserver import ApiServer, Request
 STARTS = 3
 QUIET_SECONDS = 30.0
 REST_SECONDS = 5.0
-RATES = ((1.0, 60), (10.0, 1000))  # changes a second, and how many
+RATES = ((1.0, 60), (10.0, 1000))  # changes per second, and the number of changes
 _WRITES = frozenset({"create", "update", "patch", "delete", "deletecollection"})
 _ASKING = frozenset({"tokenreviews", "subjectaccessreviews"})  # created, but never stored
 
 
 class Arrivals(Ztunnel):
-    """Notes when each resource last came, without reading it."""
+    """Records when each resource last arrived, without decoding it."""
 
     def __init__(self, port: int) -> None:
         super().__init__(port)
@@ -47,7 +47,7 @@ class Arrivals(Ztunnel):
         self.first.set()
 
     async def until(self, name: str, later_than: float) -> float:
-        """The moment at which *name* came, after *later_than*."""
+        """Wait until *name* arrives after *later_than*. Return the arrival time."""
         async with asyncio.timeout(30):
             while self.seen.get(name, 0.0) <= later_than:
                 self.changed.clear()
@@ -180,7 +180,7 @@ async def serve(
             other = (len(written) - len(renewed)) * per_thousand
             figures.figure(f"{name}-writes", other, "per-1000-changes", at_most=0.0)
             kinds = Counter(f"{each.verb} {each.resource}" for each in seen)
-            print(f"asked meanwhile: {dict(kinds)}", flush=True)
+            print(f"requests during the changes: {dict(kinds)}", flush=True)
 
 
 async def at_rest(server: ApiServer) -> int:
@@ -199,9 +199,10 @@ async def at_rest(server: ApiServer) -> int:
 async def changes(
     api: aiohttp.ClientSession, ztunnel: Arrivals, numbers: range, rate: float, size: tuple[int, int]
 ) -> list[float]:
-    """Change Pods' readiness at *rate*: milliseconds from each write's answer until the ztunnel heard of it.
+    """Change the readiness of Pods at *rate*. Return the latency of each change in milliseconds.
 
-    One Pod after the other becomes unready; after the last one, they become ready again.
+    The latency runs from the response to the write until the ztunnel receives the change. The Pods become
+    unready one by one. After the last one, they become ready again.
     """
     pods, services = size
     waiting = []

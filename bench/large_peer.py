@@ -1,7 +1,7 @@
 """One peer with 20,000 services: what its changes cost, and how long they delay the change of another peer.
 
-It runs peerd's derivation, store and allocator in this process. All bars are shares of the time that the
-import of these services needs in the same run.
+It runs peerd's derivation, store and allocator in this process. The bars are relative to the time for
+importing these services in the same run.
 """
 
 import asyncio
@@ -55,7 +55,7 @@ async def cpu_of(pipeline: Pipeline, changes: Sequence[Change], batch: int) -> f
 
 
 async def delay_by(pipeline: Pipeline, change: Change) -> float:
-    """Return the seconds that a change of the small peer takes just after *change*."""
+    """Return how long a change of the small peer takes if it comes just after *change*, in seconds."""
     pipeline.submit([change])
     await asyncio.sleep(0)
     before = time.monotonic()

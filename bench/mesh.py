@@ -1,7 +1,8 @@
-"""Twenty clusters link themselves: seconds to the full mesh, and until it shows who left or was renamed.
+"""Twenty clusters link automatically: seconds until the mesh is complete, and until it shows each change.
 
-Each is a real `peerd serve` on the loopback address. All but the first one have one link, to the first one.
-Everything is read from the page `/debug/mesh` of the seventh. Another number: `python -m bench.mesh 5`.
+Each cluster is a real `peerd serve` on the loopback address. At the start, every other cluster has one link,
+to the first cluster. Later one cluster leaves, one is renamed and one is paused. All results are read from
+the page `/debug/mesh` of the seventh cluster. For another number of clusters: `python -m bench.mesh 5`.
 """
 
 import json
@@ -78,13 +79,13 @@ class Cluster:
         )  # fmt: skip
 
     def stop(self) -> None:
-        """End it, and wait."""
+        """Stop its peerd, and wait for the exit."""
         self.process.send_signal(signal.SIGCONT)
         self.process.terminate()
         self.process.wait()
 
     def mesh(self) -> dict[str, Any]:
-        """What its page shows, by cluster."""
+        """Return the rows of its page `/debug/mesh`, by cluster."""
         with urlopen(f"http://127.0.0.1:{self.http}/debug/mesh", timeout=30) as answer:
             return {row["cluster"]: row for row in json.load(answer)}
 

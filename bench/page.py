@@ -1,9 +1,12 @@
-"""The page at / with 2,000 peers, 20,000 global names and 5,000 clients: how long it takes, and who waits.
+"""The page at / with 2,000 peers, 20,000 global names and 5,000 clients: its time, and the delay for others.
 
-Two clusters serve each name. The tables are those of a real derivation, the server is the application's own.
-While the page is made, a task on the same event loop notes how late it wakes up: a ztunnel or a heartbeat
-would wait as long. Two comparisons: `/debug/names` of the same names, and a thread that only counts for half
-a second, which shows how late tasks wake up on this machine anyway. The bar for waiting is 50 ms above that.
+Two clusters serve each name. The tables come from a real derivation, and the server is the application's own.
+While the page is built, a task on the same event loop records how late it wakes up. A ztunnel or a heartbeat
+would wait just as long.
+
+There are two comparisons. One is `/debug/names` with the same names. The other is a thread that only counts
+for half a second. It shows how late tasks wake up on this machine anyway. The bar for the delay is 50 ms
+above that.
 """
 
 import asyncio
@@ -86,7 +89,7 @@ async def _no_probe(_query: Query) -> object:
 
 
 async def _latest(stop: asyncio.Event) -> float:
-    """Return how many seconds late this task woke up at worst."""
+    """Return the longest delay, in seconds, with which this task woke up."""
     worst = 0.0
     while not stop.is_set():
         before = time.perf_counter()
@@ -96,7 +99,7 @@ async def _latest(stop: asyncio.Event) -> float:
 
 
 async def _timed(ask: Callable[[], Any]) -> tuple[float, float]:
-    """Return the seconds that *ask* took, and the longest that others waited."""
+    """Return how long *ask* took, and the longest delay of another task, in seconds."""
     stop = asyncio.Event()
     watching = asyncio.create_task(_latest(stop))
     await asyncio.sleep(0.01)
@@ -124,7 +127,7 @@ async def _get(session: aiohttp.ClientSession, url: str) -> bytes:
 async def _all_names(session: aiohttp.ClientSession, url: str) -> None:
     after, seen = "", 0
     while True:
-        # Without parsing all of it: that would hold up the server, which is in this process.
+        # Do not parse the whole body: that would block the server, which runs in this process.
         body = await _get(session, f"{url}?{urlencode({'after': after})}")
         seen += body.count(b'"host"')
         match = re.search(rb'"next": "([^"]*)"', body[:1000])
@@ -137,7 +140,7 @@ async def _all_names(session: aiohttp.ClientSession, url: str) -> None:
 
 @asynccontextmanager
 async def serving() -> AsyncIterator[str]:
-    """Serve the page and the debug pages of such a cluster; yield the address."""
+    """Serve the page and the debug pages of the large cluster. Yield the address."""
     clock = SystemClock()
     stage = world.Stage()
     await stage.run(list(_changes()))
@@ -177,7 +180,7 @@ async def serving() -> AsyncIterator[str]:
 
 
 async def measure() -> dict[str, list[tuple[float, float]]]:
-    """Return the samples of each address."""
+    """Return the samples of each kind of request."""
     results: dict[str, list[tuple[float, float]]] = {"page": [], "search": [], "names": [], "counting": []}
     async with serving() as address, aiohttp.ClientSession() as session:
         url = f"http://{address}"

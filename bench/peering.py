@@ -1,8 +1,9 @@
 """One peerd among many peers: time to sync, memory, CPU at a steady rate of changes, latency to a ztunnel.
 
-One real `peerd serve`, fake peers in a helper process, each with its own CA, certificate, address and
-Gateway, and one ztunnel-like client on the loopback address. Other sizes: `python -m bench.peering 10 100`.
-With the variable PEERD_LINKING=automatic all clusters link themselves and share their views.
+It runs one real `peerd serve`, one ztunnel-like client on the loopback address, and fake peers in a helper
+process. Each peer has its own CA, certificate, address and Gateway. Other sizes:
+`python -m bench.peering 10 100`. With the variable PEERD_LINKING=automatic all clusters link themselves and
+share their views.
 """
 
 import asyncio
@@ -100,7 +101,7 @@ class Latencies(Ztunnel):
 
 
 async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, bars: bool) -> None:
-    """Peers that this peerd dials."""
+    """Measure peers that this peerd dials."""
     kind = f"{peers}-{'distinct' if distinct else 'same'}"
     helper = Helper("bench._peers")
     helper.ask("serve", root=str(root / "certs"), peers=peers, names=SERVICES, distinct=distinct)
@@ -165,10 +166,10 @@ async def inbound(root: Path, figures: Figures, peers: int, *, bars: bool) -> No
 
 
 def serve(root: Path, manifests: str, kind: str, ports: tuple[int, int, int, int]) -> subprocess.Popen[bytes]:
-    """`peerd serve` on a source and a state directory of its own; ports of xDS, peers, HTTP, plaintext."""
+    """Start `peerd serve` with its own source and state directory. *ports*: xDS, peers, HTTP, plaintext."""
     xds, peer, http, plain = ports
     source = root / f"manifests-{kind}"
-    source.mkdir(exist_ok=True)  # it may have the objects of a cluster
+    source.mkdir(exist_ok=True)  # it may already contain the objects of a cluster
     (source / "all.yaml").write_text(manifests)
     os.utime(source / "all.yaml", (0, 1))
     command = [

@@ -1,4 +1,4 @@
-"""Ten minutes of churn, slow readers, reconnects and NACKs: memory and tasks return to where they were.
+"""Ten minutes of churn, slow readers, reconnects and NACKs: memory and tasks must not leak.
 
 Resources are replaced under new names all the time. The change log is short, so slow clients fall behind it.
 The baseline for memory is taken after a short first round, so that one-time allocations (pools, caches,
@@ -16,7 +16,7 @@ from bench.figures import Figures
 
 SECONDS = float(os.environ.get("SOAK_SECONDS", "600"))
 WARM = min(60.0, SECONDS / 4)
-CLIENTS = 20  # of each of six kinds
+CLIENTS = 20  # for each of the six kinds
 RESOURCES = 5_000
 CHANGES = 20  # per second
 MIB = 1024 * 1024

@@ -1,8 +1,8 @@
-"""Time to ready and idle CPU of `peerd serve`, beside a Python that only imports grpc.
+"""Time to ready and idle CPU of `peerd serve`, compared with a Python that only imports grpc.
 
-Three starts are measured, on an empty state directory: without peers, with twenty that are not dialled, and
-with twenty that are all unreachable; the third must be as fast as the second. Everything runs in processes of
-its own, through public flags.
+Three starts are measured, each with an empty state directory: without peers, with twenty peers that are not
+dialled, and with twenty unreachable peers. The third must be as fast as the second. Each start is a separate
+process, and uses only public flags.
 """
 
 import compileall
@@ -70,7 +70,7 @@ def main() -> int:
         plain = MANIFESTS + "".join(POD % (n, n) for n in range(1, 21))
         peers = plain + "".join(PEER % (n, n, n, port) for n in range(20))
         imports, without, off, unreached = [], [], [], []
-        for _ in range(ROUNDS):  # interleaved, so that a busy moment hits all alike
+        for _ in range(ROUNDS):  # interleaved, so that other load affects all equally
             imports.append(import_grpc())
             without.append(start(root, plain)[0])
             off.append(start(root, peers, "--peering=off")[0])
@@ -91,7 +91,7 @@ def main() -> int:
 
 
 def make_cas(root: Path) -> None:
-    """A root and one cluster's CA, with the command that users have. Every benchmark starts with this."""
+    """Create a root and one cluster's CA with `peerd certs`. Benchmarks call this first."""
     # Compile bytecode, as `pip install` of a wheel does. An editable install may have none.
     compileall.compile_dir(Path(peerd.__file__).parent, quiet=1)
     run = [str(PEERD), "certs"]
@@ -105,7 +105,7 @@ def make_cas(root: Path) -> None:
 
 @contextlib.contextmanager
 def unreachable() -> Iterator[int]:
-    """A port that is bound, so that nobody else gets it, and does not listen."""
+    """Yield a port that refuses connections. It is bound, so that no other program gets it."""
     with socket.socket() as held:
         held.bind(("127.0.0.1", 0))
         yield held.getsockname()[1]
@@ -128,7 +128,7 @@ def free_ports(count: int) -> list[int]:
 
 
 def start(root: Path, manifests: str, *flags: str, idle: float = 0.0) -> tuple[float, float]:
-    """Start one peerd on an empty state directory: seconds to ready, and its share of a core when idle."""
+    """Start one peerd with an empty state directory. Return the seconds to ready, and its idle CPU share."""
     source, state = root / "manifests", root / "state"
     shutil.rmtree(state, ignore_errors=True)
     source.mkdir(exist_ok=True)
@@ -159,7 +159,7 @@ def start(root: Path, manifests: str, *flags: str, idle: float = 0.0) -> tuple[f
 
 
 def wait_ready(process: subprocess.Popen[bytes], port: int, seconds: float = 30.0) -> None:
-    """Ask `/ready` until it says 200."""
+    """Poll `/ready` until it returns 200."""
     began = time.monotonic()
     while (elapsed := time.monotonic() - began) < seconds:
         if process.poll() is not None:

@@ -36,7 +36,7 @@ class Cluster:
     def __init__(self, objects: KubeClient, clock: SystemClock) -> None:
         self.writer = Writer(objects, clock=clock, source=random.Random(SEED))
         self.kept = GeneratedObjects(self.writer)
-        self.seen: dict[str, float | None] = {}  # by key, when it was seen; None: it is gone
+        self.seen: dict[str, float | None] = {}  # when each key was seen; None if it is gone
         self.ready = asyncio.Event()
         self._changed = asyncio.Event()
 
@@ -73,7 +73,7 @@ class Cluster:
 
     @property
     def writes(self) -> int:
-        """Requests that changed something, so far."""
+        """Return the number of requests that have changed something so far."""
         return sum(count for (_, verb, _), count in self.writer.counts.items() if verb != "get")
 
 

@@ -73,7 +73,7 @@ def _option_row(command: click.Command, option: click.Option) -> dict[str, str]:
     prefix = command.context_settings.get("auto_envvar_prefix")
     variable = option.envvar or (f"{prefix}_{option.name}".upper() if prefix else "")
     default = option.show_default if isinstance(option.show_default, str) else option.default
-    # Without a default, click has an object of its own there.
+    # If an option has no default, click uses a sentinel object.
     text = str(default) if isinstance(default, (str, int, float)) and not option.is_flag else ""
     return {
         "flag": _code(option.opts[0] if option.is_flag else f"{option.opts[0]} {_metavar(option)}"),

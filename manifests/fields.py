@@ -1,8 +1,8 @@
-"""What fields the kinds that peerd reads have: `make fields` writes peerd/sources/fields.json.
+"""Lists the fields of the kinds that peerd reads: `make fields` writes peerd/sources/fields.json.
 
-Names, types, enums and what is required are taken from the OpenAPI documents of a real API server with the
-CustomResourceDefinitions of Istio, the Gateway API and peerd (tests/support/apiserver). `--check` says
-whether the file is fresh.
+Names, types, enums and required fields come from the OpenAPI documents of a real API server
+(tests/support/apiserver). That server has the CustomResourceDefinitions of Istio, the Gateway API and peerd.
+`--check` says whether the file is up to date.
 """
 
 import json
@@ -20,11 +20,11 @@ from tests.support.apiserver import ApiServer, find
 FILE = Path(__file__).parents[1] / "peerd" / "sources" / "fields.json"
 _REFERENCE = "#/components/schemas/"
 _CONDITION = "one of True|False|Unknown"
-"""What a condition's status may say; the core API's documents do not name its words."""
+"""The allowed values of a condition's status. The core API's documents do not list them."""
 
 
 def collect(document: Callable[[str], Mapping[str, Any]]) -> str:
-    """The content of the file.
+    """Return the content of the file.
 
     Args:
         document: gives the OpenAPI document of a path such as `apis/apps/v1`.
@@ -48,14 +48,17 @@ def _schema_of(kind: Kind, schemas: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 class _Types:
-    """Schemas to lines such as `"ServicePort": {"name": "string", "port!": "integer"}`; `!` is required."""
+    """Turns schemas into lines such as `"ServicePort": {"name": "string", "port!": "integer"}`.
+
+    `!` marks a required field.
+    """
 
     def __init__(self, types: dict[str, dict[str, str]], schemas: Mapping[str, Any]) -> None:
         self._types = types
         self._schemas = schemas
 
     def add(self, name: str, schema: Mapping[str, Any]) -> str:
-        """Note a type with named fields, and those below it; returns its name."""
+        """Add a type with named fields, and its nested types. Return its name."""
         if name not in self._types:
             fields = self._types[name] = {}
             required = schema.get("required", ())
@@ -98,8 +101,8 @@ def _references(schema: Mapping[str, Any]) -> Iterator[str]:
 
 
 def main() -> int:
-    """Start an API server, then write the file, or with `--check` compare."""
-    # Its sockets' paths must stay short (108 characters).
+    """Start an API server and write the file. With `--check`, only compare it."""
+    # The paths of the server's sockets must be short (at most 108 characters).
     root = Path(tempfile.mkdtemp(prefix="apiserver-"))
     server = ApiServer(root, find())
     try:

@@ -1,7 +1,7 @@
-"""The kustomize base, from the chart: `make manifests` writes it, `--check` says whether it is fresh.
+"""Generates the kustomize base from the chart: `make manifests`. `--check` says whether it is up to date.
 
-Roles, account and CRDs are written by hand (the chart takes the rules from there); everything else is what
-the chart makes of its default values, without helm's own marks.
+The roles, the account and the CRDs are written by hand, and the chart takes its rules from those roles.
+Everything else is the chart's output for its default values, without helm's own labels.
 """
 
 import sys
@@ -29,7 +29,7 @@ _MARKS = ("helm.sh/chart", "app.kubernetes.io/managed-by")
 
 
 def rendered() -> dict[str, str]:
-    """File name to content."""
+    """Return the content of each file, by name."""
     values = {"uninstall": {"hook": False}}
     by_file: dict[str, list[dict[str, Any]]] = {}
     for tree in template("peerd", values, namespace="istio-system"):
@@ -51,7 +51,7 @@ def _labels(tree: dict[str, Any]) -> Iterator[dict[str, str]]:
 
 
 def main() -> int:
-    """Write, or with `--check` compare."""
+    """Write the files. With `--check`, only compare them."""
     stale = []
     for name, content in rendered().items():
         path = BASE / name

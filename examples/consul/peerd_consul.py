@@ -33,7 +33,7 @@ async def _get(session: aiohttp.ClientSession, path: str) -> Any:
 
 
 def manifests(services: Mapping[str, Sequence[Mapping[str, Any]]]) -> Iterator[dict[str, Any]]:
-    """Yield the objects of *services*: the healthy instances by the name of the service."""
+    """Yield the objects for *services*, which maps each service name to its healthy instances."""
     yield {
         "apiVersion": "v1",
         "kind": "Namespace",
