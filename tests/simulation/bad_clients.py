@@ -67,7 +67,7 @@ async def _refuses_all(stream):
 
 
 async def _settled(stream, type_url):
-    """Answer until the `@sync` of the type arrives. Return its digest and the last resource before it."""
+    """ACK responses until the type's `@sync` arrives. Return its digest and the last resource before it."""
     payload = b""
     while (message := await stream.receive()) is not None:
         response = parse_delta_response(message)
@@ -80,7 +80,7 @@ async def _settled(stream, type_url):
 
 
 async def _begins_again(stream):
-    """Ask again for a type in every way and state, which a peer may do at any time."""
+    """Subscribe to a type again, in every way and in every state. A peer may do that at any time."""
 
     def ask(versions):
         return delta_request(FEDERATED_SERVICE, subscribe=("*",), versions=versions)

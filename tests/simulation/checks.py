@@ -31,7 +31,7 @@ class Checks:
 
 
 def forget(name, *tables):
-    """Remove everything about a replica from dictionaries whose keys begin with its name."""
+    """Remove a replica's entries from *tables*. Their keys begin with the replica's name."""
     for table in tables:
         for key in [key for key in table if key[0] == name]:
             del table[key]

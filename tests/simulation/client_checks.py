@@ -5,7 +5,7 @@ from peerd.model.resource import ADDRESS
 from tests.simulation.checks import Checks
 from tests.simulation.guarantees import ISOLATION, NO_PHANTOM_DELETE, NOTHING_TWICE, POLICIES_FIRST, RESTART
 
-_LOCAL_BOUND = 2.0  # seconds until a cluster's own ztunnel must know a local change, even if peers fail
+_LOCAL_BOUND = 2.0  # seconds within which a ztunnel must get a local change, even if peers fail
 
 
 class ClientChecks(Checks):

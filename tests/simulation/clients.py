@@ -1,6 +1,7 @@
 """The clients of a simulated peerd: ztunnels and east-west gateways.
 
-Each client is its own process, so it survives a pause or exit of its peerd. It resumes with its resources.
+Each client is its own process, so it survives a pause or exit of its peerd. It keeps its resources when it
+reconnects.
 """
 
 import asyncio
@@ -21,7 +22,7 @@ EASTWEST = "eastwest"  # the name of each cluster's own gateway
 
 
 class Client:
-    """Connects and follows resources, again and again.
+    """Subscribes to resources, and reconnects whenever its stream ends.
 
     *connect* returns a new channel. *world* sees each response, before and after it is applied.
     """
@@ -107,7 +108,7 @@ class SimZtunnel(Client):
     def first_requests(self):
         self.asked.clear()
         requests = [*self._machine.start()]
-        # The first requests already list the versions of the names that it has.
+        # The first requests already list the versions of the resources that the ztunnel has.
         missing = [name for name in self.on_demand if name not in self.addresses]
         return [*requests, delta_request(ADDRESS, subscribe=missing)] if missing else requests
 
@@ -186,7 +187,7 @@ class SimGateway(Client):
         return answers
 
     def _follow(self, response):
-        """Subscribe to the endpoints that clusters name now, and unsubscribe from all others."""
+        """Subscribe to the endpoints of the current clusters, and unsubscribe from all others."""
         before = set(self.clusters.values())
         for each in response.resources:
             self.clusters[each.name] = pb.Cluster.FromString(each.payload).eds_cluster_config.service_name

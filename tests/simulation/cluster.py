@@ -1,4 +1,4 @@
-"""One simulated cluster: its objects, where it is reached, and the replicas of peerd that run on it."""
+"""One simulated cluster: its objects, its address, and its replicas of peerd."""
 
 import asyncio
 import shutil
@@ -74,7 +74,7 @@ class SimCluster:
                 replica.source.changed(changes)
 
     def move(self, address):
-        """Give the gateway's load balancer another address. The old one leads nowhere."""
+        """Give the gateway's load balancer another address. The old one becomes unreachable."""
         self._fabric.names[address] = self._fabric.names.pop(self.address)
         self.address = address
 

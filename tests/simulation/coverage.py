@@ -1,4 +1,4 @@
-"""Which transitions a run must take: all pairs of state and event in every transition table."""
+"""The transitions that a run must cover: all pairs of state and event in every transition table."""
 
 from collections import Counter
 
@@ -10,7 +10,7 @@ TABLES = {"peer": session, "subscription": subscription}
 # Both services finish comparing before they read again (DeltaStream._read). The machine itself is tested in
 # test_server.py::test_a_client_can_subscribe_again_while_its_versions_are_compared.
 UNREACHABLE = {("subscription", "comparing", event) for event in ("plain", "versions", "equal", "wanted")}
-# Fewer than one seed in thirty reaches these. Only a run of many seeds must have them.
+# Fewer than one seed in thirty reaches these. They are required only in a run of many seeds.
 RARE = {
     ("peer", "live", "self"),
     ("peer", "stale", "self"),
@@ -33,7 +33,7 @@ class _Counting(dict):
 
 
 def count(counts):
-    """Count in *counts* every transition that this process takes from now on."""
+    """From now on, count every transition of this process in *counts*."""
     for name, module in TABLES.items():
         if not isinstance(module.TRANSITIONS, _Counting):
             module.TRANSITIONS = _Counting(name, module.TRANSITIONS)

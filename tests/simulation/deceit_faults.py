@@ -30,7 +30,7 @@ async def impostor(chaos, random):
 async def stranger(chaos, random):
     """Let a client break the protocol (bad_clients.py)."""
     replica, client = chaos.running(random), random.choice([each for each in BAD_CLIENTS if not each.costly])
-    chaos.note(replica.name, f"a stranger comes: {client.name}")
+    chaos.note(replica.name, f"a bad client connects: {client.name}")
     chaos.bad_clients += 1
     host, own_random = Host(chaos.world.fabric, f"stranger-{chaos.bad_clients}"), Random(random.random())
 

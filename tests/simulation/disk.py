@@ -13,14 +13,15 @@ from pathlib import Path
 from peerd.state.journal import Disk
 
 WRITTEN_BACK = 35.0  # seconds after which the kernel flushes data by itself
-_SOON = 10.0  # seconds within which a failed write is repeated
+_SOON = 10.0  # seconds within which a failed write is retried
 
 
 @dataclass
 class _File:
-    """Contents of a file. `durable` survives a power loss; so does the name, from `named_at` on.
+    """The contents of a file. `durable` survives a power loss. The file's name survives from `named_at` on.
 
-    `late` has later contents, each with the time from which it is durable, or None if its flush failed.
+    `late` lists newer contents. Each comes with the time when it becomes durable, or None if its flush
+    failed.
     """
 
     path: Path
@@ -55,11 +56,11 @@ class SimDisk(Disk):
         return not (self.full or self.failing or self.slow)
 
     def trouble(self, *, full=False, failing=False):
-        """Let all writes fail, or every second operation, until `mend`."""
+        """Let all writes (*full*) or half of the operations (*failing*) fail, until `mend` is called."""
         self.full, self.failing = full, failing
         start = self._now()
         if self.troubled and start - self.troubled[-1][1] < _SOON:
-            start, _ = self.troubled.pop()  # the writes that failed during that fault may not be retried yet
+            start, _ = self.troubled.pop()  # the failed writes of that fault may still wait for a retry
         self.troubled.append((start, float("inf")))
 
     def mend(self):
@@ -69,7 +70,7 @@ class SimDisk(Disk):
         self.slow = 0.0
 
     def troubled_since(self):
-        """Return when the present or just ended fault began; infinity without one."""
+        """Return the start time of the current or just ended fault, or infinity if there is none."""
         if self.troubled and self._now() - self.troubled[-1][1] < _SOON:
             return self.troubled[-1][0]
         return float("inf")

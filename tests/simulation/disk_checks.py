@@ -99,7 +99,7 @@ class DiskChecks(Checks):
         allocations = peerd._allocator._allocations._entries
         for host, address in self._addresses.get((replica.name, replica.disk.generation), {}).items():
             if replica.set_back and host not in allocations:
-                continue  # before the clock was set back, the freed address was old enough to be dropped
+                continue  # a freed address may have expired before the clock was set back
             kept = host in allocations and allocations[host].ipv4 == address
             self.check(KEPT, kept, f"{replica.name} lost the address of {host} after sending it to clients")
 

@@ -50,7 +50,7 @@ class ExpectedState:
 
 
 class EventChecks(Checks):
-    """Checks of peer tables. In the dictionaries, the first two keys are a replica and a Gateway."""
+    """Checks peer tables. The keys of the dictionaries begin with a replica and a Gateway."""
 
     def __init__(self, *run):
         super().__init__(*run)

@@ -36,7 +36,7 @@ def draw(random, events):
 
 
 class Chaos:
-    """A world and its present faults."""
+    """A world and its active faults."""
 
     def __init__(self, world):
         self.world = world
@@ -76,7 +76,7 @@ class Chaos:
         return random.sample(list(self.world.clusters), 2)
 
     def two_hosts(self, random):
-        """Return one replica of each of two clusters."""
+        """Choose two clusters, and return the name of one replica of each."""
         clusters = [self.world.clusters[name] for name in self.two_clusters(random)]
         return [random.choice(cluster.replicas).name for cluster in clusters]
 

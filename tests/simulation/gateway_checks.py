@@ -7,7 +7,7 @@ from tests.simulation.guarantees import ISOLATION, NO_PHANTOM_DELETE, ORIGIN, RE
 from tests.simulation.history import Violation
 from tests.simulation.truth import LOCAL
 
-_BOUND = 2.0  # seconds until a deleted Pod gets no more calls
+_BOUND = 2.0  # seconds within which a gateway must stop routing to a deleted Pod
 
 
 class GatewayChecks(Checks):
@@ -37,7 +37,7 @@ class GatewayChecks(Checks):
             raise Violation(RESTART, f"{gateway.name} got an update of {authority}, which did not change")
 
     def _endpoints(self, gateway, name, targets):
-        """Check the addresses that answer for a port of a Service."""
+        """Check the endpoint addresses of one port of a Service."""
         service, pods = name.rpartition("/")[2].partition(":")[0], self.truth.pods
         foreign = [each for each in targets if not pods.get((gateway.cluster, each), "").startswith(service)]
         self.check(ORIGIN, not foreign, f"{gateway.name} routes {name} to wrong Pods: {sorted(foreign)}")
@@ -55,7 +55,7 @@ class GatewayChecks(Checks):
         self._deleted.append((now, cluster, address))
 
     def look(self, now, gateways):
-        """Check that no deleted Pod can be called by now."""
+        """Check that gateways have stopped routing to deleted Pods in time."""
         due = [each for each in self._deleted if now - each[0] > _BOUND]
         if not due:
             return

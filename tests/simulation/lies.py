@@ -1,8 +1,8 @@
 """Lies of peers: messages of a cluster are changed on their way, and the importer must notice that.
 
-A lie about a resource is refused by name, with a reason, and the resource is not kept. A lie that breaks the
-protocol ends the connection. All other guarantees still hold, and everything recovers when the lies end.
-lying.py sends them.
+The importer refuses an invalid resource, records its name and the reason, and does not keep it. A lie that
+breaks the protocol ends the connection. All other guarantees still hold, and everything recovers when the
+lies end. lying.py sends the lies.
 """
 
 from collections.abc import Callable
@@ -35,9 +35,10 @@ from peerd.xds.core.address import encode_address
 class Lie:
     """`change` alters a peer's response of `type_url` ("" for heartbeats). It also gets the peer's PeerInfo.
 
-    It returns the false resource's name, or None if this response allows no lie. That name is refused
-    with a text that contains `reason`; without `reason` the connection ends. A `harmless` lie has no effect.
-    With `itself`, the viewer mistakes the peer for its own cluster until the Gateway is edited.
+    `change` returns the name of the false resource, or None if the lie does not fit this response. The viewer
+    must refuse that name with a text that contains `reason`. If there is no `reason`, the connection must
+    end. A `harmless` lie has no effect. With `itself`, the viewer mistakes the peer for its own cluster until
+    the Gateway is edited.
     """
 
     title: str
@@ -67,7 +68,7 @@ def _only_sync(response):
 
 
 def _service(called="lie", *, sent_as="", **fields):
-    """Add a service `shop/<called>` with other fields, perhaps as a resource with another name."""
+    """Add a service `shop/<called>` with the given *fields*. *sent_as* overrides its resource name."""
 
     def change(response, info):
         if _only_sync(response):
@@ -97,7 +98,7 @@ def _info(**fields):
 
 
 def _workload(title, *, sent_as="", **fields):
-    """Add a workload. Clusters without a common network have none."""
+    """Add a workload. Clusters on different networks must not exchange any."""
 
     def change(response, info):
         honest = Workload(
@@ -142,7 +143,7 @@ def _twice(response, _info):
 
 
 def _versions_wanted(response, _info):
-    """Ask for versions, which is only wrong if the client offered nothing."""
+    """Ask for versions. That is a protocol error only if the client offered nothing."""
     if any(each.name == SYNC_NAME for each in response.resources):
         return None
     return _add(response, encode_sync(Sync(SyncState.VERSIONS_WANTED)))
@@ -171,7 +172,7 @@ def _unasked(response, _info):
 
 
 def _heartbeat(_response, _info):
-    """lying.py changes heartbeats."""
+    """Change nothing here, because lying.py changes the heartbeats."""
     return ""
 
 
@@ -182,25 +183,23 @@ _FOREIGN = "spiffe://elsewhere/ns/shop/sa/web"
 _F, _P, _W = FEDERATED_SERVICE, PEER_INFO, ADDRESS
 
 LIES = (
-    Lie("called otherwise", _F, _service(sent_as="shop/other"), "name must be"),
+    Lie("a wrong resource name", _F, _service(sent_as="shop/other"), "name must be"),
     Lie("a long name", _F, _service(sent_as=f"shop/{_LONG}"), "longer than"),
     Lie("no DNS name", _F, _service("Not_DNS"), "not a DNS"),
     Lie("in the system namespace", _F, _service("a", namespace="istio-system"), "system namespace"),
-    Lie("a host of others", _F, _service("b", global_host="web.shop.elsewhere.internal"), "global_host"),
-    Lie("a local host of others", _F, _service("c", local_host=_BANK), "local_host"),
-    Lie("an alias that is none", _F, _service("d", aliases=("Not_DNS",)), "not a DNS"),
+    Lie("a foreign global host", _F, _service("b", global_host="web.shop.elsewhere.internal"), "global_host"),
+    Lie("a foreign local host", _F, _service("c", local_host=_BANK), "local_host"),
+    Lie("an invalid alias", _F, _service("d", aliases=("Not_DNS",)), "not a DNS"),
     Lie("an alias of a service", _F, _service("e", aliases=(_BANK,)), "reserved for services"),
-    Lie("an identity that is none", _F, _service("f", identities=("web",)), "not a SPIFFE id"),
-    Lie(
-        "an identity of others", _F, _service("g", identities=(_FOREIGN,)), "outside the peer's trust domain"
-    ),
+    Lie("an invalid identity", _F, _service("f", identities=("web",)), "not a SPIFFE id"),
+    Lie("a foreign identity", _F, _service("g", identities=(_FOREIGN,)), "outside the peer's trust domain"),
     Lie("a port named twice", _F, _service("h", ports=(FederatedPort(80),) * 2), "named twice"),
-    Lie("more than it can have", _F, _service("i", capacity=(_MUCH,)), "over the limit"),
+    Lie("too much capacity", _F, _service("i", capacity=(_MUCH,)), "over the limit"),
     Lie("too large", _F, _service("j", distribution="x" * int(PEER_RESOURCE_BYTES.value)), "over quota"),
     Lie("another cluster", _P, _info(cluster="nobody")),
     Lie("another network", _P, _info(network="nowhere")),
     Lie("another trust domain", _P, _info(trust_domain="elsewhere")),
-    Lie("a segment over everything", _P, _info(segment_domain="svc.cluster.local")),
+    Lie("a reserved segment domain", _P, _info(segment_domain="svc.cluster.local")),
     Lie("it is the viewer itself", _F, _itself, itself=True),
     Lie("in sync again", _F, _sync_again, harmless=True),
     Lie("a nameless resource", _F, _nameless),
@@ -209,21 +208,21 @@ LIES = (
     Lie("a torn sync", _P, _torn_sync),
     Lie("a sum that is wrong", _F, _wrong_sum),
     Lie("a type nobody asked for", _F, _unasked),
-    Lie("a segment called otherwise", SEGMENT, _segment("mesh.internal", "red"), "name must be"),
+    Lie("a misnamed segment", SEGMENT, _segment("mesh.internal", "red"), "name must be"),
     Lie("another segment", SEGMENT, _segment("blue.internal"), "not the one"),
-    Lie("a workload called otherwise", _W, _workload("lie-called", sent_as="other"), "must be the uid"),
+    Lie("a misnamed workload", _W, _workload("lie-called", sent_as="other"), "must be the uid"),
     Lie("a workload with a long name", _W, _workload("", uid=_LONG + "x"), "longer than"),
-    Lie("a workload of others", _W, _workload("", uid="other//Pod/shop/lie"), "the peer's cluster"),
+    Lie("a foreign workload", _W, _workload("", uid="other//Pod/shop/lie"), "the peer's cluster"),
     Lie("a workload without a name", _W, _workload("lie-name", name="Not_DNS"), "not a DNS"),
     Lie("a system workload", _W, _workload("lie-namespace", namespace="istio-system"), "system namespace"),
     Lie(
-        "a workload trusted elsewhere",
+        "a workload of another trust domain",
         _W,
         _workload("lie-trust_domain", trust_domain="elsewhere"),
         "trust domain",
     ),
     Lie(
-        "a workload of no account",
+        "a workload with an invalid account",
         _W,
         _workload("lie-service_account", service_account="Not_DNS"),
         "not a DNS",
@@ -237,7 +236,7 @@ LIES = (
 TOGETHER = tuple(
     tuple(lie for lie in LIES if lie.type_url == type_url and lie.reason) for type_url in (_F, _W, SEGMENT)
 )
-"""lies that one response can contain"""
+"""groups of lies that fit into one response"""
 
 
 def draw_lies(random):
@@ -291,4 +290,4 @@ FLAT_LIES = (
     ),
     Lie("a service for a workload", ADDRESS, _real_service, "never a Service"),
 )
-"""One response can contain all of them."""
+"""All these lies fit into one response."""

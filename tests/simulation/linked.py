@@ -22,8 +22,11 @@ from tests.support import clusters as objects
 
 _STEPS = 6
 _QUIET = 400.0
-"""Seconds until all members are linked to each other and to no others: a redial may wait for a minute, the
-link to a silent cluster is removed after 90 s, and peers that still hear it announce it for 45 s."""
+"""Seconds within which all members must be linked to each other and to no others.
+
+A redial may wait for a minute. The link to a silent cluster is removed after 90 s. Peers go on announcing
+that cluster for 45 s after they last heard from it.
+"""
 
 
 class Mesh:
@@ -59,8 +62,8 @@ class Mesh:
         await cluster.replicas[0].start()
 
     async def leave(self, random):
-        """Shut a cluster down for good, or turn its automatic links off."""
-        await self.settle()  # this cluster may be the only one that a new cluster knows
+        """Shut a cluster down permanently, or turn its automatic links off."""
+        await self.settle()  # a new cluster may know only the cluster that leaves
         cluster = self.members.pop(random.randrange(len(self.members)))
         (replica,) = cluster.replicas
         if random.random() < 0.5:
@@ -74,7 +77,7 @@ class Mesh:
         await replica.start()
 
     async def rename(self, random):
-        """Give a cluster another id. Links that people wrote to the old id no longer work."""
+        """Give a cluster another id. Manual links to the old id no longer work."""
         await self.settle()
         cluster = random.choice(self.members)
         await cluster.replicas[0].stop()
@@ -110,7 +113,7 @@ class Mesh:
         ghost = Member(
             f"ghost-{self._count}", liar.network, "cluster.local", "istio-system", "peerd", issuer, (address,)
         )
-        self.history.note(liar.name, f"tells of {ghost.cluster}, and that {victim.name} is at {liar.address}")
+        self.history.note(liar.name, f"announces {ghost.cluster}, and {victim.name} at {liar.address}")
         self.invented.add(ghost.cluster)
         lies = [ghost, msgspec.structs.replace(ghost, cluster=victim.name)]
         federation.announce_members([(each.cluster, each) for each in lies])
@@ -135,7 +138,7 @@ class Mesh:
                 live = _live(replica)
                 self.history.checks[MEMBERSHIP] += len(live)
                 if believed := live & self.invented:
-                    raise Violation(MEMBERSHIP, f"{replica.cluster.name} accepted fake {sorted(believed)}")
+                    raise Violation(MEMBERSHIP, f"{replica.cluster.name} trusts invented {sorted(believed)}")
             if self.failure is not None:
                 raise self.failure
 
@@ -154,7 +157,7 @@ class Mesh:
         for cluster in self.members:
             (replica,) = cluster.replicas
             linked, live = _automatic(replica), _live(replica)
-            # Links that people wrote stay, wherever they lead.
+            # Manual links stay, whatever their target is.
             if names - {cluster.name} - live or linked - names:
                 wrong.append(f"{cluster.name} links to {sorted(linked)}, and is connected to {sorted(live)}")
         wrong += [f"{each.name} still has links" for each in self.others if _automatic(each.replicas[0])]

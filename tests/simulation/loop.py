@@ -1,8 +1,8 @@
 """An event loop in virtual time: nothing really waits, and the same seed always runs the same steps.
 
 If no callback is ready, the time jumps to the next timer. Work for a thread runs at once, and its result
-arrives a little later. Each callback belongs to the *process* that scheduled it (a context variable). So a
-process can be paused as by SIGSTOP, or killed, without noticing.
+arrives a little later. Each callback belongs to the *process* that scheduled it (a context variable). So the
+loop can pause a process (like SIGSTOP) or kill it, and the process does not notice.
 """
 
 import asyncio
@@ -55,7 +55,7 @@ NEUTRAL = context_of(None)  # the context of messages in flight: they arrive eve
 
 
 class _Task(asyncio.Task):
-    """A task with its number as hash: sets of tasks have the same order in every run."""
+    """A task whose hash is its number, so that sets of tasks have the same order in every run."""
 
     def __init__(self, number, coro, **options):
         self._number = number
@@ -90,7 +90,7 @@ class _Listener:
 class _Handle(list):
     """Context, function and arguments of a callback or timer (`asyncio.Handle`).
 
-    It is a list because its creation and use take no Python code. A cancelled one has no function.
+    It is a list for speed: creating and using it runs no Python code. A cancelled handle has no function.
     """
 
     __slots__ = ()
@@ -119,7 +119,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
     def time(self):
         return self._now
 
-    # A quarter of a seed's time is spent here. These do the same as asyncio, but without its checks.
+    # A quarter of a seed's time is spent in these methods. They work like asyncio's, but without its checks.
 
     get_debug = staticmethod(bool)  # returns False; faster than a Python method
 
@@ -228,7 +228,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._at_once += len(ready)
         if self._at_once > _MOST_STEPS_AT_ONCE:
             self._at_once = 0  # so that tasks can still be cancelled
-            raise LivelockError(f"{_MOST_STEPS_AT_ONCE} callbacks and always another one: {ready[0]}")
+            raise LivelockError(f"{_MOST_STEPS_AT_ONCE} callbacks ran without a wait; next: {ready[0]}")
         for _ in range(len(ready)):
             handle = ready.popleft()
             context, callback, args = handle
@@ -247,7 +247,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
 
 def run(main):
-    """Return the result of *main*, in virtual time from 0 on."""
+    """Run *main* in virtual time, starting at 0. Return its result."""
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(main)
 

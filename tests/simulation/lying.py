@@ -108,7 +108,7 @@ def stop_lying(world, liar, teller, viewer):
         world.move(peer)
         world.reroute(peer)
     for connection in world.fabric.between(*way):
-        connection.drop()  # refused resources are offered again
+        connection.drop()  # the next connection resends the refused resources
 
 
 async def check_noticed(world, liar, teller, viewer):

@@ -1,7 +1,7 @@
 """Generated errors in peerd: a guard is dropped, a next state replaced, or a timer removed.
 
-A mutant is one such place in a module. Call `install` before anything of peerd is imported; then the module
-is imported with the error.
+A mutant is one such error in one module. Call `install` before any module of peerd is imported. The module is
+then imported with the error.
 """
 
 import ast
@@ -20,7 +20,7 @@ LEFT_OUT = (
     "source.py",
     "errors.py",
     "__init__.py",
-)  # pages for people, and modules with types only
+)  # debug pages, and modules that only define types
 
 GUARD, STATE, TIMER = "guard dropped", "next state swapped", "timer removed"
 
@@ -112,7 +112,7 @@ def _places(tree):
     for node in ast.walk(tree):
         if isinstance(node, ast.If) and not node.orelse and isinstance(node.body[-1], _LEAVES):
             what = f"if {ast.unparse(node.test)}: {ast.unparse(node.body[-1])}"
-            yield _Place(GUARD, what, node, "test", ast.Constant(False))  # never do that
+            yield _Place(GUARD, what, node, "test", ast.Constant(False))  # the guard never fires
         yield from _state_places(node, states)
         yield from _timer_places(node)
 
@@ -123,7 +123,7 @@ def _states_of(source):
 
 
 def _states(tree):
-    """Return the members of the enumerations that a module defines or imports, by their names there."""
+    """Return the members of each enumeration that a module defines or imports, by its name in the module."""
     states = {}
     for node in tree.body:
         if isinstance(node, ast.ClassDef) and any("Enum" in ast.unparse(base) for base in node.bases):
@@ -164,7 +164,7 @@ def _state_places(node, states):
 
 
 def _timer_places(node):
-    """Yield waits and deadlines. Their mutants never end."""
+    """Yield waits and deadlines. The mutant makes each of them infinite."""
     if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.args:
         zero = isinstance(node.args[0], ast.Constant) and node.args[0].value == 0
         never = {"call_later": _NEVER, "call_at": _NEVER, "sleep": _NEVER, "timeout": None}

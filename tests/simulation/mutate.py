@@ -1,8 +1,8 @@
 """Test the tests: `make mutate SLICE=1/4` runs seeds against generated errors (mutants.py).
 
-Mutants are drawn by a seed of their own. Each runs in its own process until a seed fails. It counts as killed
-if a *named* guarantee was broken (validators.py). An unchanged peerd must pass first. `build/mutation.jsonl`
-keeps the results, so the next call tries only the rest.
+The mutants are drawn with a fixed seed. Each mutant runs in its own process until a seed fails. It counts as
+killed if a *named* guarantee was broken (validators.py). An unchanged peerd must pass first.
+`build/mutation.jsonl` keeps the results, so the next call tries only the rest.
 """
 
 import argparse
@@ -36,7 +36,7 @@ def main(arguments=None):
         print(json.dumps(_one(chosen.one, chosen.seeds)))
         return 0
     if failure := _run(_WHOLE, 0)["guarantee"]:
-        print(f"peerd as it is breaks a guarantee, so mutants say nothing: {failure}")
+        print(f"the unchanged peerd breaks a guarantee, so no mutant can be judged: {failure}")
         return 1
     RESULTS.parent.mkdir(exist_ok=True)
     lines = RESULTS.read_text().splitlines() if RESULTS.exists() else []
@@ -55,7 +55,7 @@ def main(arguments=None):
     print(f"{len(drawn)} mutants, {len(drawn) - len(survivors)} killed")
     reasons = json.loads(KNOWN_SURVIVORS.read_text())
     for each in survivors:
-        print(f"{each.name}: {reasons.get(each.place, 'NOT KNOWN YET; more seeds first')}")
+        print(f"{each.name}: {reasons.get(each.place, 'NOT KNOWN YET; try more seeds first')}")
     return 0
 
 
@@ -81,7 +81,7 @@ def _one(which, seeds):
         return {"guarantee": guarantee, "seed": seed, "error": repr(error)[:300]}
 
     def too_long(*_):
-        # A mutant that waits for ever may also do that at its end.
+        # Exit at once, because the mutant may also hang during shutdown.
         print(json.dumps(result(TimeoutError("it never ends"))), flush=True)
         os._exit(0)
 

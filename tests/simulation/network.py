@@ -17,7 +17,7 @@ _PROBE_SECONDS = 5.0  # the same for a probe
 GATEWAYS = tuple(
     f"spiffe://cluster.local/ns/istio-system/sa/{account}" for account in ("eastwest", "west-istio-remote")
 )
-"""the identity of all gateways"""
+"""The identities of all gateways."""
 
 
 class Fabric:
@@ -81,7 +81,7 @@ class Fabric:
 
 
 class Host:
-    """`peerd.app.parts.Network` of one process. Addresses are `host:port`; the host's own name fits any."""
+    """`peerd.app.parts.Network` of one process. Addresses have the form `host:port`."""
 
     def __init__(self, fabric, name, process=None, certificate=None):
         self.fabric = fabric
@@ -182,7 +182,7 @@ class SimChannel:
 
     @property
     def host(self):
-        """The target of the connection; empty without one."""
+        """The host at the other end of the connection, or "" if there is no connection."""
         return "" if self._connection is None else self._connection.server
 
     async def open(self, method, metadata=None):

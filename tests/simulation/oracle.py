@@ -1,7 +1,8 @@
 """The resources that every client must have in the end, from a new derivation without a network.
 
-The objects of each cluster give its exports. All exports and the links give the resources of each cluster.
-Only the addresses of global names come from the running peerds, because they depend on the history.
+The exports of each cluster are derived from its objects. Then its resources are derived from the links and
+all exports. Only the addresses of global names come from the running peerds, because they depend on the
+history.
 """
 
 import msgspec
@@ -79,7 +80,7 @@ class _Derived:
         self._seen.take(finish(world))
 
     def exports(self):
-        """Return PeerInfo, services, and Pods for peers of other segments and of the same one."""
+        """Return PeerInfo, services, the Pods for other segments, and the Pods for the same segment."""
         info, parts = msgspec.structs.replace(self._seen.info, lineage="any", version="any"), self._seen.parts
         return info, *(dict(parts[part]) for part in ("exports", "flat_exports", "segment_flat_exports"))
 

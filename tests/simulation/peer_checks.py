@@ -1,6 +1,7 @@
 """Compares what a peerd imports and reports about its peers with the truth (docs/guarantees.md).
 
-In the dictionaries, *way* is a replica and the cluster that it follows. Times are virtual seconds.
+The dictionary key *way* is a pair: a replica, and the cluster from which it imports. Times are virtual
+seconds.
 """
 
 from itertools import product
@@ -33,15 +34,15 @@ _RESUME_BYTES = 1024  # bytes in each direction when nothing has changed (decisi
 class PeerChecks(Checks):
     def __init__(self, *run):
         super().__init__(*run)
-        # When each export was sent, by replica and by whether it was for the own segment.
+        # When each export was sent. The key is the replica, and whether the export is for its own segment.
         self._exported_services = {}
         self._exported_pods = {}
         self.imported_at = {}
         self._infos = {}  # the last PeerInfo and its time
-        self._asked = {}  # by way and number of the heartbeat: when it was sent, in virtual and wall time
+        self._asked = {}  # by way and heartbeat number: the send time, in virtual and wall time
         self._answered = {}  # when the last answer to a heartbeat arrived
         self._alive = {}  # when the last answered heartbeat of this stream was sent
-        self._recognised = set()  # links on whose present stream the peer has sent its PeerInfo
+        self._recognised = set()  # ways whose peer has sent its PeerInfo on the current stream
         self._last_alive = {}  # when the confirmed peer was last alive
         self._last_alive_wall = {}
         self._opened = {}
@@ -52,7 +53,7 @@ class PeerChecks(Checks):
         self._revisions = {}
 
     def last_alive(self, name, peer):
-        """Return when a replica sent the last heartbeat that a living cluster answered; -1: never."""
+        """Return when a replica sent its last heartbeat that the peer answered, or -1 if there was none."""
         return self._last_alive.get((name, peer), -1.0)
 
     def asked(self, name, peer):
@@ -175,8 +176,8 @@ class PeerChecks(Checks):
         fine = (
             not self.armed
             or self.truth.absent_since(self.quiet_at, kind, replica.cluster.name, peer, name)
-            # The last imports before a power loss may not be on disk. Older ones are withdrawn if the peer
-            # has changed its network or segment since.
+            # The last imports before a power loss may not be on disk. The older imports on disk are
+            # withdrawn if the peer has changed its network or segment since then.
             or (replica.peerd is None and since > replica.written_until)
         )
         problem = f"{replica.name} removed its import of {name}, but {peer} still exports it"
@@ -190,7 +191,7 @@ class PeerChecks(Checks):
         fine = _was_sent(self._exported_services, exporters, services, opened)
         self.check(COMPLETE, fine, f"{replica.name} finished syncing {peer} with wrong services: {services}")
         here, there, pods = replica.cluster, exporters[0].cluster, frozenset(held.get(ADDRESS, ()))
-        # Only clusters on a common network exchange their Pods, and not those of an old version.
+        # Clusters exchange Pods only on a common network. An old version exports none.
         none = here.network != there.network or there.older
         none = none or self.truth.absent_since(self.quiet_at, "link", here.name, peer)
         if (pods or not none) and not _was_sent(self._exported_pods, exporters, pods, opened):
@@ -265,7 +266,7 @@ class PeerChecks(Checks):
     # -- messages ----------------------------------------------------------------------------------------
 
     def delivered(self, parcel, response):
-        """Note an answer at a replica. The address that was dialled says which Gateway it belongs to."""
+        """Note an answer that arrived at a replica. The dialled address tells which Gateway it belongs to."""
         replica = self.replicas[parcel.target]
         peer = self.truth.dialled(replica.cluster.name, parcel.dialled)
         if peer is None or peer == replica.cluster.name:
@@ -333,8 +334,8 @@ class PeerChecks(Checks):
             problem = f"{replica.name} shows {peer} as {state.value} after {silence:.0f} s of silence"
             raise Violation(BOUNDED_STALENESS, problem)
         expire = self.truth.expiry.get((replica.cluster.name, peer), 0)
-        # A silent connection is kept for 45 s, and nothing expires before it ends. A replica that was
-        # paused may open a new one before it checks its age. One that has lost its disk cannot know the age.
+        # A silent connection is kept for 45 s, and nothing expires before it ends. After a pause, a replica
+        # may reconnect before it checks the age. A replica that has lost its disk cannot know the age.
         due = max(alive_at + expire, replica.disturbed_at) + STALE_AFTER + SLACK
         if expire and now > due and freshness is not Freshness.EXPIRED and importer.has_heartbeat(key):
             raise Violation(BOUNDED_STALENESS, f"{replica.name}: {peer} is not expired after {silent:.0f} s")

@@ -7,7 +7,7 @@ from tests.simulation.upgrades import Newer, Older
 @fault(1)
 async def ztunnel_restart(chaos, random):
     client = random.choice(chaos.world.ztunnels)
-    chaos.note(client.name, "restarts, remembering nothing")
+    chaos.note(client.name, "restarts without its state")
     await chaos.world.restart_client(client)
 
 
@@ -35,7 +35,7 @@ async def ztunnel_stall(chaos, random):
 async def gateway_restart(chaos, random):
     """Replace a gateway's Pod, or break its connection to peerd."""
     gateway, forgets = random.choice(some(chaos.world.gateways)), random.random() < 0.5
-    chaos.note(gateway.name, "restarts, remembering nothing" if forgets else "its connection breaks")
+    chaos.note(gateway.name, "restarts without its state" if forgets else "its connection breaks")
     if forgets:
         await chaos.world.restart_client(gateway)
         return
@@ -93,7 +93,7 @@ async def downgrade(chaos, random):
 
 
 async def change_version(chaos, cluster, seconds):
-    """Give a cluster the other version. All its replicas are back after this many seconds."""
+    """Switch a cluster to the other version. Its replicas start again after *seconds*."""
     world, tampered = chaos.world, chaos.world.fabric.tampered
     ways = [(each.name, other) for each in cluster.replicas for other in world.replicas if other != each.name]
     if not cluster.older and any(way in tampered for way in ways):
@@ -162,7 +162,7 @@ async def full_disk(chaos, random):
 
 @fault(1)
 async def failing_disk(chaos, random):
-    """Let every second write or flush fail. A power loss then removes what was not flushed."""
+    """Let half of the writes and flushes fail. A power loss then removes the unflushed data."""
     replica = _with_good_disk(chaos, random)
     replica.disk.trouble(failing=True)
     _mend_later(chaos, random, replica, "failing")

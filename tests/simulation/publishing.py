@@ -33,7 +33,7 @@ GLOBAL = {"solo.io/service-scope": "global"}
 KEPT = "kept"
 """a Service that is always global in both clusters"""
 LATEST = 900.0
-"""A wait in seconds that is long enough: peerd notices a silent watch after ten minutes, and then writes."""
+"""Seconds within which peerd must write a change. It needs ten minutes to notice a silent watch."""
 
 
 def host(name):
@@ -41,7 +41,7 @@ def host(name):
 
 
 class WriteChaos(Chaos):
-    """All faults: of reads, and of writes (conflicts, and answers that are lost or cut off)."""
+    """Adds write faults to the read faults: conflicts, and answers that are lost or truncated."""
 
     def __init__(self, random, written):
         super().__init__(random)
@@ -117,9 +117,9 @@ class Rig:
         self.writes = Counter()
         """writes that reached the server, by process and path, without renewals of the Lease"""
         self._absent = {}, {}
-        """when each name was last not global in east, and in west"""
+        """For east and for west: the last time when each name was not global there."""
         self.unsettled = 0.0
-        """until this time, two replicas may both think that they hold the Lease, after a restored backup"""
+        """After a restore from a backup, two replicas may both claim the Lease until this time."""
         fabric = Fabric(Random(f"{seed}/network"), (0.0005, 0.08))
         common = {"fabric": fabric, "ca": ca, "seed": str(seed)}
         east = SimCluster("east", "192.0.2.1", network="east-net", root=root, replicas=0, **common)
@@ -186,7 +186,7 @@ class Rig:
         return {key.name for kind, key in self.west.objects if kind == "Service"}
 
     def look(self):
-        """Note which names are global nowhere. Call it after each change."""
+        """Note which names are not global in each cluster. Call this after each change."""
         for absent, wanted in zip(self._absent, (self.shared_here(), self.shared_there()), strict=True):
             absent.update(dict.fromkeys({"a", "b", "c", "d"} - wanted, self.loop.time()))
 
@@ -234,7 +234,7 @@ class Rig:
             return
         kind, _, name = path.rpartition("/")
         service = name.removeprefix("autogen.shop.")
-        # A replica with old information may believe that a name is global nowhere.
+        # A replica with old information may believe that no cluster exports a name.
         unwanted = min(absent.get(service, float("-inf")) for absent in self._absent)
         if not kind.endswith("/shop/serviceentries") or service == name:
             self._violation(f"{path} was deleted")

@@ -1,4 +1,4 @@
-"""One simulated peerd: a process, its disk and its clock, and the `Peerd` of `peerd serve` in it."""
+"""One simulated peerd: a process with a disk and a clock, which runs the same `Peerd` as `peerd serve`."""
 
 import asyncio
 import shutil
@@ -20,7 +20,7 @@ from tests.simulation.network import Host
 PEER_PORT = 15012
 XDS_PORT = 15010
 GATEWAY_PORT = 15019
-WRITE_LAG = 5.0  # seconds after which imports are saved at the latest
+WRITE_LAG = 5.0  # seconds within which imports are saved
 
 
 @cache
@@ -71,7 +71,7 @@ class Replica:
         self.clock = SimClock(self.loop)
         self.state = state
         self.disk = SimDisk(self.loop.time, self.loop.spend, Random(f"{seed}/{name}/disk"))
-        self.peerd = None  # while it is ready
+        self.peerd = None  # set only while it is ready
         self.process = self.host = self.source = None
         self.started = self.ready_at = -1.0
         self.disturbed_at = 0.0  # when it was last paused, stopped or started
@@ -104,7 +104,10 @@ class Replica:
         self.set_back = self.set_back or skew == -3600
 
     def knows(self, kind, name):
-        """Return whether its peerd knows an object in `shop`. Each replica learns it at its own time."""
+        """Return whether its peerd knows an object in `shop`.
+
+        Replicas learn of objects at different times.
+        """
         return self.source is not None and (kind, ObjectKey("shop", name)) in self.source.sent
 
     def versions(self):

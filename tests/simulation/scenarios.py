@@ -83,7 +83,7 @@ def must(guarantee, holds, problem):
 
 
 async def until(world, holds, within, what, *, step=1.0):
-    """Wait until something is true, checked every *step* seconds."""
+    """Wait until *holds* returns true. Check it every *step* seconds."""
     end = world.loop.time() + within
     while not holds():
         must(LIVENESS, world.loop.time() < end, f"not within {within:.0f} s: {what}")
@@ -91,7 +91,7 @@ async def until(world, holds, within, what, *, step=1.0):
 
 
 async def until_heard(world, viewer, peer):
-    """Wait for a new answer of a cluster to a replica. Return when its heartbeat was sent."""
+    """Wait until *peer* answers a new heartbeat of *viewer*. Return when that heartbeat was sent."""
     last_alive = world.validators.peers.last_alive
     before = last_alive(viewer, peer)
     await until(world, lambda: last_alive(viewer, peer) != before, 20, f"{viewer} hears {peer}", step=0.001)
@@ -104,7 +104,7 @@ def ztunnel(world, name):
 
 
 def has(world, client, prefix):
-    """Return whether a ztunnel has a resource whose name starts like this."""
+    """Return whether a ztunnel has a resource whose name starts with *prefix*."""
     return any(each.startswith(prefix) for each in ztunnel(world, client).addresses)
 
 

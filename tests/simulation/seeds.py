@@ -1,6 +1,6 @@
-"""One seed: the plan of its steps, and their run. Everything random comes from the seed.
+"""One seed: it plans its steps and runs them. All randomness comes from the seed.
 
-Use `run_seed`. Each step has its own Random, so it is unchanged when shrink.py leaves out other steps.
+Use `run_seed`. Each step has its own Random, so a step stays the same when shrink.py leaves out other steps.
 """
 
 import shutil

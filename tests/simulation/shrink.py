@@ -1,4 +1,4 @@
-"""Make a failing seed shorter: `make shrink SEED=n`. It removes steps while the same guarantee breaks."""
+"""Make a failing seed shorter: `make shrink SEED=n`. It drops steps as long as the same guarantee breaks."""
 
 import argparse
 import sys

@@ -24,9 +24,9 @@ _DELIVERIES, _FAULTS = 500, 5  # the minimum counts for the median seed
 def main(arguments=None):
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=20)
-    parser.add_argument("--from", dest="first", type=int, default=0, help="0: drawn, and printed")
+    parser.add_argument("--from", dest="first", type=int, default=0, help="the first seed; 0 picks one")
     parser.add_argument("--workers", type=int, default=1)
-    parser.add_argument("--history", action="store_true", help="print the history though nothing failed")
+    parser.add_argument("--history", action="store_true", help="print the history even without a failure")
     parser.add_argument("--keep-going", action="store_true")
     parser.add_argument(
         "--complete", action="store_true", help="fail if anything but rare transitions never happened"
@@ -50,7 +50,7 @@ def main(arguments=None):
     print(total.text(time.monotonic() - started))
     missing = total.missing() if chosen.complete or total.seeds >= _MANY else []
     if missing:
-        print("too little happened: " + "; ".join(missing))
+        print("the coverage is too low: " + "; ".join(missing))
     return 1 if total.failed or missing else 0
 
 
@@ -70,7 +70,7 @@ def _results(seeds, root, ca, workers):
     if workers <= 1:
         yield from map(_run, jobs)
         return
-    with get_context("spawn").Pool(workers) as pool:  # at its end, running workers are ended
+    with get_context("spawn").Pool(workers) as pool:  # leaving this block terminates the workers
         yield from pool.imap(_run, jobs, chunksize=5)
 
 
@@ -82,7 +82,7 @@ def _run(job):
         result.history.checks += history.checks
         result.history.lines = history.lines
     if result.failure is None:
-        result.history.lines = []  # nobody will read them
+        result.history.lines = []  # only the history of a failure is needed
     else:
         result.failure.__traceback__ = None
     return result

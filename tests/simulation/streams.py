@@ -1,4 +1,4 @@
-"""Connections and streams of the simulated network (network.py), with late, lost and half-open ones.
+"""Connections and streams of the simulated network (network.py). They can be slow, lost or half-open.
 
 Streams obey the rules of peerd/transport/base.py, which tests/conformance/test_transport.py checks.
 """
@@ -33,7 +33,7 @@ class Parcel(NamedTuple):
 
 
 class Link:
-    """One direction between two hosts. As with TCP, a cut direction delivers everything later."""
+    """One direction between two hosts. As with TCP, a cut only delays messages until the link is mended."""
 
     def __init__(self, latency=(0.0, 0.0), window=WINDOW):
         self.latency = latency  # minimum and maximum, in seconds
@@ -47,7 +47,7 @@ class Link:
         """Return when a message of *size* bytes arrives if it is sent now."""
         start = max(now, self._free_at)
         if self.bytes_per_second:
-            # Buffers are bounded, so a link that becomes fast again is soon free.
+            # Buffers are bounded, so the backlog clears quickly when the link becomes fast again.
             start = min(start + size / self.bytes_per_second, now + _QUEUE_SECONDS)
             self._free_at = start
         return start + random.uniform(*self.latency)
@@ -226,7 +226,7 @@ class SimStream:
         return Parcel(self.host, self._far.host, self.method, message, self.answering, dialled)
 
     def post(self, size, arrive):
-        """Send something after everything that is already on its way."""
+        """Send something after all messages that are already in flight."""
         self._add(size, arrive, asyncio.get_running_loop().time())
         self._pump()
 

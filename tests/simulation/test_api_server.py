@@ -36,7 +36,7 @@ class Unmoved:
 
 
 class ApiSource:
-    """A DictSource that reads from an API server; new for each process."""
+    """Replaces DictSource, and reads from an API server. Each process gets a new one."""
 
     all_chaos = []
 
@@ -67,7 +67,7 @@ def manifest(kind_name, value):
     kind = KINDS_BY_NAME[kind_name]
     version = f"{kind.group}/{kind.versions[0]}" if kind.group else kind.versions[0]
     tree = msgspec.to_builtins(value)
-    tree.get("spec", {}).pop("doubtful", None)  # a mark of peerd, which is not a field of the API
+    tree.get("spec", {}).pop("doubtful", None)  # peerd's own marker, not a field of the API
     return {"apiVersion": version, "kind": kind_name, **tree}
 
 
@@ -76,7 +76,7 @@ def test_every_guarantee_holds_over_an_api_server_that_keeps_failing(tmp_path, m
     expects_error = World.expects_error
 
     def expects_missing(world, process, event):
-        # Kinds are followed separately: a reference may arrive long before its object.
+        # Each kind has its own watch, so a reference may arrive long before its object.
         return expects_error(world, process, event) or event.get("problem", "").endswith("does not exist")
 
     monkeypatch.setattr(World, "expects_error", expects_missing)

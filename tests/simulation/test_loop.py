@@ -87,7 +87,7 @@ def test_a_paused_process_does_nothing_and_catches_up():
 
 
 def test_nothing_of_a_killed_process_runs_any_more():
-    """Its tasks are cancelled, also those that its tasks made. Its timers are dropped."""
+    """Its tasks are cancelled, including the tasks that they started. Its timers are dropped."""
 
     async def main():
         seen = []

@@ -1,4 +1,4 @@
-"""peerd writes to an API server with every fault: no wrong deletions, a correct end, few writes.
+"""With a faulty API server, peerd deletes nothing wrongly, writes little, and ends in the correct state.
 
 Two replicas run in virtual time. Requests and watches fail in every way, and answers to writes are lost. The
 server is restarted, restored from a backup, or loses its etcd. Processes are killed. People change Services,
@@ -51,7 +51,7 @@ class Changes:
             self._server.put(kinds.service(name, **(GLOBAL if what == 2 else {})))
 
     async def export(self):
-        """Let west serve a name with other endpoints, or not at all. One Service always stays."""
+        """Let west export a name with other endpoints, or stop exporting it. `KEPT` always stays."""
         name = self._random.choice((*_NAMES, KEPT))
         self._rig.export(name, self._random.randrange(int(name == KEPT), 5))
 
@@ -88,7 +88,7 @@ class Changes:
         self._server.start()
 
     async def backup(self):
-        """Write many other objects after a backup, so that no resource version is used twice."""
+        """Take a backup. Then advance the version counter, so that no resource version is used twice."""
         if self._now >= self._settled:
             self._backup = self._server.storage.snapshot()
             self._server.storage.version += 1_000_000
@@ -119,7 +119,7 @@ class Changes:
             self._server.storage.restore(backup)
         for each in kinds.DEFINED:
             self._server.define(each)
-        # The system Namespace comes last, because peerd trusts all other objects once it sees that one.
+        # The system Namespace comes last: once peerd sees it, peerd assumes that all other objects exist.
         for each in () if restores else self._rig.manifests():
             self._server.put(each)
         self._restored()
@@ -220,7 +220,7 @@ def _check_objects(rig):
         condition = rig.conditions("Service", namespace, name).get("peering.peerd.io/Federated")
         assert condition == federated[name in here, name in there], name
     roots = {namespace for namespace, name in rig.server.objects("ConfigMap") if name == "istio-ca-root-cert"}
-    assert roots >= {name for _, name in rig.server.objects("Namespace")}  # nobody deletes old ones here
+    assert roots >= {name for _, name in rig.server.objects("Namespace")}  # old ConfigMaps may remain
     theirs = {
         key: tree for key, tree in rig.server.objects("ServiceEntry").items() if "autogen." not in key[1]
     }
@@ -235,7 +235,7 @@ def _check_objects(rig):
 
 
 def _check_writes(rig):
-    """For one object, a process makes a few writes at once, then one every ten seconds, whatever fails."""
+    """Check the write limit per object, even with faults: a small burst, then one write every ten seconds."""
     most = OBJECT_WRITES.value + (_TALK + _CALM) / 10
     for (process, path), count in rig.writes.items():
         if "/events" not in path:

@@ -1,4 +1,4 @@
-"""Each of these broken peerds is caught by the guarantee that it breaks."""
+"""Each of these broken peerds must violate the expected guarantee."""
 
 import msgspec
 import pytest
@@ -49,7 +49,7 @@ BROKEN = []
 
 
 def breaks(*guarantees, in_scenario=None):
-    """Add a function that breaks peerd. A scenario covers what few seeds reach."""
+    """Add a function that breaks peerd. Use *in_scenario* for a bug that few seeds would find."""
 
     def add(change):
         BROKEN.append(pytest.param(change, guarantees, in_scenario, id=change.__name__))

@@ -21,14 +21,14 @@ class Service:
 
 
 class Truth:
-    """Services and links of each cluster, and when each last changed. A viewer is a cluster with links."""
+    """Services and links of each cluster, and when each last changed. A viewer is the importing cluster."""
 
     def __init__(self, clusters):
         self.clusters = tuple(clusters)
         self.services = {each: {} for each in self.clusters}
         self.links = {each: set() for each in self.clusters}
         self.expiry = {}  # by viewer and peer: seconds until the peer's imports expire
-        self.drained = set()  # (viewer, peer): this peer's endpoints change with those of other peers
+        self.drained = set()  # (viewer, peer) pairs; a drained peer's endpoints depend on other peers
         self.expired = set()  # viewer, peer, and the replica of the viewer
         self.generations = {}
         self.segments = dict.fromkeys(self.clusters, "")
@@ -40,7 +40,7 @@ class Truth:
         self._gone = {}  # the last time when each key of `_absent` was absent
 
     def dialled(self, viewer, address):
-        """Return the cluster that *viewer* expects at a gateway's address, which may be its own old one."""
+        """Return the cluster that *viewer* expects at a gateway address, even if *viewer* once had it."""
         owner = self.owners.get(address)
         return self.heirs.get(address, owner) if owner == viewer else owner
 
@@ -95,8 +95,8 @@ class Truth:
     def absent_since(self, moment, *key):
         """Return whether *key* was absent at some time since *moment*. `_absent` defines the keys.
 
-        A global name counts only if one cluster of its domain exports it all the time. If two clusters take
-        turns, a viewer may learn the changes in either order.
+        A global name counts as present only if one cluster of its domain exported it the whole time. If two
+        clusters take turns, a viewer may learn the changes in either order.
         """
         if key[0] == "global":
             _, viewer, name, domain = key

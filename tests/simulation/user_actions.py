@@ -1,4 +1,4 @@
-"""Actions of users, and of those who administer clusters and links (faults.py)."""
+"""Actions of users, and of the administrators of clusters and links (faults.py)."""
 
 from tests.simulation.faults import NotNow, some, user_action
 from tests.simulation.truth import GLOBAL, LOCAL, SEGMENT, TAKEOVER
@@ -95,7 +95,7 @@ async def segment(chaos, random):
 
 @user_action(1)
 async def mirror(chaos, random):
-    """Let a Gateway lead to its own cluster, with or without labels that say so."""
+    """Point a Gateway at its own cluster. Its labels may or may not name that cluster."""
     viewer, peers = _links(chaos.world, random)
     if viewer in chaos.world.mirrors:
         raise NotNow
@@ -123,7 +123,7 @@ async def inherit(chaos, random):
 
 @user_action(1)
 async def addresses(chaos, random):
-    """Add addresses at which nobody answers to a Gateway, or remove them."""
+    """Add dead addresses to a Gateway, or remove them."""
     viewer, peers = _links(chaos.world, random)
     count, silent = random.choice((0, 1, 1, 2, 3)), random.random() < 0.5
     chaos.world.lengthen(viewer, random.choice(peers), count, silent=silent)
@@ -131,7 +131,7 @@ async def addresses(chaos, random):
 
 @user_action(1)
 async def drain(chaos, random):
-    """Drain a peer, partly or completely, or end that."""
+    """Drain a peer partly or completely, or stop draining it."""
     viewer, peers = _links(chaos.world, random)
     chaos.world.drain(viewer, random.choice(peers), random.choice(("0", "60", "100", "100")))
 

@@ -18,11 +18,11 @@ class Users:
         self.truth = truth
         self.validators = validators
         self._addresses = self._pods = 0
-        self.mirrors = {}  # by cluster whose Gateway leads to itself: the intended peer
-        self.inherited = set()  # clusters whose old addresses others now have
+        self.mirrors = {}  # for each cluster whose Gateway points at itself: the intended peer
+        self.inherited = set()  # clusters whose old address now belongs to another cluster
         self.inherited_at = -1.0  # when the last link to such an old address was corrected
         self._dead = {}  # by viewer and peer: addresses at which nobody answers
-        self._weights = {}  # by viewer and peer: for draining
+        self._weights = {}  # draining weights, by viewer and peer
         self.policies = {name: set() for name in truth.clusters}
 
     # -- Services ----------------------------------------------------------------------------------------
@@ -128,14 +128,14 @@ class Users:
                 self._edit_gateway(viewer, peer, f"its Gateway to {peer} is brought up to date")
 
     def lengthen(self, viewer, peer, count, *, silent):
-        """Put that many unused addresses before the right one in the Gateway to *peer*.
+        """Put *count* unused addresses before the right one in the Gateway to *peer*.
 
         With *silent*, they do not even refuse connections.
         """
         self._dead[viewer, peer] = dead = tuple(self.new_address(peer) for _ in range(count))
         if silent:
             self.fabric.silent.update(dead)
-        self._edit_gateway(viewer, peer, f"its Gateway to {peer} names {count} addresses where nobody is")
+        self._edit_gateway(viewer, peer, f"its Gateway to {peer} names {count} dead addresses")
 
     def drain(self, viewer, peer, weight):
         """Set the draining weight of the Gateway to *peer*, in per cent of its traffic (decision D47)."""
@@ -152,7 +152,7 @@ class Users:
     def unmirror(self, viewer):
         peer, _ = self.mirrors.pop(viewer)
         if peer in self.truth.links[viewer]:
-            self._edit_gateway(viewer, peer, f"its Gateway to {peer} leads there again")
+            self._edit_gateway(viewer, peer, f"its Gateway to {peer} is correct again")
 
     def _edit_gateway(self, viewer, peer, note):
         self.note(viewer, note)
@@ -212,7 +212,7 @@ class Users:
         self._write_system(cluster)
 
     def join(self, cluster, segment):
-        """Make the cluster a member of a segment, or with "" of the default one.
+        """Move the cluster to *segment*. An empty name means the default segment.
 
         Its own global names get another domain, and it sees other names.
         """

@@ -1,7 +1,7 @@
 """The guarantees of docs/guarantees.md as code. They are checked at each step.
 
-Checks compare with the truth (truth.py) *since the last quiet moment*, which is the last time when all
-clients were up to date. A name that nobody has changed since then must stay, whatever else fails.
+The checks use the truth (truth.py) *since the last quiet moment*. That is the last time when all clients were
+up to date. If nobody has changed a name since then, it must stay, whatever else fails.
 """
 
 from peerd.model.resource import DELTA_METHOD

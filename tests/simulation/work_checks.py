@@ -21,7 +21,7 @@ from tests.simulation.guarantees import NO_WORK
 
 _HEARTBEAT, _HEARTBEATS_APART = "heartbeat", 10.0
 _NOTHING = object()
-_SHARED = re.compile(r"-0-\d+(-\d+)?$")  # the nonce of the answer that all clients without resources share
+_SHARED = re.compile(r"-0-\d+(-\d+)?$")  # the nonce of the shared response for clients without resources
 _FAR = (PEER_CHANGES, PEER_REASON_CHARACTERS)  # limits that the simulation should never reach
 
 

@@ -19,13 +19,13 @@ from tests.simulation.validators import Validators
 from tests.support import clusters as objects
 
 LIVENESS_SECONDS = 240.0
-"""The time after the last fault until all clients must be up to date:
+"""Seconds after the last fault within which all clients must be up to date.
 
-the longest delay of a redial (60 s), the longest life of a dead stream (45 s), steady summaries (30 s), and a
-margin.
+It is the sum of the longest redial delay (60 s), the longest life of a dead stream (45 s), the delay of
+steady summaries (30 s), and a margin.
 """
 
-_KEEPALIVE = 40.0  # seconds until a ztunnel's HTTP/2 pings notice that the node of its peerd has lost power
+_KEEPALIVE = 40.0  # seconds until a ztunnel's HTTP/2 pings detect a power loss of peerd's node
 _LATENCY = (0.0005, 0.08)
 _ON_DEMAND = (
     "shop/web.shop.mesh.internal",
@@ -176,7 +176,7 @@ class World(Users):
                 expected = client.expected(type_url, versions, self.replicas[client.at])
                 wrong += _compare(f"{client.name} has", expected, client.versions(type_url))
         if wrong:
-            return wrong  # a new derivation costs most, so it comes last
+            return wrong  # a new derivation is expensive, so it comes last
         expected = self._oracle.versions()
         for name in self.replicas:
             for type_url, versions in served[name].items():
@@ -204,7 +204,7 @@ class World(Users):
         self.history.note(where, what)
 
     def guard(self, check, *arguments):
-        """Run a check, and keep its violation."""
+        """Run a check, and record its violation instead of raising it."""
         try:
             check(*arguments)
         except Violation as violation:
@@ -259,7 +259,7 @@ class World(Users):
         except asyncio.CancelledError:
             if replica.peerd is peerd:
                 raise
-        except Exception as error:  # noqa: BLE001 (whatever it is, it is a bug of ours)
+        except Exception as error:  # noqa: BLE001 (any exception here is a bug in peerd)
             self.fail(Violation(NO_ERRORS, f"a part of {replica.name} failed: {error!r}"))
 
     def _client_ended(self, task):

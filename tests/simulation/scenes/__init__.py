@@ -1,4 +1,4 @@
-"""All scenarios. Those that cover most come first (mutate.py)."""
+"""All scenarios. The broadest come first, so that mutate.py kills mutants early."""
 
 from tests.simulation.scenarios import SCENARIOS
 

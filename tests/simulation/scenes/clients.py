@@ -66,7 +66,7 @@ async def _(world):
     must(LIMITS, len(probe.of(ADDRESS)) == 1, "more workloads were sent before the client sent an ACK")
     await world.pass_time(ACK_OVERDUE_S.value + _LOOKS)
     aborted = probe.ended is not None and probe.ended.code is StatusCode.ABORTED
-    must(REFUSAL, aborted, f"a stream without ACKs must end with ABORTED; its end: {probe.ended!r}")
+    must(REFUSAL, aborted, f"a stream without ACKs must end with ABORTED, but got {probe.ended!r}")
     await probe.close()
 
 

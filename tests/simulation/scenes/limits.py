@@ -82,7 +82,7 @@ async def _(world):
         single, wildcard = Probe(world, east, "single-names"), Probe(world, east, "wildcard")
         await single.ask(ADDRESS, subscribe=names)
         await wildcard.ask(ADDRESS, subscribe=("*",))
-        for part in (names[:5], names[5:]):  # one request has a limit of its own
+        for part in (names[:5], names[5:]):  # a single request has its own limit
             await wildcard.ask(ADDRESS, subscribe=part)
         await world.pass_time(_SOON)
         refused = single.ended is not None and single.ended.code is StatusCode.RESOURCE_EXHAUSTED
@@ -140,7 +140,7 @@ async def _(world):
         must(LIMITS, limits.hits(limits.CHANGE_LOG_NAMES) > behind, "the log's limit was never reached")
         await world.quiesce()
     await world.restart_client(ztunnel(world, "zt-east"))
-    await world.pass_time(10)  # a client that has nothing needs no log
+    await world.pass_time(10)  # a client without resources needs no change log
     answered = ztunnel(world, "zt-east").connected_since >= 0
     must(LIMITS, answered, "a new client without resources got no response")
 

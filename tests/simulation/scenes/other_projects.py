@@ -1,4 +1,4 @@
-"""Public bugs of other projects. In peerd they must not happen."""
+"""Published bugs of other projects. peerd must not have them."""
 
 from peerd.model.resource import DELTA_METHOD
 from peerd.peering.core.session import PeerState

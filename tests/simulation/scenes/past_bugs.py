@@ -40,7 +40,7 @@ async def _(world):
     assert a.peer_state("c") is not PeerState.LIVE, "the second peer must still be unreachable"
     snapshot = a.peerd.snapshot()
     assert snapshot.withheld > 0
-    assert snapshot.withheld_for == ("istio-system/peer-c",), "log and metric name c (decision D13)"
+    assert snapshot.withheld_for == ("istio-system/peer-c",), "log and metric must name c (decision D13)"
     mend(world, "a", "c")
 
 

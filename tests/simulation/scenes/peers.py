@@ -238,7 +238,7 @@ async def _(world):
     west, link = world.replicas["west"], world.fabric.link("east", "west")
     window, link.window = link.window, 0
     world.loop.pause(west.process)
-    await world.pass_time(70)  # the validators see that it does not count as live
+    await world.pass_time(70)  # the validators check that west does not stay live
     world.loop.resume(west.process)
     west.disturbed_at = world.loop.time()
     link.window = window
@@ -258,7 +258,7 @@ async def recreated_in_a_moment(world):
 
 
 def _of_nothing(response, _info):
-    """Send an empty PeerInfo and say that the sync is complete."""
+    """Say that the sync is complete, without sending a PeerInfo."""
     _replace(response, encode_sync(Sync(SyncState.COMPLETE, digest(()))))
     return ""
 
@@ -282,7 +282,7 @@ async def _(world):
     lies = [each for each in LIES if each.type_url == PEER_INFO and not each.reason]
     lies = [each for each in lies if "sync" not in each.title]  # the protocol itself must notice these lies
     same = Lie("the viewer's own name", PEER_INFO, _of_the_same_name)
-    for lie in (*lies, Lie("nothing of itself", PEER_INFO, _of_nothing), same):
+    for lie in (*lies, Lie("no PeerInfo", PEER_INFO, _of_nothing), same):
         await east.crash()
         east.lose_disk()
         if lie is same:
@@ -355,7 +355,7 @@ async def _(world):
 
 @scenario("a gateway that moved", "peers find a moved gateway at its new address, also after a restart")
 async def _(world):
-    """Create the Service of west's gateway again. Connections stay, and nobody edits the links."""
+    """Recreate the Service of west's gateway. Connections stay open, and nobody edits the links."""
     west, viewer = world.clusters["west"], world.replicas["east"]
 
     def gateway():
