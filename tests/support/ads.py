@@ -1,4 +1,4 @@
-"""A discovery service on a real listener, for tests that speak to it over the wire."""
+"""A discovery service on a real listener, for tests that connect to it over a socket."""
 
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

@@ -47,7 +47,7 @@ class Balancer:
 
         def done(ended: asyncio.Task[None]) -> None:
             self._tasks.discard(ended)
-            writer.transport.abort()  # also if it was cancelled before its first step
+            writer.transport.abort()  # even if the task was cancelled before it started
 
         task.add_done_callback(done)
 
@@ -69,7 +69,7 @@ class Balancer:
 
 
 async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Copy until one side is gone. A half-closed side is passed on."""
+    """Copy data until one side closes. Forward a half-close to the other side."""
     with contextlib.suppress(OSError):
         while data := await reader.read(65536):
             writer.write(data)

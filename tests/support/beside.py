@@ -76,8 +76,8 @@ class Seen(Cluster):
 def shape(records, *, cluster):
     """Return services by host name, with endpoints and gateways, in a form that can be compared.
 
-    Generated names, addresses of services, and the cluster of an entry are left out, because istiod has its
-    own.
+    Generated names, addresses of services, and the cluster of an entry are left out, because they differ with
+    istiod.
     """
     all_records = list(records)
     services = [record for record in all_records if isinstance(record, Service)]

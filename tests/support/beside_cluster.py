@@ -36,7 +36,10 @@ _Made = TypeVar("_Made", bound=BesideCluster)
 async def linked(
     kind: type[_Made], apis: tuple[ApiServer, ApiServer], root: Path
 ) -> AsyncIterator[tuple[_Made, KubeCluster]]:
-    """Make east, of *kind*, with istiod and a link to west, which exports `reviews`. No peerd runs yet."""
+    """Make cluster east (a *kind*) with an istiod and a link to west, which exports `reviews`.
+
+    No peerd runs yet.
+    """
     issuer = ca_create.make_root("test", time.time())
     apis[0].admin.create(namespace(SYSTEM))
     east = kind("east", apis[0], root / "east", issuer)

@@ -33,7 +33,7 @@ class Link:
         self._east.apply([PeerChange(self.key, PeerView(self.key, self._west.info, word))])
 
     def announce(self, now):
-        """Pass the exports of derivation through the rules of the exporter, and return what east imports."""
+        """Pass west's exports through the exporter's rules, and import the result into east."""
         announced = self._steady.put(sorted(self._west.exports.items()), now) + self._steady.due(now)
         self._east.apply([ImportChange(self.key, name, summary) for name, summary in announced])
 
@@ -62,7 +62,7 @@ class Rig:
         self._kept.start(frozenset())
 
     def _watch(self, plural, where, name, tree):
-        """Apply changes of its own objects, as its source would."""
+        """Report changes of generated objects, as the source would."""
         if tree is None or tree["metadata"].get("labels", {}).get("peerd.io/generated"):
             self._kept.observe([GeneratedChange(KINDS[plural], ObjectKey(where, name), tree)])
 

@@ -9,7 +9,7 @@ import sys
 import time
 from pathlib import Path
 
-PATIENCE = 20  # seconds; several processes start within them on a busy machine
+PATIENCE = 20  # seconds; enough to start several processes on a busy machine
 
 
 def disable_resume(cluster: str) -> None:

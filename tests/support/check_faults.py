@@ -1,4 +1,4 @@
-"""Faults of a `CheckedPair`: each is made when its block begins, and undone at its end."""
+"""Faults of a `CheckedPair`. Each is a context manager that injects the fault and then undoes it."""
 
 import asyncio
 import base64
@@ -72,7 +72,7 @@ def _link(pair: CheckedPair, change: Callable[[Tree], Any]) -> AbstractAsyncCont
 
 @asynccontextmanager
 async def no_control_port(pair: CheckedPair) -> AsyncIterator[None]:
-    """A firewall refuses new connections to west's control plane; an open one continues."""
+    """A firewall refuses new connections to west's control plane. Open connections continue."""
     await pair.west._balancer.pause()
     yield
     await pair.west._balancer.start()
@@ -105,7 +105,7 @@ def wrong_trust_domain(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
 
 
 def wrong_network_of_link(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """The link names another network than west has."""
+    """The link names a network that is not west's."""
     return _link(pair, lambda tree: tree["metadata"]["labels"].update({NETWORK: "other"}))
 
 
@@ -186,7 +186,7 @@ def other_root(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
 
 
 def ending_ca(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """West's CA ends in two days."""
+    """West's CA expires in two days."""
     return other_ca(pair, pair.issuer, 62)
 
 
@@ -203,7 +203,7 @@ async def no_lease(pair: CheckedPair) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def one_way(pair: CheckedPair) -> AsyncIterator[None]:
-    """West has no link to east, which calls it and shares a service."""
+    """West has no link to east, although east links to west and shares a service."""
     tree = pair.west.gateway(pair.east, hbone=pair.hbone["east"])
     await asyncio.to_thread(pair.west.api.admin.delete, tree)
     yield
@@ -303,7 +303,7 @@ TOGETHER = (
     Fault(other_ports, "services", "Service/shop/both", "edit service both"),
     Fault(ending_ca, "certs", f"Secret/{SYSTEM}/cacerts", "peerd certs rotate"),
 )
-"""Each is in another object, and both clusters stay connected."""
+"""These faults can be combined: each is in a different object, and both clusters stay connected."""
 
 AFTER_RESTART = (
     Fault(restarted, "env", f"Deployment/{SYSTEM}/istiod", "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES=false"),

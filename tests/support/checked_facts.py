@@ -150,7 +150,7 @@ def replica(cluster, *others, name="peerd-0", **pages):
 
 
 def cluster(name, *others, replicas=(), **objects):
-    """Return a healthy cluster with links to *others*. In names of objects, `_` stands for a blank or `-`."""
+    """Return a healthy cluster with links to *others*. In keyword names, `_` stands for a space or `-`."""
     defaults = {
         "gateways": (east_west(name), *(link(other, other) for other in others)),
         "peerd pods": (pod("peerd-0"),),

@@ -1,6 +1,6 @@
 """Two linked clusters with everything that `peerd multicluster check` reads, on real API servers.
 
-The peerds are processes. The objects of other programs are written as these would write them: ztunnel's Pods,
+The peerds are processes. This module writes the objects that other programs would create: ztunnel's Pods,
 istio-cni's DaemonSet and ConfigMap, and the status of the east-west gateways.
 """
 

@@ -1,4 +1,4 @@
-"""The worlds of several clusters without a network: each imports directly what the others export."""
+"""The worlds of several clusters, without a network. Each cluster imports the others' exports directly."""
 
 from typing import Any
 
@@ -58,7 +58,7 @@ class Cluster(Seen):
         assert broken == []
 
     def _record(self):
-        """Return takeovers, as an application records them."""
+        """Return the changes of takeovers since the last call, as the application would record them."""
         before, self._recorded = self._recorded, dict(self.takeovers)
         gone = [TakeoverChange(name, None) for name in before.keys() - self.takeovers.keys()]
         new = [item for item in sorted(self.takeovers.items()) if before.get(item[0]) != item[1]]
@@ -123,7 +123,7 @@ def imports(key, exports):
 
 
 def withdrawals(key, before, now=({}, {})):
-    """Return what the importer of a link withdraws when its peer exports *now* instead of *before*."""
+    """Return the importer's withdrawals when the peer's exports change from *before* to *now*."""
     services, workloads = (sorted(old.keys() - new.keys()) for old, new in zip(before, now, strict=True))
     return [
         *(ImportChange(key, name, None) for name in services),

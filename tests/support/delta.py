@@ -39,7 +39,7 @@ def resource(name, payload=b"", *, type_url=ADDRESS, aliases=(), groups=(), rese
 
 
 def put(name, payload=b"", **options):
-    """Return a change that puts an Address; options as `resource`."""
+    """Return a change that puts an Address. The options are those of `resource`."""
     type_url = str(options.get("type_url", ADDRESS))
     return ResourceChange(type_url, name, resource(name, payload, **options))
 
@@ -57,7 +57,7 @@ def ztunnel_store(**options):
 
 
 class Missing:
-    """A `Withheld` for the names in `names`. `here` says whether they belong to our own cluster."""
+    """A `Withheld` for the names in `names`. `here` is our own cluster's definition of them, or empty."""
 
     def __init__(self, *names: str, here: str = "1") -> None:
         self.names = set(names)
@@ -169,7 +169,7 @@ def names(response):
 
 
 def connected(*changes, **options):
-    """Return a client that has everything in a store with *changes*; its log is empty."""
+    """Return a client that is in sync with a store that contains *changes*. Its log is empty."""
     driver = Driver(ztunnel_store(), **options)
     driver.publish(*changes)
     driver.open()

@@ -106,12 +106,12 @@ def prepare(ca: CaBundle, given: GatewaySettings) -> None:
 
 
 class StaticEnvoy:
-    """An Envoy with the hbone listener and fixed clusters, without a peerd, to test Envoy itself.
+    """An Envoy with the hbone listener and fixed clusters. It needs no peerd, so it tests Envoy alone.
 
     Args:
         directory: a directory for its files.
         clusters: endpoint addresses by authority, all with weight 1 and without a locality.
-        places: endpoints with localities and weights, which every authority gets instead.
+        places: endpoints with localities and weights; if given, all authorities use them instead.
         locality: the locality of the Envoy itself.
     """
 

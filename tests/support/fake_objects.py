@@ -46,7 +46,7 @@ class RecordedApi:
 
 
 class FakeObjects(RecordedApi):
-    """Keeps the objects itself."""
+    """Stores the objects in memory."""
 
     def __init__(self):
         super().__init__()

@@ -1,6 +1,6 @@
-"""Starts commands of peerd in a fifth of the time: in copies of a process that has imported it already.
+"""Starts peerd commands five times faster, by forking a process that has already imported peerd.
 
-Each has its own environment, log, session and exit code. Tests of the start itself run a new Python.
+Each command has its own environment, log, session and exit code. Tests of the start itself run a new Python.
 """
 
 import contextlib
@@ -58,7 +58,7 @@ class Forked:
 
 @cache
 def _original() -> tuple[socket.socket, subprocess.Popen[bytes]]:
-    """Start the process that has imported peerd. It ends with this one."""
+    """Start the process that imports peerd and forks the commands. It ends when this process ends."""
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     with theirs:
         command = [sys.executable, "-m", "tests.support.forked", str(theirs.fileno())]
@@ -66,9 +66,9 @@ def _original() -> tuple[socket.socket, subprocess.Popen[bytes]]:
 
 
 def _serve(requests: socket.socket) -> None:
-    """Start a process for each request, and return in that process. Exit when the socket is closed.
+    """Fork for each request, and return in the child. Exit when the socket is closed.
 
-    Each process ends with the one that started it, also if a test run is killed.
+    Each process ends with its parent, even if a test run is killed.
     """
     prctl = ctypes.CDLL(None).prctl
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel reaps the child processes

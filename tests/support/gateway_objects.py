@@ -1,4 +1,4 @@
-"""Gateways on a real API server, and the objects that peerd makes to run them."""
+"""Gateways on a real API server, and the objects that peerd creates to run them."""
 
 from collections.abc import Callable, Mapping
 from typing import Any

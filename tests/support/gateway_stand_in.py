@@ -1,4 +1,4 @@
-"""Answers on the HBONE port of a peer without an Envoy, as a probe of the data plane needs it (D33)."""
+"""Answers on the HBONE port of a peer that has no Envoy, so that data plane probes succeed (D33)."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,4 +1,4 @@
-"""East-west gateways of tests: clusters whose Pods have addresses of the loopback block, and real Envoys.
+"""Test clusters with real Envoys as east-west gateways. Their Pods have loopback addresses.
 
 HBONE always uses port 15008, so each Pod and gateway needs its own address. tests/support/ports.py gives out
 the address blocks.
@@ -103,13 +103,16 @@ class GatewayCluster(Cluster):
     # -- objects -----------------------------------------------------------------------------------------
 
     def own_gateway(self, *numbers: int) -> None:
-        """The Gateway, with the addresses of its replicas."""
+        """Write the cluster's own Gateway, with the addresses of its replicas."""
         addresses = manifests.address_list(f"{self.block}.{number}" for number in numbers)
         text = _GATEWAY.format(cluster=self.name, addresses=addresses, peers=PEERS_PORT, hbone=HBONE_PORT)
         self.write("gateway", text)
 
     def link_through(self, other: "GatewayCluster", *numbers: int) -> None:
-        """An istio-remote Gateway to another cluster's replicas: data and control both go through them."""
+        """Write an istio-remote Gateway.
+
+        Data and control traffic both go through *other*'s gateway replicas.
+        """
         addresses = (f"{other.block}.{number}" for number in numbers)
         text = manifests.remote_gateway(other.name, addresses, PEERS_PORT)
         self.write(f"peer-{other.name}", text)
@@ -117,7 +120,7 @@ class GatewayCluster(Cluster):
     async def deploy(
         self, name: str, *numbers: int, everywhere: bool = True, ready: Iterable[int] | None = None
     ) -> None:
-        """Service `shop/<name>` with Pods at these numbers of the block; those that are ready answer."""
+        """Write Service `shop/<name>` with Pods at the addresses `<block>.<number>`. Ready Pods answer."""
         up = set(numbers if ready is None else ready)
         hosts = [f"{name}.shop.mesh.internal:80", f"{name}.shop.svc.cluster.local:80"]
         for number in up - {n for n in up if f"{self.block}.{n}" in self.receivers}:
@@ -129,7 +132,7 @@ class GatewayCluster(Cluster):
         self.write(name, "---\n".join(objects))
 
     async def receive(self, name: str, number: int, hosts: list[str], *, account: str = "") -> Receiver:
-        """A Pod's ztunnel and application, which answers with cluster and address."""
+        """Start a Pod's ztunnel and application. The application answers with its cluster and address."""
         address = f"{self.block}.{number}"
         receiver = Receiver(
             (address, HBONE_PORT),
@@ -144,7 +147,7 @@ class GatewayCluster(Cluster):
     # -- gateways ----------------------------------------------------------------------------------------
 
     async def replica(self, number: int, **options: str) -> "GatewayReplica":
-        """Start a replica at this number of the block, and wait until it is ready."""
+        """Start a replica at the address `<block>.<number>`, and wait until it is ready."""
         replica = GatewayReplica(self, f"{self.block}.{number}", self.root / f"gateway-{number}", **options)
         self.replicas.append(replica)
         await replica.start()
@@ -261,7 +264,7 @@ class GatewayReplica:
             await self.until_ready()
 
     async def until_ready(self) -> None:
-        """Wait for the probe's 200."""
+        """Wait until the readiness probe returns 200."""
         try:
             async with asyncio.timeout(PATIENCE):
                 while await asyncio.to_thread(self.status) != 200:
@@ -305,7 +308,7 @@ class GatewayReplica:
             raise AssertionError(f"not logged: {fields}; the log: {self.log.read_text()[-5000:]}") from None
 
     async def stop(self) -> int:
-        """SIGTERM, which drains; returns the exit code."""
+        """Send SIGTERM, which makes the gateway drain. Return the exit code."""
         assert self.process is not None
         os.kill(self.process.pid, signal.SIGTERM)
         async with asyncio.timeout(PATIENCE):

@@ -1,4 +1,4 @@
-"""Generated objects by hand, and a process of peerd that keeps them in an API server, in memory or real."""
+"""Handwritten examples of generated objects, and a peerd that writes them to a fake or real API server."""
 
 import random
 

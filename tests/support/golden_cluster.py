@@ -16,14 +16,14 @@ import yaml
 from tests.support.apiserver import ApiServer
 from tests.support.kube_objects import kube_object
 
-_ATTEMPTS = 40  # a busy machine creates few objects in a second; one of several attempts succeeds
+_ATTEMPTS = 40  # a busy machine may need many attempts to create all objects in one second
 _GRACE = 3600  # seconds that a Pod stays while it is being deleted
-_SYSTEM = "istio-system"  # without it, an API server rejects the type of the object
+_SYSTEM = "istio-system"  # always created, even if the recorded case does not have it
 Tree = dict[str, Any]
 
 
 def load(server: ApiServer, file: Path) -> None:
-    """Create all objects of *file*. If one exists already (namespace `default`), it gets the labels."""
+    """Create all objects of *file*. An existing object (namespace `default`) only gets the labels."""
     trees = [tree for tree in yaml.load_all(file.read_bytes(), Loader=yaml.CSafeLoader) if tree]
     _make_missing_namespaces(server, trees)
     uids = dict.fromkeys((tree["metadata"]["uid"] for tree in trees), "")

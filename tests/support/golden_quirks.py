@@ -8,8 +8,8 @@ from tests.support import golden
 # Deliberate differences from istiod: the changes to istiod's answer, by (case, resource). None means that
 # istiod has no such resource, and the whole resource is given here.
 QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
-    # The Gateway says gateway.istio.io/trust-domain: other.local, and its gateway has that identity. istiod
-    # ignores it (decision D29).
+    # The Gateway has gateway.istio.io/trust-domain: other.local, and its gateway has that identity. istiod
+    # ignores the annotation (decision D29).
     ("networks", "NetworkGateway/net2/198.51.100.2/15008"): {
         "trust_domain": "other.local",
         "cluster_id": "c2",  # for ztunnel's metrics, as below
@@ -19,8 +19,8 @@ QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
         "network": ""
     },
 }
-# The Gateway has its address only in spec. The directory source takes it as status, which a controller
-# would have written (decision D7).
+# The Gateway has its address only in spec. The directory source copies it to the status, as a controller
+# would (decision D7).
 DIRECTORY_QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
     ("networks", "NetworkGateway/net5/198.51.100.5/15008"): {
         "uid": "NetworkGateway/net5/198.51.100.5/15008",
@@ -34,7 +34,7 @@ DIRECTORY_QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
 
 
 def expected_addresses(case, *, from_directory=True):
-    """Return istiod's addresses with the deviations, and the versions of unchanged ones, by name."""
+    """Return istiod's addresses with the deviations applied, and the versions of the unchanged addresses."""
     addresses = {}
     versions = {}
     for name, recorded in golden.expected_of(case)["addresses"].items():

@@ -66,7 +66,7 @@ class Hostile:
         await self.stream.send(response(type_url, "n", *frames, removed=removed))
 
     async def introduce(self, info: PeerInfo = INFO) -> None:
-        """Return a valid start: PeerInfo, in sync."""
+        """Send a valid start: the PeerInfo, and the end of its sync."""
         resource = encode_peer_info(info)
         assert await self.asked.get() == PEER_INFO
         await self.say(PEER_INFO, resource.frame, complete({"self": resource.version}))
@@ -74,12 +74,12 @@ class Hostile:
             pass
 
     async def nothing_of(self, *type_urls: str) -> None:
-        """Return complete syncs without resources."""
+        """Send a complete, empty sync for each type."""
         for type_url in type_urls:
             await self.say(type_url, complete({}))
 
     async def export(self, type_url: str, *resources: Resource) -> None:
-        """Return a whole sync, in messages of at most 1 MiB."""
+        """Send a whole sync, in messages of at most 1 MiB."""
         part: list[bytes] = []
         size = 0
         for resource in resources:
@@ -99,13 +99,13 @@ def summaries(*services: FederatedService) -> list[Resource]:
 
 
 def with_version(resource: Resource, version: str) -> bytes:
-    """Return its frame, with the version that the peer gave it."""
+    """Return the frame of *resource*, with another *version*."""
     decoded = decode_frame(resource.frame)
     return frame(decoded.name, version, any_header(decoded.type_url), decoded.payload)
 
 
 def exporting(*services: FederatedService, info: PeerInfo = INFO) -> Behaviour:
-    """Return a peer that sends these resources, all in sync, and then nothing."""
+    """Return a peer that sends a complete sync of these services, and then nothing."""
     resources = summaries(*services)
 
     async def behave(peer: Hostile) -> None:
@@ -151,9 +151,9 @@ async def hostile(
 async def east_with_healthy_peer(
     network: str = "",
 ) -> AsyncIterator[tuple[Authority, PeeringCluster, PeeringCluster]]:
-    """Return east, linked to a live west; both on *network* if that is given.
+    """Yield the root, east and west. East is linked to a live west. Both are on *network* if it is given.
 
-    Heartbeats have the usual time, because floods use the same event loop.
+    Heartbeats keep their normal interval, because floods run on the same event loop and may delay them.
     """
     root = Authority("root")
     east = PeeringCluster("east", Authority("east", root))

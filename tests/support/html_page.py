@@ -7,7 +7,7 @@ _INLINE = {"a", "b", "bdi", "code", "small", "span", "time"}
 
 
 class Element:
-    """An element with its attributes and what is in it: elements and texts."""
+    """An element with its attributes and its children: elements and texts."""
 
     def __init__(self, name, attributes=()):
         self.name = name
@@ -18,7 +18,7 @@ class Element:
         return self.attributes.get(attribute)
 
     def all(self, *names):
-        """Yield all elements inside with one of the names, or all of them, in the order of the page."""
+        """Yield the descendants with one of these names, in page order. Without names, yield all of them."""
         for each in self.content:
             if isinstance(each, Element):
                 if not names or each.name in names:
@@ -33,7 +33,7 @@ class Element:
 
     @property
     def text(self):
-        """The text inside, with single blanks."""
+        """The text inside, with whitespace collapsed."""
         return " ".join("".join(self._texts()).split())
 
     def _texts(self):

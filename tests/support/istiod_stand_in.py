@@ -1,7 +1,7 @@
 """The parts of istiod that peerd needs next to it: a CA, a Deployment, and controllers.
 
-The CA is peerd's own service with istiod's authentication (a token of the account, by TokenReview). The
-Deployment with its flags and the addresses of ServiceEntries are written by the tests.
+The CA is peerd's own service with istiod's authentication (a token of the account, by TokenReview). The tests
+write the Deployment with its flags, and the addresses of ServiceEntries.
 """
 
 import time
@@ -61,7 +61,7 @@ class Istiod:
         self._api.admin.apply(deployment(flags))
 
     def rolled_out(self) -> None:
-        """Say that every Pod has the present template."""
+        """Write a status which says that every Pod uses the current template."""
         tree = self._api.admin.get(deployment({}))
         assert tree is not None
         status = {
@@ -74,7 +74,7 @@ class Istiod:
         self._api.admin.set_status(tree, status)
 
     def accept(self, gateway: dict[str, Any]) -> None:
-        """Write the status of an istio-remote Gateway with its own addresses."""
+        """Copy the addresses of an istio-remote Gateway from its spec to its status."""
         self._api.admin.set_status(gateway, {"addresses": gateway["spec"]["addresses"]})
 
     async def stop(self) -> None:

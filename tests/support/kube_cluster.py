@@ -8,8 +8,8 @@
     ...
     await east.close()
 
-Objects are written with `east.api.admin`, which may do anything; peerd runs as its own account. Replicas are
-reached by peers through one port, as through a Service.
+Tests write objects with `east.api.admin`, which may do anything. peerd runs as its own account. Peers reach
+all replicas through one port, as through a Service.
 """
 
 import asyncio
@@ -177,11 +177,11 @@ class KubeCluster:
         return link
 
     def link(self, other: "KubeCluster", *, hbone: int = 15008) -> Tree:
-        """Create that Gateway; returns it."""
+        """Create the istio-remote Gateway to *other*, and return it."""
         return self.api.admin.create(self.gateway(other, hbone=hbone))
 
     def service(self, name: str, ip: str, pods: int, *, labels: Mapping[str, str] | None = None) -> Tree:
-        """Service `shop/<name>` with this many ready Pods in the mesh; returns the Service."""
+        """Create Service `shop/<name>` with this many ready Pods in the mesh. Return the Service."""
         admin = self.api.admin
         if admin.get(namespace("shop")) is None:
             admin.create(namespace("shop"))
@@ -193,7 +193,7 @@ class KubeCluster:
     # -- processes ---------------------------------------------------------------------------------------
 
     async def start(self, name: str, *, seconds: float = 30.0, code: Path | None = None) -> Replica:
-        """Start a replica, new or stopped before, and wait until it is ready.
+        """Start a new or stopped replica, and wait until it is ready.
 
         *code* is a folder with the package `peerd` of another version.
         """

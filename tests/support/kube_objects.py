@@ -1,4 +1,4 @@
-"""Objects as an API server returns them: of any kind, and the Pods, Services and links of small clusters."""
+"""Builds objects as an API server returns them, such as the Pods, Services and links of small clusters."""
 
 from peerd.model.kube.kinds import KINDS
 
@@ -33,7 +33,7 @@ def namespace(name, labels=None):
 
 
 def pod(name, app, ip, *, namespace="shop", ready=True, ambient=True, node=NODE, account="", ports=None):
-    """Return a running Pod with the label `app`; by default ready, in the mesh, and of the account *app*.
+    """Return a running Pod with the label `app`. By default it is ready, in the mesh, and has account *app*.
 
     *ports* are named ports of its container.
     """
@@ -59,7 +59,7 @@ def pod(name, app, ip, *, namespace="shop", ready=True, ambient=True, node=NODE,
 
 
 def deployment(name, container, *, kind="Deployment", namespace=SYSTEM, labels=None, **spec):
-    """Return a Deployment, or what is written like one, with one container. It selects Pods by *labels*."""
+    """Return a Deployment, or a similar *kind*, with one container. It selects Pods by *labels*."""
     labels = labels or {"app": name}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
     spec = {"selector": {"matchLabels": labels}, "template": template, **spec}
@@ -67,7 +67,7 @@ def deployment(name, container, *, kind="Deployment", namespace=SYSTEM, labels=N
 
 
 def service(name, labels=None, *, ports=(80,), namespace="shop", created="", annotations=None, **spec):
-    """Return a Service for the Pods of the app *name*; *ports* are numbers or whole ports."""
+    """Return a Service for the Pods of the app *name*. *ports* are numbers or complete port objects."""
     number = sum(map(ord, f"{name}.{namespace}")) % 250 + 1
     spec = {
         "clusterIP": f"10.96.0.{number}",

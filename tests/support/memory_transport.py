@@ -1,6 +1,6 @@
 """Connects servers and channels inside one process: the simulated network, without delays.
 
-One message can be on its way in each direction. So `send` waits until the other side reads, which is the
+Only one message can be in flight in each direction. So `send` waits until the other side reads, which is the
 strictest behaviour that a transport may have.
 """
 

@@ -35,8 +35,8 @@ class Authority:
     def leaf(self, uri=PEERD, *, days=1.0, roots=None, valid=None):
         """Make a certificate for *uri* with this CA's own chain.
 
-        It trusts this CA's root unless *roots* says otherwise. It is valid for *days* from now on, or between
-        the two times in *valid*.
+        Its trusted roots are *roots*, by default this CA's root. It is valid for *days* from now on, or
+        between the two times in *valid*.
         """
         key, now = pem.new_key(), dt.datetime.now(dt.UTC)
         names = [x509_builder.uri_san(uri)]

@@ -27,7 +27,7 @@ def can_be_alone() -> bool:
 
 
 ON_A_DISK_OF_ITS_OWN = ["unshare", "--mount", "sh", "-c"]
-"""Put this before a shell script that mounts something, which only its own processes then see."""
+"""A prefix for a shell script that mounts something. Only the script's own processes see the mounts."""
 
 
 def can_mount() -> bool:

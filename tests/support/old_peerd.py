@@ -9,11 +9,11 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 BEFORE_COMMANDS = "2cf9844d5458da9da0dd054d6cb28bbc4fc772d3"
-"""Of version 0.1.0, before there were commands for operators."""
+"""A commit of version 0.1.0, which had no commands for operators yet."""
 
 
 def unpack(commit: str, directory: Path) -> Path:
-    """Write the package `peerd` of a commit into *directory*, and return that. It runs with our libraries."""
+    """Unpack the package `peerd` of a commit into *directory*, and return that. It uses today's libraries."""
     command = ["git", "-C", str(ROOT), "archive", commit, "peerd"]
     done = subprocess.run(command, capture_output=True, check=False)
     if done.returncode:

@@ -33,7 +33,7 @@ Tree = dict[str, Any]
 
 
 class OperatedCluster(KubeCluster):
-    """`gateway_port` is where its east-west gateway accepts HBONE, behind all load balancers."""
+    """A KubeCluster whose east-west gateway accepts HBONE on `gateway_port`, behind all load balancers."""
 
     gateway_port = 0
 
@@ -71,7 +71,7 @@ async def operated(
 
 
 async def balance(api: ApiServer, address: str) -> None:
-    """Give each Service that wants one a load balancer, as a cloud does."""
+    """Give a load balancer to each Service that asks for one, as a cloud does."""
     seen = 0
     while True:
         revision = await asyncio.to_thread(api.revision)
@@ -98,7 +98,7 @@ def write_kubeconfig(
 async def peerd(*words: str, config: str | Path, text: str = "", code: int | None = 0) -> Result:
     """Run a command as an operator does, but in this process. Check that its exit code is *code*."""
     stdin = io.BytesIO(text.encode())
-    stdin.name = "<stdin>"  # as the real one has
+    stdin.name = "<stdin>"  # like the real stdin
     done = await asyncio.to_thread(
         CliRunner().invoke, main, words, input=stdin, env={"KUBECONFIG": str(config)}, prog_name="peerd"
     )

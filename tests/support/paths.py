@@ -12,7 +12,7 @@ from tests.support.ztunnel_choice import DOUBLE_HBONE, Client, RefusedError, Ztu
 
 
 def answers(clusters, client, destination, port):
-    """Return the answers to *client* at a name, each with its share; the shares add up to 1.
+    """Return the possible answers to a request of *client*, each with its share. The shares add up to 1.
 
     An answer is `west`, `west by waypoint wp`, or `error: ` and the reason.
     """
@@ -97,7 +97,7 @@ def _behind_gateway(name, far, host, port, target):
 
 
 def _local(far, service, port):
-    """Return healthy endpoints in the gateway's network, which it calls on 15008; *port* 0 means any port."""
+    """Return the healthy endpoints that the gateway can call on 15008 in its network. *port* 0 means any."""
     members = []
     for member in far.workloads_of(service.resource_name):
         (entry,) = [entry for entry in member.services if entry.service == service.resource_name]
@@ -113,7 +113,10 @@ def _local(far, service, port):
 
 
 def _listens_itself(entry):
-    """Whether the Service has port 15008, as for a waypoint's Pod, which is not captured."""
+    """Whether the Service has port 15008.
+
+    A waypoint's Pod listens there itself, because it is not captured.
+    """
     return any(port.service_port == 15008 for port in entry.ports)
 
 

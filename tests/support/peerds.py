@@ -19,7 +19,7 @@ from peerd.peering.peers import PeerSnapshot
 from peerd.sources.directory import DirectorySource
 from tests.support import manifests
 
-PATIENCE = 60.0  # seconds after which something counts as missing; successful tests never wait that long
+PATIENCE = 60.0  # seconds until a wait fails; passing tests never wait that long
 
 _SYSTEM = """\
 apiVersion: v1
@@ -64,7 +64,7 @@ class Cluster:
     # -- objects -----------------------------------------------------------------------------------------
 
     def write(self, name: str, text: str) -> None:
-        """Write one manifest as an editor does: whole, by renaming."""
+        """Write one manifest atomically, by renaming a file as an editor does."""
         draft = self.manifests / f".{name}"
         draft.write_text(text, "utf-8")
         draft.rename(self.manifests / f"{name}.yaml")
@@ -154,7 +154,7 @@ class Cluster:
                             return last
                     await asyncio.sleep(0.02)
         except TimeoutError:
-            raise AssertionError(f"{self.name}'s peer {other} is not so: {last}") from None
+            raise AssertionError(f"{self.name}'s peer {other} has an unexpected status: {last}") from None
 
     def _token(self) -> str:
         return local_tokens.service_account_token(

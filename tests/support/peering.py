@@ -56,7 +56,7 @@ class TestTls:
 def service(
     name: str, healthy: int = 1, *, namespace: str = "shop", network: str = "net", **fields: object
 ) -> FederatedService:
-    """Return a summary as derivation makes it, with other *fields*."""
+    """Return a summary as derivation makes it. *fields* override the defaults."""
     default = FederatedService(
         name=name,
         namespace=namespace,
@@ -153,7 +153,7 @@ class PeeringCluster:
         return Http2Channel(host, port, tls=self.tls, connect_timeout=2.0)
 
     def export(self, *changes: tuple[str, Workload | None]) -> None:
-        """Announce endpoints to peers of the same network, in whatever segment."""
+        """Announce endpoints to peers of the same network, in all segments."""
         for same_segment in (False, True):
             self.service.commit_workloads(changes, same_segment=same_segment)
 
@@ -241,12 +241,12 @@ class PeeringCluster:
 
 
 def renamed(info: PeerInfo, **fields: object) -> PeerInfo:
-    """*info* with other fields."""
+    """Return a copy of *info* with changed *fields*."""
     return msgspec.structs.replace(info, **fields)  # type: ignore[arg-type]
 
 
 async def handshakes_over(server: Http2Server) -> None:
-    """Wait until sockets of interrupted handshakes are closed; only asyncio knows them."""
+    """Wait until the sockets of interrupted handshakes are closed. Only asyncio has access to them."""
     listener = server._server
     for _ in range(3000):
         if not getattr(listener, "_active_count", 0):

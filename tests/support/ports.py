@@ -11,7 +11,7 @@ WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
 
 
 def shares(first, end):
-    """Return this worker's numbers of [first, end) in random order. None is repeated before all were used."""
+    """Yield this worker's share of [first, end) in random order. No number repeats until all are used."""
     mine = [number for number in range(first, end) if number % WORKERS == WORKER]
     random.SystemRandom().shuffle(mine)
     return itertools.cycle(mine)
@@ -24,7 +24,7 @@ _blocks = shares(1 << 8, 200 << 8)
 
 
 def unused_ports(count):
-    """Return ports that are unused, and that neither the OS nor this function gives to others."""
+    """Return unused ports. Neither the OS nor this function gives them to anyone else."""
     return list(itertools.islice(filter(is_free, _ports), count))
 
 

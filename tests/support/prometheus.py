@@ -68,7 +68,8 @@ def check_traffic(
 ) -> None:
     """Check that the dashboard shows traffic only from the first to the second cluster of each pair.
 
-    *failed* has all pairs with failed connections, and ztunnel's reason. Without it, they are not looked at.
+    *failed* lists all pairs with failed connections, each with ztunnel's reason. If it is None, failures are
+    not checked.
     """
     expected = {f'source_cluster="{start}",destination_cluster="{end}"': 1 for start, end in pairs}
     *traffic, failures = board(ztunnel=True)
@@ -84,14 +85,17 @@ def check_traffic(
 
 
 def check_data(recording: Recording, expressions: Iterable[str], directory: Path) -> None:
-    """Check that every expression returns a number at the last scrape. PromtoolError names the others."""
-    # NaN equals nothing
+    """Check that every expression returns a number at the last scrape.
+
+    PromtoolError lists those that fail.
+    """
+    # `x == x` filters out NaN.
     number = {f"clamp_max(count(({each}) == ({each})), 1)": {"": 1} for each in expressions}
     check_values(recording, number, directory)
 
 
 def check_alerts(recording: Recording, expected: Mapping[str, float], directory: Path) -> None:
-    """Check that this many alerts of each name fire, and no others, two hours after the last scrape."""
+    """Check that exactly these alerts fire two hours after the last scrape, in the given numbers."""
     firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
     counts = {f'alertname="{name}"': count for name, count in expected.items()}
     check_values(recording, {firing: counts}, directory, at="2h")

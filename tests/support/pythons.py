@@ -16,7 +16,7 @@ _ASK = "import sys, venv, ensurepip; print('%d.%d' % sys.version_info[:2])"
 
 
 def pythons() -> dict[str, Path]:
-    """Return interpreters from 3.11 on by version, one of each, from the path and from pyenv."""
+    """Return one interpreter for each version from 3.11 on. Search the PATH and pyenv."""
     pyenv = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv")) / "versions"
     on_path = [shutil.which(f"python3.{minor}") for minor in range(11, 30)]
     by_version: dict[str, Path] = {}

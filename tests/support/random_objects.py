@@ -63,7 +63,7 @@ def _and(labels):
 
 @st.composite
 def _meta(draw, space=spaces, name=names, annotations=({},), labels=_all_labels):
-    """Return metadata. A cluster-wide object has the space ""."""
+    """Return metadata. For a cluster-wide object, *space* gives ""."""
     chosen_space, chosen_name = draw(space), draw(name)
     return {
         "name": chosen_name,
@@ -82,7 +82,7 @@ _namespace_labels = st.builds(
     one_of({}, {"topology.istio.io/network": "net1"}, {"peerd.io/machines": "true"}),
     one_of({}, *({"admin.solo.io/segment": name} for name in SEGMENTS)),
 )
-# Templates of aliases: for one service, for several, or for none.
+# Alias templates. A resulting alias may match one service, several, or none.
 _patterns = one_of(
     "{service}.{namespace}.alias.example",
     "{service}.alias.example",

@@ -35,7 +35,7 @@ _CREATED = one_of("2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z")
 _CLUSTERS = one_of("west", "west", "north")
 _NETWORKS = one_of("net2", "net2", "net1")  # our own network is net1, if we have one
 _FRESHNESS = one_of(Freshness.FRESH, *Freshness)
-# addresses, also of our own Pods
+# Our own Pods use some of these addresses too.
 _ADDRESSES = one_of(bytes((10, 0, 0, 1)), bytes((10, 0, 0, 9)), bytes((10, 0, 0, 10)))
 _SELDOM = one_of(False, False, False, True)
 
@@ -45,7 +45,7 @@ _SELDOM = one_of(False, False, False, True)
 
 @st.composite
 def _federated(draw, domain="", network=""):
-    """Return a random exported service. Without *domain* or *network* these are random."""
+    """Return a random exported service. *domain* and *network* are random unless they are given."""
     space, name = draw(spaces), draw(names)
     own, healthy = f"{name}.{space}", draw(st.integers(0, 3))
     place = network or draw(_NETWORKS)
@@ -122,7 +122,7 @@ _NOTES = one_of(
 def _way(draw, name="", network=""):
     """Return a random istio-remote Gateway.
 
-    Without *name* or *network* these are random; the network may be missing.
+    *name* and *network* are random unless they are given. A random network may be missing.
     """
     values = draw(one_of(["192.0.2.1"], ["192.0.2.2"], ["192.0.2.1", "192.0.2.2"]))
     addresses = [{"type": "IPAddress", "value": value} for value in values]

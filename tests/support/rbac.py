@@ -1,4 +1,4 @@
-"""Compares the rights in manifests/base with those that peerd used, by an API server's audit log."""
+"""Compares the rights in manifests/base with the rights that peerd used, according to an audit log."""
 
 import http
 import time
@@ -45,8 +45,8 @@ class Grant:
     def covers(self, request: Request) -> bool:
         """Whether this right allowed a request.
 
-        A role with names allows list and watch if the field selector has a name, which the audit log then
-        shows. An apply that created the object also needed `create`.
+        A role with resource names allows list and watch only with a name in the field selector. The audit log
+        then shows that name. An apply that created the object also needed `create`.
         """
         verbs = {request.verb}
         if request.verb == "patch" and request.status == http.HTTPStatus.CREATED:
@@ -60,7 +60,7 @@ class Grant:
 
 
 def manifests(directory: Path = BASE) -> list[dict[str, Any]]:
-    """Return the shipped account, roles and bindings; for a mode, those of its own *directory*."""
+    """Return the shipped account, roles and bindings. Pass a mode's *directory* to get those of that mode."""
     return [
         tree
         for name in _ROLES
@@ -80,7 +80,7 @@ def install(server: ApiServer) -> Path:
     end = time.monotonic() + _PATIENCE
     while late := [grant for grant in roles if not _allowed(server, grant)]:
         if time.monotonic() > end:
-            raise TimeoutError(f"granted and not allowed: {late}")
+            raise TimeoutError(f"the API server still denies these granted rights: {late}")
     return server.kubeconfig(server.token(NAMESPACE, ACCOUNT), name=ACCOUNT)
 
 
@@ -92,7 +92,7 @@ def bind(server: ApiServer, role: str, account: str) -> None:
 
 
 def _allowed(server: ApiServer, grant: Grant) -> bool:
-    """Whether the API server uses the roles already, which takes a moment."""
+    """Whether the API server already allows *grant*. New roles take a moment to apply."""
     resource, _, subresource = grant.resource.partition("/")
     attributes = {
         "group": grant.group,

@@ -13,7 +13,7 @@ RESOURCES = {resource.plural: resource for resource in (SERVICE_ENTRY, WORKLOAD_
 
 
 class RealObjects(RecordedApi):
-    """For generated kinds. Call `open` first."""
+    """Reads and writes objects of the generated kinds. Call `open` first."""
 
     def __init__(self, server):
         super().__init__()

@@ -25,7 +25,7 @@ RECORDED = Path(__file__).parents[1] / "conformance" / "transcripts" / "ztunnel-
 
 
 def requests(stream: int) -> list[bytes]:
-    """The messages that the real one sent on a stream: 1 for discovery, 2 for its certificate."""
+    """Return the messages that the real ztunnel sent on a stream: 1 is discovery, 2 its certificate."""
     entries = json.loads(RECORDED.read_text())
     return [base64.b64decode(each["bytes"]) for each in entries if each["stream"] == stream]
 

@@ -18,7 +18,7 @@ _PAUSE = 1.0
 
 
 class Workload:
-    """A server with mutual TLS, and a client that asks all others again and again, with a new handshake each.
+    """A mutual TLS server, and a client that keeps calling all others, each time with a new handshake.
 
     Like a ztunnel, it gets its certificate and the roots that it trusts from its cluster's CA.
 
@@ -77,7 +77,7 @@ class Workload:
         self._address = await self._server.start()
 
     async def call(self, others: "Mapping[str, Workload]") -> None:
-        """Ask every other workload until cancelled."""
+        """Call every other workload until cancelled."""
         while True:
             for name, other in others.items():
                 if other is not self:
@@ -103,7 +103,7 @@ class Workload:
             await stream.half_close()
             assert await stream.receive() == b"hello from " + name.encode()
             self.answered += 1
-        except Exception as error:  # noqa: BLE001 (whatever it is, the request failed)
+        except Exception as error:  # noqa: BLE001 (any exception means that the request failed)
             self.failures.append(f"{self.cluster} to {name}: {type(error).__name__} {error}")
         finally:
             await channel.close()

@@ -3,7 +3,7 @@
     proves: one sentence
     covers: [row 8, istio 57395]       # features, faults and decisions, each by its usual name
     clusters:
-      west:                            # its network is called like it; or a mapping with `objects`
+      west:                            # on network `west`; a list, or a mapping with `objects`
         - Service shop/reviews: {labels: {solo.io/service-scope: global}}
         - Pods shop/reviews in us/us-1: 2
       east: []
@@ -15,13 +15,17 @@
         change: {west: [Pods shop/reviews in us/us-1: 0]}
         ask: {...}
 
-An object is `<Kind> <namespace>/<name>: {labels, annotations, created, status, ...}`, all else being its
-`spec`. Shorthands: `Pods <ns>/<app> [in <region>/<zone>]` (a number, or count, ready, outside, account,
-node, labels, ports, ips), `Waypoint <ns>/<name>` (its Gateway, Service and this many Pods), `Segment <name>`,
-`Gone <Kind> <ns>/<name>`. A step may also say `peers: {east -> west: stale | expired | fresh | cut}`, `link`
-and `unlink`. A question is `<cluster> [at <region>/<zone>] [on <node>] [in <namespace>] calls
-<host>[:<port>]`,
-its answer one of tests/support/paths.py.
+An object is `<Kind> <namespace>/<name>: {labels, annotations, created, status, ...}`. All other keys go into
+its `spec`. There are these shorthands:
+
+  Pods <ns>/<app> [in <region>/<zone>]: a number, or count, ready, outside, account, node, labels, ports, ips
+  Waypoint <ns>/<name>: its Gateway, its Service and this many Pods
+  Segment <name>
+  Gone <Kind> <ns>/<name>
+
+A step may also have `peers: {east -> west: stale | expired | fresh | cut}`, `link` and `unlink`.
+A question is `<cluster> [at <region>/<zone>] [on <node>] [in <namespace>] calls <host>[:<port>]`.
+tests/support/paths.py defines the answers.
 """
 
 import re
@@ -52,7 +56,7 @@ class Link:
     def __init__(self, text):
         match = _LINK.fullmatch(text)
         if match is None:
-            raise ValueError(f"{text!r} is no link; write `east -> west`")
+            raise ValueError(f"{text!r} is not a link; write `east -> west`")
         self.home, self.to, name = match.groups()
         self.key = ObjectKey(SYSTEM, name or self.to)
         self.freshness = Freshness.FRESH
@@ -193,7 +197,7 @@ class Scenario:
     def _answer(self, question, clusters):
         parsed = _QUESTION.fullmatch(question)
         if parsed is None:
-            raise ValueError(f"{question!r} is no question; write `east calls a.b.mesh.internal:80`")
+            raise ValueError(f"{question!r} is not a question; write `east calls a.b.mesh.internal:80`")
         name = parsed["cluster"]
         client = Client(
             clusters[name].network,
@@ -297,7 +301,10 @@ class Scenario:
         ]
 
     def _gateway(self, link, options):
-        """Return the Gateway of a link. By default it has the single address that documents use."""
+        """Return the Gateway of a link.
+
+        By default it has one address, from a range reserved for documentation.
+        """
         number = 10 * (list(self._settings).index(link.to) + 1)
         addresses = [
             {"type": "Hostname" if re.search("[a-z]", value) else "IPAddress", "value": value}
@@ -328,7 +335,7 @@ class Scenario:
             "status": {"addresses": addresses},
         }
         if options:
-            raise ValueError(f"a link knows no {', '.join(options)}")
+            raise ValueError(f"unknown options of a link: {', '.join(options)}")
         return put("Gateway", tree)
 
 
@@ -337,7 +344,7 @@ def _parts(key):
 
 
 def _service_spec(name, namespace, spec):
-    """Fill in numbers of ports, a selector and a cluster IP where they are missing."""
+    """Fill in port numbers, a selector and a cluster IP where they are missing."""
     number = sum(position * ord(letter) for position, letter in enumerate(f"{namespace}/{name}", 1)) % 65_000
     ports = [
         port if isinstance(port, dict) else {"port": port, "name": f"p{port}", "targetPort": port + 8000}

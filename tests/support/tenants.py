@@ -110,7 +110,7 @@ ADDRESSES = (
     "10.0.0.3",
     "10.9.0.1",  # a VM
     "172.18.0.2",  # a Node
-    "203.0.113.9",  # a ServiceEntry's
+    "203.0.113.9",  # a ServiceEntry
     "198.51.100.20",  # a peer's gateway
 )
 
@@ -212,7 +212,7 @@ def seen_by_peers(seen):
 
 
 def policies(seen):
-    """Return the policies of others, and which of these apply to each of their workloads."""
+    """Return the policies outside the tenant's namespace, and the policies of each workload outside it."""
     rules = {name: each for name, each in seen.parts["policies"].items() if not name.startswith(f"{TENANT}/")}
     for name, each in seen.parts["addresses"].items():
         if isinstance(each, Workload) and each.namespace != TENANT:

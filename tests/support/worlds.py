@@ -56,7 +56,7 @@ class Inputs:
         return [gone for change in self._held.values() if (gone := _gone(change)) is not None]
 
     def lasting(self):
-        """Return inputs that can only be replaced: the flags of istiod."""
+        """Return the inputs that can be replaced but not deleted: the flags of istiod."""
         return [change for change in self._held.values() if _gone(change) is None]
 
 
@@ -128,7 +128,7 @@ def finish(world, should_yield=lambda: False):
     """Finish the open batch and commit it."""
     while not world.work(should_yield):
         pass
-    assert world.engine.faults == {}, "no input may make a transformation raise"
+    assert world.engine.faults == {}, "a transformation raised an exception"
     return world.commit()
 
 

@@ -47,9 +47,9 @@ class RefusedError(Exception):
 class Target(Record, frozen=True):
     """A workload that may be chosen, for `share` of all requests.
 
-    `path` is the way to it. `port` is where it listens, or 0 behind a gateway, which finds it by `authority`.
-    It may prove one of `identities`, and the gateway before it one of `outer`. `waypoint`: it is not the
-    destination, but a waypoint before it. `problem` is why the request would fail, or empty.
+    `path` says how it is reached. `port` is its port, or 0 if a gateway finds it by `authority`. The workload
+    may show any of `identities`, and its gateway any of `outer`. `waypoint` is true if the workload is a
+    waypoint in front of the destination. `problem` says why the request would fail, or is empty.
     """
 
     workload: Workload
@@ -130,8 +130,9 @@ class Ztunnel:
         return _ranked(client, [service for length, service in own if length == longest])
 
     def at(self, network, address):
-        """Return the workload of an address: Pods before others, HBONE before plain text, never on the host's
-        network.
+        """Return the workload at an address.
+
+        Prefer Pods, then HBONE. Skip workloads on the host's network.
         """
         matching = [
             workload
@@ -264,7 +265,7 @@ class Ztunnel:
         return Target(workload, share, DOUBLE_HBONE, 0, authority, sans, outer, waypoint, problem)
 
     def _way_in(self, client, workload):
-        """Return the identities of the gateway before a workload of another network, or the problem."""
+        """Return the identities of the gateway in front of a remote workload, or else the problem."""
         if workload.network_gateway is None:
             return (), "no valid destination: another network, and no gateway"
         gateway = self.gateway(client, workload.network_gateway)
@@ -277,7 +278,10 @@ class Ztunnel:
 
 
 def _ranked(client, services):
-    """Choose one of several services: visible, in the client's own namespace, canonical, the first."""
+    """Choose a visible service.
+
+    Prefer the client's own namespace, then a canonical one, then the first name.
+    """
     visible = [
         service
         for service in services
@@ -317,7 +321,7 @@ def _listens(service, workload, port, *, waypoint):
         return known is not None or workload.application_tunnel is not None
     if known is None:
         return False
-    # If the service has a target, the endpoint counts even without the port.
+    # If the service has a target port, the endpoint counts even if it does not list the port.
     return bool(known.target_port) or _entry(service, workload, port) is not None
 
 

@@ -89,7 +89,7 @@ def _address_violations(payload, name):
     try:
         decode_address(payload)
     except DecodeError as error:
-        yield f"no record of ours: {error}"
+        yield f"peerd cannot decode it: {error}"
 
 
 def _workload_violations(workload, name):
@@ -226,7 +226,7 @@ def _policy_violations(payload, name):
     try:
         decode_policy(payload)
     except DecodeError as error:
-        yield f"no record of ours: {error}"
+        yield f"peerd cannot decode it: {error}"
 
 
 def _match_violations(match):
@@ -254,10 +254,10 @@ def _match_violations(match):
 def world_violations(addresses, policies=(), *, network=""):
     """Return every rule that these records break, alone and together, for ztunnels of *network*.
 
-    Together: names are unique. Policies and services that a workload names exist; an unknown policy would
-    allow everything (§2.3). Services of a namespace share no VIP in a network (item 27). One service of a
-    host name is canonical (item 28). Where double HBONE is used, services have SANs, and the gateway's
-    address has a Workload on its network (§3.4).
+    These rules cover the whole set. Names are unique. Every policy and service of a workload exists, because
+    an unknown policy would allow everything (§2.3). Services of a namespace share no VIP in a network (item
+    27). One service of a host name is canonical (item 28). Where double HBONE is used, services have SANs,
+    and the gateway's address has a Workload on its network (§3.4).
     """
     records = list(addresses)
     rules = list(policies)

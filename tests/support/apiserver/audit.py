@@ -48,9 +48,7 @@ class Audit:
         return self._path.stat().st_size if self._path.exists() else 0
 
     def requests(self, user: str = "", since: int = 0) -> list[Request]:
-        """Return the requests of *user*, or of all users, since a position, ordered by the time of their
-        answers.
-        """
+        """Return the requests of *user* (or all users) after position *since*, ordered by response time."""
         if not self._path.exists():
             return []
         with self._path.open("rb") as file:

@@ -1,4 +1,4 @@
-"""Where kube-apiserver, etcd and the CustomResourceDefinitions are."""
+"""Finds kube-apiserver, etcd and the CustomResourceDefinitions."""
 
 import os
 import shutil
@@ -14,7 +14,7 @@ class MissingError(Exception):
 
 @dataclass(frozen=True)
 class Binaries:
-    """Commands, to which flags are added, and a directory of CRDs."""
+    """The commands without their flags, and a directory of CRDs."""
 
     etcd: tuple[str, ...]
     kube_apiserver: tuple[str, ...]
@@ -44,4 +44,4 @@ def find() -> Binaries:
         return Binaries((binary, "etcd"), (binary, "kube-apiserver"), crds)
     if shutil.which("go"):
         raise MissingError("run `make apiserver` first, it builds kube-apiserver and etcd")
-    raise MissingError("neither Go nor KUBEBUILDER_ASSETS is there")
+    raise MissingError("Go is not installed, and KUBEBUILDER_ASSETS is not set")

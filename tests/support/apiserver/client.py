@@ -13,7 +13,7 @@ from typing import Any
 
 Manifest = Mapping[str, Any]
 Resource = tuple[str, str, bool, frozenset[str]]
-"""The path of its version, its plural, whether it is namespaced, and its verbs."""
+"""A resource type: the path of its API version, its plural, whether it is namespaced, and its verbs."""
 _SERVER_OWNED = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
 
 
@@ -88,7 +88,7 @@ class Client:
                 return response.status, response.read()
             except (OSError, http.client.HTTPException):
                 self.close()
-                if fresh or attempt:  # an idle connection may have been closed, but not a new one
+                if fresh or attempt:  # retry only once, and only on a reused connection
                     raise
         raise AssertionError
 
@@ -167,7 +167,7 @@ class Client:
             self.finalize(manifest)
 
     def delete_path(self, path: str) -> None:
-        """Delete the object at a path from `everything`."""
+        """Delete the object at a path that `everything` returned."""
         try:
             self.request("DELETE", path, {"gracePeriodSeconds": 0, "propagationPolicy": "Background"})
         except ApiFailure as failure:
@@ -205,7 +205,7 @@ class Client:
     ) -> list[tuple[str, dict[str, Any]]]:
         """Return all objects, or those of *resources*, with their paths.
 
-        Events are last, because a deletion may write them.
+        Events come last, because deleting other objects may create Events.
         """
         objects = []
         for root, plural, in_namespace, verbs in resources or self.resources():

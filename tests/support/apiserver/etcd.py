@@ -29,7 +29,7 @@ def revision(path: Path) -> int:
 def created(path: Path, since: int = 0) -> tuple[int, set[str]]:
     """Return the revision, and the plurals of the kinds with objects created after *since*.
 
-    Names of groups are among the plurals.
+    The set also contains other parts of etcd's keys, such as the names of API groups.
     """
     everything = {"key": _encoded(b"/registry/"), "range_end": _encoded(b"/registry0"), "keys_only": True}
     answer = _range(path, {**everything, "min_create_revision": since + 1})

@@ -26,7 +26,7 @@ _PATIENCE = 500.0  # a busy machine can be a hundred times slower
 _ATTEMPTS = 3  # another process may take a free port before the server binds it
 _NO_ADMISSION = (
     "ServiceAccount,"  # this plugin requires an account and its controller for every Pod
-    # These take processor time, and concern nothing that tests create.
+    # These plugins use processor time, and tests create nothing that needs them.
     "CertificateApproval,CertificateSigning,CertificateSubjectRestriction,ClusterTrustBundleAttest,"
     "DefaultIngressClass,DefaultStorageClass,PersistentVolumeClaimResize,RuntimeClass,"
     "StorageObjectInUseProtection,ValidatingAdmissionPolicy,MutatingAdmissionPolicy"
@@ -36,9 +36,9 @@ _PREPARED = Path(__file__).parents[3] / ".cache" / "etcd"
 
 
 class ApiServer:
-    """A cluster's API: RBAC on, CRDs of the kinds peerd reads, an audit log, no controllers, no kubelets.
+    """A cluster's API with RBAC, an audit log and the CRDs that peerd reads, but no controllers or kubelets.
 
-    Nothing happens by itself: Pods stay as they are written, namespaces go only through `admin.delete`.
+    Nothing happens by itself: Pods stay as they are written, and only `admin.delete` removes a namespace.
 
     Args:
         root: a directory of its own.
@@ -103,7 +103,7 @@ class ApiServer:
         self._etcd = None
 
     def kill(self) -> None:
-        """SIGKILL to the API server; etcd stays. `start` brings it back on the same port."""
+        """Send SIGKILL to the API server, but not to etcd. `start` restarts it on the same port."""
         if self._api is not None:
             self.admin.close()
         _end(self._api)
@@ -141,7 +141,7 @@ class ApiServer:
         self._baseline = frozenset()
 
     def reset(self) -> None:
-        """Delete all objects created since the start, including those of requests that finish meanwhile."""
+        """Delete all objects created since the start, even those that appear during the reset."""
         for _ in range(3):
             if not (created := self._created()):
                 return
@@ -196,7 +196,7 @@ class ApiServer:
         flags = {
             "etcd-servers": f"unix://{self._etcd_socket}",
             "bind-address": "127.0.0.1",
-            "advertise-address": "127.0.0.1",  # in a network namespace it could find no other one
+            "advertise-address": "127.0.0.1",  # in a network namespace it would find no address itself
             "secure-port": str(self.port),
             "tls-cert-file": f"{self.root}/server.pem",
             "tls-private-key-file": f"{self.root}/server.key",
@@ -238,12 +238,12 @@ class ApiServer:
     ) -> subprocess.Popen[bytes]:
         with (self.root / log).open("ab") as output:
             return subprocess.Popen(
-                # It ends with this process, also if it is paused and cannot notice the end of its stdin.
+                # The child must end with this process, even if it is paused and cannot see its stdin close.
                 ["setpriv", "--pdeathsig=KILL", *command, *(f"--{k}={v}" for k, v in flags.items()), *more],
                 stdin=subprocess.PIPE,
                 stdout=output,
                 stderr=output,
-                # Go collects garbage less often: that takes a good part of an API server's processor time.
+                # Let Go collect garbage less often. That saves much of the API server's processor time.
                 env={"GOGC": "400", **os.environ, "EXIT_WITH_STDIN": "1"},
                 start_new_session=True,  # Ctrl-C must not end it before tests have cleaned up
             )
@@ -262,7 +262,7 @@ class ApiServer:
         pod: Mapping[str, Any] | None = None,
         seconds: int = 3600,
     ) -> str:
-        """A real token of a ServiceAccount, which is made if it is not there (TokenRequest).
+        """Return a real token of a ServiceAccount (TokenRequest). Create the account if it is missing.
 
         Args:
             namespace, account: the ServiceAccount; the namespace must exist.
@@ -303,7 +303,10 @@ class ApiServer:
         return cluster, {field: _data(self.root / file) for field, file in files.items()}
 
     def kubeconfig(self, token: str = "", *, name: str = "") -> Path:
-        """A kubeconfig file: of the admin (client certificate), or with *token*, written as *name*."""
+        """Write the kubeconfig *name* and return its path.
+
+        It uses *token*, or else the admin's certificate.
+        """
         path = self.root / f"{name or ('token' if token else 'admin')}.kubeconfig"
         return kubeconfig.write(path, {"test": self.access(token)})
 

@@ -1,7 +1,8 @@
 """An API server inside the test's process. It works in virtual time, too, and can fail in every way.
 
-`FakeApiServer` has the objects, `FakeApiServer.transport()` is a client's `ApiTransport`, and `Faults` are
-the faults between the two. It shares no code with peerd's own client, so that each checks the other.
+`FakeApiServer` holds the objects. `FakeApiServer.transport()` returns an `ApiTransport` for a client.
+`Faults` injects faults between the two. The server shares no code with peerd's own client, so that each
+checks the other.
 """
 
 from tests.support.fake_apiserver.faults import Chaos, Faults, Scripted

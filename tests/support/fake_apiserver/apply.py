@@ -1,7 +1,7 @@
 """Server-side apply and merge patches, as far as peerd uses them.
 
-Managers own fields, which are stored as paths. Lists whose items have an identity (conditions, ports,
-listeners) are merged by it, as their schemas say. All others are replaced.
+Managers own fields, which are stored as paths. Lists with keyed items (conditions, ports, listeners) are
+merged by key, as their schemas say. All other lists are replaced.
 """
 
 import json
@@ -30,8 +30,9 @@ class ApplyConflict(Exception):  # noqa: N818 (a normal API answer)
 
 
 def apply(held, patch, manager, subresource, *, force):
-    """Return the object after *manager* applied *patch*. Fields that it no longer names are removed, unless
-    others own them.
+    """Return the object after *manager* applied *patch*.
+
+    Fields that the manager no longer sets are removed, unless another manager owns them.
     """
     part = {"status"} if subresource == "status" else patch.keys() - {"status", "apiVersion", "kind"}
     patch = {name: value for name, value in patch.items() if name in part | {"metadata"}}
@@ -48,7 +49,7 @@ def apply(held, patch, manager, subresource, *, force):
                 raise ApplyConflict(f"{'.'.join(path)} is owned by {others[0][0]}")
             for owner in others:
                 owners[owner].discard(path)
-    # An item's identity is removed last, because it is needed to find the item's other fields.
+    # An item's key is removed last, because it is needed to find the item's other fields.
     gone = sorted(owners.get(mine, set()) - wanted.keys(), key=_names_item)
     for path in gone:
         if not any(path in paths for owner, paths in owners.items() if owner != mine):

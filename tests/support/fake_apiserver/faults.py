@@ -26,14 +26,14 @@ class Faults:
 
 
 class Scripted(Faults):
-    """Faults that a test plans: each happens once, in order, for paths that contain a text."""
+    """Faults that a test plans. Each happens once, in order, on a path that contains the given text."""
 
     def __init__(self):
         self._answers: list[tuple[str, Response | Exception | float]] = []
         self._mangling: list[tuple[str, Callable[[bytes], list[bytes | Exception | float]]]] = []
 
     def answer(self, path, with_, times=1):
-        """Answer the next *times* requests of a path with this answer, an exception, or a wait in seconds."""
+        """Answer the next *times* requests for *path* with *with_*: a response, an exception, or a delay."""
         self._answers += [(path, with_)] * times
 
     def line(self, path, becomes):
@@ -71,8 +71,9 @@ class Scripted(Faults):
 
 
 class Chaos(Faults):
-    """Random faults of all kinds, until it is `calm`. *rate* is the chance for a request, and a fifth of it
-    for a line.
+    """Injects random faults of all kinds, until `calm` is set.
+
+    A request fails with probability *rate*, and a line of a watch with a fifth of that.
     """
 
     requests: tuple[str, ...] = (

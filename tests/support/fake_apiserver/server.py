@@ -1,4 +1,4 @@
-"""The server: it connects paths to storage, and has watches and tokens."""
+"""The server: it maps paths to the storage, and handles watches and tokens."""
 
 import asyncio
 import base64
@@ -45,7 +45,7 @@ class _Place:
 
     @property
     def resource(self):
-        """Return the resource as in rules of RBAC."""
+        """Return the resource as RBAC rules name it."""
         return f"{self.definition.plural}/{self.subresource}".rstrip("/")
 
     def refused(self, verb):

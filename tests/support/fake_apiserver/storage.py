@@ -126,7 +126,7 @@ class Storage:
         return self.version, copied(self._objects)
 
     def restore(self, snapshot):
-        """Restore a backup, also its counter."""
+        """Restore a backup, including its version counter."""
         self.version, objects = snapshot
         self._objects = copied(objects)
         self.history.clear()

@@ -11,7 +11,7 @@ def by_name(objects):
 def dry_run(cluster, objects):
     """Check that the API server accepts every object, without unknown or missing fields.
 
-    It is asked once for each object: most are the same for all values.
+    Accepted objects are cached, because most of them are the same for all chart values.
     """
     accepted = _accepted[cluster]
     for each in objects:

@@ -6,8 +6,9 @@
     shell.run("helm install peerd manifests/charts/peerd --namespace istio-system --create-namespace")
     west.until(lambda: west.ready("peerd"), "peerd is ready")
 
-Containers have the rendered command line, environment, files, user and root (container.py), each Pod a
-network of its own and its account's token. They get nothing that a chart omits. Needs root and Linux.
+A container gets its command line, environment, files, user and root file system from the rendered chart, and
+nothing more (container.py). Each Pod has its own network and the token of its account. This package needs
+root and Linux.
 """
 
 from tests.support.installed.cluster import InstalledCluster

@@ -119,7 +119,10 @@ class AmbientPod:
         )
 
     def get(self, url: str, *options: str) -> str:
-        """The answer to a GET request with *options* of curl, or the reason why there is none."""
+        """Send a GET request with curl and its *options*.
+
+        Return the answer, or the reason for the failure.
+        """
         done = self.run("curl", "--silent", "--show-error", "--max-time", "10", "--fail", *options, url)
         return done.stdout if done.returncode == 0 else f"failed: {done.stderr.strip()}"
 
@@ -198,7 +201,7 @@ class Ambient:
     # -- Pods --------------------------------------------------------------------------------------------
 
     def pod(self, namespace: str, account: str, *, says: str = "", **labels: str) -> AmbientPod:
-        """Start a ready Pod of that account; ztunnel has it when this returns."""
+        """Start a ready Pod with that account, and wait until ztunnel has taken it over."""
         admin = self.cluster.api.admin
         space = kube_object("Namespace", namespace)
         if admin.get(space) is None:
@@ -243,7 +246,7 @@ class Ambient:
         return pod
 
     def share(self, service: str, namespace: str, **labels: str) -> None:
-        """Make the Service of Pods that have its name as their label `app`."""
+        """Create a Service that selects the Pods with the label `app: <service>`."""
         tree = kube_objects.service(service, labels, namespace=namespace, ports=(HTTP,), clusterIP="")
         self.cluster.api.admin.create(tree)
 
@@ -316,7 +319,7 @@ def _field(number: int, value: str | bytes) -> bytes:
 
 
 def _exchange(connection: socket.socket, message: bytes, *descriptors: int) -> None:
-    """Send a message, and wait for ztunnel's answer, which has a text if something is wrong."""
+    """Send a message, and wait for ztunnel's answer. The answer contains text only after an error."""
     rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, array.array("i", descriptors))] if descriptors else []
     connection.sendmsg([message], rights)
     answer = connection.recv(4096)

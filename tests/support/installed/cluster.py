@@ -21,21 +21,21 @@ from tests.support.kube_objects import kube_object
 Tree = dict[str, Any]
 ROOTS = "kube-root-ca.crt"
 _TURN_SECONDS = 0.2
-_SELDOM = 5  # turns between two checks of objects that rarely change
+_SELDOM = 5  # turns between two checks of rarely changing objects
 
 
 class InstalledCluster:
     """A real API server, and a thread that simulates the rest of a cluster with one node.
 
-    Applied objects take effect: Deployments and Jobs get Pods, whose containers run as
-    processes; Services get addresses that lead to them.
+    Applied objects take effect: Deployments and Jobs get Pods, whose containers run as processes. Services
+    get addresses that lead to these Pods.
 
     Args:
         api: its API server, running, with nothing in it.
         internet: where other clusters are.
         number: 1 to 9, different for each cluster.
         balancer: the address that its load balancer gives to Services.
-        names: addresses by name, of the DNS outside of clusters.
+        names: the external DNS, as addresses by name.
     """
 
     def __init__(
@@ -82,7 +82,10 @@ class InstalledCluster:
         shutil.rmtree(self._root, ignore_errors=True)
 
     def rebalance(self, address: str) -> None:
-        """From now on, new Services get *address*. Nobody listens at the old one; open connections go on."""
+        """Give *address* to new Services from now on.
+
+        The old address stops listening, but connections stay.
+        """
         self.network.own(address)
         old, self._balancer = self._balancer, address
         for place in [place for place in self._relays if place[0] == old]:
@@ -96,7 +99,7 @@ class InstalledCluster:
         revision = self.api.revision()
         while not (seen := look()):
             if self.failure or self._failed() or time.monotonic() > end:
-                raise AssertionError(f"not so: {what}\n{self.trouble()}")
+                raise AssertionError(f"condition not met: {what}\n{self.trouble()}")
             revision = self._until_written(revision)
         return seen
 
@@ -118,7 +121,7 @@ class InstalledCluster:
         return [pod for pod in list(self.pods.values()) if pod.restarts or pod.phase == "Failed"]
 
     def ready(self, deployment: str, namespace: str = "istio-system") -> bool:
-        """Whether a Deployment is there, and all its Pods are ready and of its present template."""
+        """Whether a Deployment exists, and all its Pods are ready and use its current template."""
         tree = self.api.admin.get(kube_object("Deployment", deployment, namespace))
         status, wanted = (tree or {}).get("status", {}), (tree or {}).get("spec", {}).get("replicas", 1)
         return (
@@ -131,7 +134,10 @@ class InstalledCluster:
         )
 
     def forward(self, host: str, port: int) -> int:
-        """A port on our loopback that leads to an address of the cluster, as `kubectl port-forward`."""
+        """Forward a loopback port to an address in the cluster, like `kubectl port-forward`.
+
+        Return the port.
+        """
         listener = self.network.host.bind(("127.0.0.1", 0))
         self._relays["127.0.0.1", listener.getsockname()[1]] = Relay(
             listener, self.network.node, lambda: [(host, port)]

@@ -1,7 +1,7 @@
 """One container: a command in namespaces of its own, with only the settings of its Pod's manifest.
 
-Its root holds this machine's programs and libraries, read-only, and the mounted volumes. It is process 1.
-Not simulated: limits of memory and CPU, seccomp.
+Its root file system holds this machine's programs and libraries (read-only), and the mounted volumes. The
+command is process 1. Not simulated: limits of memory and CPU, seccomp.
 """
 
 import contextlib
@@ -101,7 +101,7 @@ class Container:
         if security.get("allowPrivilegeEscalation") is False:
             identity.append("--no-new-privs")
         with log.open("ab") as output:
-            os.chown(log, user, -1)  # it may open /dev/stdout anew
+            os.chown(log, user, -1)  # the command may reopen /dev/stdout
             self._process = subprocess.Popen(
                 [
                     *("setpriv", "--pdeathsig=KILL", "nsenter", f"--net=/run/netns/{namespace}"),
@@ -143,7 +143,7 @@ class Container:
 
 
 def expand(text: str, environment: Mapping[str, str]) -> str:
-    """`$(NAME)` as the kubelet reads it: `$$(NAME)` and unknown names stay as they are written."""
+    """Expand `$(NAME)` as the kubelet does. `$$(NAME)` and unknown names stay unchanged."""
     return _VARIABLE.sub(lambda match: "$" if match[1] == "$" else environment.get(match[2], match[0]), text)
 
 

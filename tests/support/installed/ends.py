@@ -70,9 +70,7 @@ class Ends:
         return discovery
 
     async def request(self, host: str, payload: bytes = b"hello") -> str:
-        """Send a request from this cluster for a name in another one, as soon as the name is known. Return
-        the answer.
-        """
+        """Wait until a remote *host* is known, then send a request to it. Return the answer."""
         discovery = await self.connect()
         try:
             await discovery.until(lambda: bool(discovery.remote(f"shop/{host}")), 60, f"{host} elsewhere")

@@ -26,7 +26,7 @@ class Image:
 
 
 OTHERS: dict[str, Image] = {}
-"""Images of other projects, by name without the tag, for tests that are given their programs."""
+"""Images of other projects, by name without the tag. Tests that have those programs add them here."""
 
 
 def find(name: str) -> Image | None:

@@ -107,7 +107,7 @@ class Machine:
         return process
 
     def get(self, url: str) -> str:
-        """The answer to a GET request, or the reason why there is none."""
+        """Send a GET request. Return the answer, or the reason for the failure."""
         done = self.run(f"curl --silent --show-error --max-time 10 --fail {url}")
         return done.stdout if done.returncode == 0 else f"failed: {done.stderr.strip()}"
 

@@ -43,7 +43,7 @@ def missing() -> str:
 
 
 def ip(*words: str, lines: Iterable[str] = ()) -> None:
-    """The command `ip`, once or with a batch of lines."""
+    """Run the command `ip`, with *lines* as its batch input."""
     subprocess.run(["ip", *words], input="\n".join(lines).encode(), check=True, capture_output=True)
 
 
@@ -107,7 +107,7 @@ class Place:
 
 
 class Relay:
-    """Accepts connections, and forwards each from a `Place` to the next of *targets*, if any."""
+    """Accepts connections, and forwards each to the next of *targets*. It dials from inside a `Place`."""
 
     def __init__(
         self, listener: socket.socket, place: Place, targets: Callable[[], Sequence[Address]]
@@ -219,7 +219,7 @@ class Network:
         self.host = Place()
 
     def join(self) -> tuple[str, str]:
-        """A new Pod's network namespace, and its address."""
+        """Create the network namespace of a new Pod. Return its name and the Pod's address."""
         name, address = next(_names), next(self._pods)
         ip("netns", "add", name)
         self._namespaces.append(name)
@@ -241,7 +241,7 @@ class Network:
         ip("-n", self.node.namespace, "address", "replace", f"{address}/32", "dev", device)
 
     def masquerade(self, address: str) -> None:
-        """Let Pods reach an address that has no route to them, by source NAT to the node's address."""
+        """Use source NAT to the node's address, so that Pods reach an address with no route back to them."""
         self._in(self.node.namespace, f"iptables -w -t nat -A POSTROUTING -d {address} -j MASQUERADE")
 
     def close(self) -> None:

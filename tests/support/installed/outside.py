@@ -44,7 +44,7 @@ def serve(
         shell: the shell of the cluster's operator.
         name: the name of Service, Pod and account.
         sidecar: `istioctl`, which adds the sidecar; None for a plain Pod.
-        hbone: whether the sidecar takes HBONE, as by Istio's profile `ambient`.
+        hbone: whether the sidecar accepts HBONE, as in Istio's profile `ambient`.
         labels: the labels of the Service.
     """
     images.OTHERS[_IMAGE] = images.Image((sys.executable, "-c", APPLICATION), {"PATH": images.PATH}, 1000, {})

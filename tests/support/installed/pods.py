@@ -222,7 +222,7 @@ class Pod:
                 resource = each["valueFrom"]["resourceFieldRef"]["resource"]
                 variables[each["name"]] = "2" if resource == "limits.cpu" else str(1 << 30)
             elif "valueFrom" in each:
-                raise ValueError(f"env {each['name']}: the rig cannot play this valueFrom")
+                raise ValueError(f"env {each['name']}: this valueFrom is not simulated")
             else:
                 variables[each["name"]] = expand(each.get("value", ""), variables)
         return variables

@@ -32,11 +32,11 @@ class Shell:
         }
 
     def add_tools(self, folder: Path) -> None:
-        """Use the programs of a folder before all others."""
+        """Put a folder at the front of the PATH."""
         self._environment["PATH"] = f"{folder}:{self._environment['PATH']}"
 
     def run(self, text: str) -> str:
-        """Run lines one after the other, until one fails; returns what they print."""
+        """Run the lines in order, until one fails. Return their output."""
         done = subprocess.run(
             ["bash", "-euo", "pipefail", "-c", text],
             cwd=self.directory,

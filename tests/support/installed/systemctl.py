@@ -14,13 +14,13 @@ _RUNNING = Path("/etc/systemd/running")
 
 
 def settings(unit: str) -> list[tuple[str, str]]:
-    """Keys and values of a unit that is linked; comments and headings are left out."""
+    """Return the keys and values of a linked unit, without comments and headings."""
     lines = (_UNITS / unit).read_text().splitlines()
     return [(key, value) for key, equals, value in (line.partition("=") for line in lines) if equals]
 
 
 def execute(unit: str, key: str) -> None:
-    """Run the commands of a key one after the other, as the unit wants them to run."""
+    """Run the commands of a key in order, with the unit's environment and restrictions."""
     for command in _commands(unit, key):
         subprocess.run(command, env=_environment(unit), check=True, timeout=90)
 
@@ -42,7 +42,7 @@ def _environment(unit: str) -> dict[str, str]:
 
 
 def start(unit: str) -> None:
-    """Start a service, and wait until systemd would call it started."""
+    """Start a service, and wait until systemd would consider it started."""
     if ("Type", "oneshot") in settings(unit):
         execute(unit, "ExecStart")
         return

@@ -101,9 +101,7 @@ class Volumes:
         return self._tokens[audience]
 
     def _publish(self, place: Path, files: Mapping[str, bytes]) -> None:
-        """Replace all files at once, as the kubelet does: they are links through `..data`, which is
-        exchanged.
-        """
+        """Replace all files at once by swapping the link `..data`, as the kubelet does."""
         place.mkdir(exist_ok=True)
         data = place / "..data"
         if data.exists() and {each.name: each.read_bytes() for each in data.iterdir()} == files:

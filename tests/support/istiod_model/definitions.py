@@ -1,4 +1,4 @@
-"""Services from Services and ServiceEntries, and which of several with one host name is served (§4.4)."""
+"""Builds services from Services and ServiceEntries, and chooses one if several share a host name (§4.4)."""
 
 from collections import defaultdict
 
@@ -50,8 +50,9 @@ class Definition(Record, frozen=True):
 
 
 def served(held, waypoints, domain):
-    """Choose one service for each host in a namespace: a Service, else the oldest ServiceEntry. Of all
-    namespaces, only one has the canonical service of a host.
+    """Choose one service for each host in a namespace: a Service, else the oldest ServiceEntry.
+
+    Only one namespace has the canonical service of a host.
     """
     by_host = defaultdict(list)
     for service in held.all(Service):
@@ -153,7 +154,7 @@ def _addresses(held, texts):
 
 
 def _protocol(port):
-    """Return `appProtocol`, else the name before the first hyphen, else a known port number."""
+    """Return the protocol from `appProtocol`, else from the name's prefix, else from a well-known port."""
     word = (port.app_protocol or port.name).lower()
     if port.protocol == "UDP" or word.startswith("grpc-web"):
         return AppProtocol.UNKNOWN
@@ -166,8 +167,9 @@ def _protocol(port):
 
 
 def _distribution(held, spec, obj):
-    """Return the field, else the annotation of the object, else that of its namespace. Unknown words count as
-    none.
+    """Return the traffic distribution: from the field, else the object's annotation, else its namespace's.
+
+    Unknown values count as unset.
     """
     if spec.lower() in _DISTRIBUTIONS:
         return _DISTRIBUTIONS[spec.lower()]

@@ -23,7 +23,7 @@ class Networks:
                     self._ways[network].append((way, gateway, address.value))
 
     def way(self, network):
-        """Return one gateway for a whole network, the first of several (README of the recordings, quirks)."""
+        """Return the first gateway of a network. istiod uses only that one (see the recordings' README)."""
         ways = self._ways.get(network)
         return ways[0][0] if ways else None
 

@@ -110,7 +110,7 @@ class Workloads:
             )
 
     def _inline(self):
-        """Return inline endpoints with an address, of entries with a host that is served."""
+        """Return the inline endpoints of the served ServiceEntries. Skip endpoints without an address."""
         for entry in self._held.all(ServiceEntry):
             meta = entry.metadata
             of_entry = [
@@ -138,14 +138,15 @@ class Workloads:
 
 
 def _tunnel(labels, redirection):
-    """Return HBONE if a label says that the workload speaks it, or an annotation that it is captured."""
+    """Return HBONE if the workload supports it (a label) or is captured by ztunnel (an annotation)."""
     native = "http" in labels.get("networking.istio.io/tunnel", "").split(",")
     return TunnelProtocol.HBONE if native or redirection == "enabled" else TunnelProtocol.NONE
 
 
 def _pod_ports(definition, container_ports):
-    """Find named targets in the container's ports, and ports of a ServiceEntry by the container port of that
-    name.
+    """Return a Pod's ports for a service. A named target is looked up in the container's ports.
+
+    A port of a ServiceEntry uses the container port of the same name, if there is one.
     """
     ports = []
     for port, (name, target_name) in zip(definition.service.ports, definition.port_names, strict=True):
@@ -160,7 +161,7 @@ def _pod_ports(definition, container_ports):
 
 
 def _entry_ports(definition, mapped):
-    """Use the entry's port map, else the target. A named target of a Service must be in the map."""
+    """Use the entry's port map, else the target port. A Service's named target must be in the map."""
     ports = []
     for port, (name, target_name) in zip(definition.service.ports, definition.port_names, strict=True):
         if target_name:
