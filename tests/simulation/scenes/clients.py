@@ -20,7 +20,9 @@ _SOON = 3.0  # seconds; peerd delays a response for at most 1 s to keep the orde
 _LOOKS = 20.0  # the server checks open streams within this time, including a margin
 
 
-@scenario("policies alone", "a client that subscribes only to policies still receives their removals")
+@scenario(
+    "subscribes only to policies", "a client that subscribes only to policies still receives their removals"
+)
 async def _(world):
     for name in ("web", "pay"):
         world.put_policy("east", name)
@@ -36,7 +38,9 @@ async def _(world):
     await probe.close()
 
 
-@scenario("workloads alone", "a client that subscribes only to workloads does not wait for policies")
+@scenario(
+    "subscribes only to workloads", "a client that subscribes only to workloads does not wait for policies"
+)
 async def _(world):
     probe = Probe(world, world.replicas["east"], "workloads-alone")
     await probe.ask(ADDRESS)
@@ -45,7 +49,7 @@ async def _(world):
     await probe.close()
 
 
-@scenario("stale answers", "peerd ignores an ACK or NACK with an unknown nonce")
+@scenario("stale ACK", "peerd ignores an ACK or NACK with an unknown nonce")
 async def _(world):
     world.put_policy("east", "web")
     probe = Probe(world, world.replicas["east"], "stale-answers", answers=False)
@@ -70,7 +74,7 @@ async def _(world):
     await probe.close()
 
 
-@scenario("one answer of two", "an ACK covers its own response and earlier ones, but not later ones")
+@scenario("one ACK for two responses", "an ACK covers its own response and earlier ones, but not later ones")
 async def _(world):
     probe = Probe(world, world.replicas["east"], "one-of-two", answers=False)
     await probe.ask(AUTHORIZATION)
@@ -90,7 +94,9 @@ async def _(world):
     await probe.close()
 
 
-@scenario("a refusal", "the status shows a NACK's resource and reason until a new version is accepted")
+@scenario(
+    "client sends a NACK", "the status shows a NACK's resource and reason until a new version is accepted"
+)
 async def _(world):
     world.put_policy("east", "web")
     probe = Probe(world, world.replicas["east"], "refuses", answers=False)
@@ -111,7 +117,9 @@ async def _(world):
     await probe.close()
 
 
-@scenario("who does not read", "a client that does not read is dropped after a minute and delays no others")
+@scenario(
+    "client does not read", "a client that does not read is dropped after a minute and delays no others"
+)
 async def _(world):
     east = world.replicas["east"]
     probe = Probe(world, east, "reads-nothing", reads=False)
@@ -142,7 +150,7 @@ async def _(world):
     await probe.close()
 
 
-@scenario("a type of tomorrow", "repeated requests for an unknown type get only one empty response")
+@scenario("unknown type", "repeated requests for an unknown type get only one empty response")
 async def _(world):
     probe = Probe(world, world.replicas["east"], "of-tomorrow")
     for _ in range(3):

@@ -7,7 +7,7 @@ from tests.simulation.truth import GLOBAL
 _CART = "shop/cart.shop.mesh.internal"
 
 
-@scenario("a disk that takes its time", "all changes waited until the address of a new name was on disk")
+@scenario("slow disk", "all changes waited until the address of a new name was on disk")
 async def slow_disk(world):
     east = world.replicas["east"]
     east.disk.slow = 30.0
@@ -46,7 +46,7 @@ async def power_is_lost(world):
         await world.pass_time(45)  # by then its ztunnel has noticed
 
 
-@scenario("every second write fails", "a failed flush was not retried")
+@scenario("half of the writes fail", "a failed flush was not retried")
 async def failing_disk(world):
     east = world.replicas["east"]
     for number in range(6):

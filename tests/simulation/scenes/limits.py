@@ -162,7 +162,7 @@ async def _(world):
 # -- peers -----------------------------------------------------------------------------------------------
 
 
-@scenario("too much of a peer", "resources over a peer's quota are refused with a reason; the link stays")
+@scenario("peer over its quota", "resources over a peer's quota are refused with a reason; the link stays")
 async def _(world):
     east = world.replicas["east"]
     held = east.peerd.federation._importer._peers[gateway_key("west")].imports
@@ -240,7 +240,7 @@ async def _(world):
     must(LIMITS, named and max(named) <= 1, f"requests still listed versions; their counts: {named}")
 
 
-@scenario("a sum that is wrong once", "a wrong digest in the first full sync ends the connection at once")
+@scenario("wrong first digest", "a wrong digest in the first full sync ends the connection at once")
 async def _(world):
     east, info = world.replicas["east"], world.replicas["west"].peerd.federation.info
     (wrong,) = (each for each in LIES if each.title == "a sum that is wrong")
@@ -289,14 +289,14 @@ async def _half_gone(world):
     must(STATUS, east.peer_state("west") is None, "an unlinked peer is still in the peer table")
 
 
-@scenario("unlinked in turns", "the imports are withdrawn in batches, and the Gateway is removed last")
+@scenario("unlink in batches", "the imports are withdrawn in batches, and the Gateway is removed last")
 async def _(world):
     with _one_by_one(world.replicas["east"]):
         await _half_gone(world)
         await world.pass_time(10)
 
 
-@scenario("linked again in the middle", "the new link starts only after all old imports are withdrawn")
+@scenario("new link during an unlink", "the new link starts only after all old imports are withdrawn")
 async def _(world):
     east = world.replicas["east"]
     with _one_by_one(east):
@@ -309,7 +309,7 @@ async def _(world):
     await _live(world)
 
 
-@scenario("crashed in the middle", "after a crash during an unlink, the remaining imports are never served")
+@scenario("crash during an unlink", "after a crash during an unlink, the remaining imports are never served")
 async def _(world):
     east = world.replicas["east"]
     with _one_by_one(east):

@@ -30,7 +30,7 @@ def _share_network(world, *names):
         world.reroute(name)
 
 
-@scenario("the first of two speaks", "services were sent without the second peer's data", a=1, b=1, c=1)
+@scenario("one of two peers has synced", "services were sent without the second peer's data", a=1, b=1, c=1)
 async def _(world):
     a = world.replicas["a"]
     cut(world, "a", "c")
@@ -44,7 +44,12 @@ async def _(world):
     mend(world, "a", "c")
 
 
-@scenario("ours goes, theirs may be", "a global name was removed although a peer still exported it", a=1, b=1)
+@scenario(
+    "local Service is deleted before a sync",
+    "a global name was removed although a peer still exported it",
+    a=1,
+    b=1,
+)
 async def _(world):
     a = world.replicas["a"]
     cut(world, "a", "b")
@@ -74,7 +79,7 @@ async def _(world):
 
 
 @scenario(
-    "members that came meanwhile",
+    "endpoints added while disconnected",
     "after a resume, an on-demand ztunnel did not get the new endpoints of its services",
     on_demand=("east",),
 )
@@ -106,7 +111,9 @@ async def _(world):
         assert replica.peer_state("west") is PeerState.LIVE
 
 
-@scenario("somebody else answers", "answers from another cluster at a peer's address kept its imports fresh")
+@scenario(
+    "another cluster answers", "answers from another cluster at a peer's address kept its imports fresh"
+)
 async def _(world):
     east = world.replicas["east"]
     world.put_service("west", "cart", GLOBAL)
@@ -134,7 +141,7 @@ async def expiry_in_a_sync(world):
     mend(world, "west", "east")
 
 
-@scenario("answers that waited", "old answers in the socket of a paused process counted as new heartbeats")
+@scenario("old heartbeat answers", "old answers in the socket of a paused process counted as new heartbeats")
 async def answers_that_waited(world):
     east, peers = world.replicas["east"], world.validators.peers
     before = peers.asked("east", "west")
@@ -154,7 +161,7 @@ async def answers_that_waited(world):
     mend(world, "east", "west")
 
 
-@scenario("somebody listens again", "a new connection alone changed an expired peer back to stale")
+@scenario("expired peer accepts a connection", "a new connection alone changed an expired peer back to stale")
 async def somebody_listens_again(world):
     east = world.replicas["east"]
     cut(world, "west", "east")
@@ -192,7 +199,7 @@ async def _(world):
     await first.start()
 
 
-@scenario("domains of others", "after a disk loss, other segments' global names were removed", a=1, b=1)
+@scenario("names of other segments", "after a disk loss, other segments' global names were removed", a=1, b=1)
 async def _(world):
     a = world.replicas["a"]
     world.join("a", "green")
@@ -205,7 +212,7 @@ async def _(world):
     mend(world, "a", "b")
 
 
-@scenario("what a neighbour tells", "the ports that a peer exported depended on its imports", a=1, b=1, c=1)
+@scenario("imports change exports", "the ports that a peer exported depended on its imports", a=1, b=1, c=1)
 async def ports_of_neighbours(world):
     world.unlink("c", "a")  # c imports `web` only from b, but b also imports it from a
     _share_network(world, "b", "c")
@@ -213,7 +220,7 @@ async def ports_of_neighbours(world):
     assert has(world, "zt-c", "autogenflat.b.shop.web")
 
 
-@scenario("an old neighbour", "an older peer that does not know Workloads never finished its sync", a=1, b=1)
+@scenario("older peer", "an older peer that does not know Workloads never finished its sync", a=1, b=1)
 async def old_neighbour(world):
     chaos, a = Chaos(world), world.replicas["a"]
     _share_network(world, "a", "b")
@@ -227,7 +234,9 @@ async def old_neighbour(world):
         assert has(world, "zt-a", "autogenflat.b.shop.web") is not old, "only a new peerd exports its Pods"
 
 
-@scenario("another view", "a peer that left the network got older revisions of the same epoch", a=1, b=1)
+@scenario(
+    "peer leaves the network", "a peer that left the network got older revisions of the same epoch", a=1, b=1
+)
 async def another_view(world):
     _share_network(world, "a", "b")
     await world.quiesce()

@@ -79,7 +79,7 @@ def _edit(world):
     world.reroute("west")
 
 
-@scenario("silent, and edited", "editing the Gateway of a silent peer does not change the peer's state")
+@scenario("silent peer is edited", "editing the Gateway of a silent peer does not change the peer's state")
 async def _(world):
     for state in _SILENT:
         await _silent(world, state)
@@ -89,7 +89,10 @@ async def _(world):
         await _again(world)
 
 
-@scenario("silent, and itself", "if an edit points a Gateway at its own cluster, the state shows it at once")
+@scenario(
+    "silent peer becomes a self-link",
+    "if an edit points a Gateway at its own cluster, the state shows it at once",
+)
 async def _(world):
     for state in _SILENT:
         await _silent(world, state)
@@ -99,7 +102,9 @@ async def _(world):
         await _again(world)
 
 
-@scenario("silent, and somebody else", "a silent peer that comes back with a wrong identity is refused")
+@scenario(
+    "silent peer changes its identity", "a silent peer that comes back with a wrong identity is refused"
+)
 async def _(world):
     for state in _SILENT:
         await _silent(world, state)
@@ -110,7 +115,7 @@ async def _(world):
         await _shows(world, PeerState.LIVE)
 
 
-@scenario("refused, and then", "a peer stays refused after expiry or silence, until its Gateway is edited")
+@scenario("refused peer", "a peer stays refused after expiry or silence, until its Gateway is edited")
 async def _(world):
     east, west = world.replicas["east"], world.clusters["west"]
 
@@ -133,7 +138,7 @@ async def _(world):
     await _shows(world, PeerState.LIVE)
 
 
-@scenario("syncing, and then", "a link recovers from a loss, refusal, edit or self-link during a sync")
+@scenario("interrupted sync", "a link recovers from a loss, refusal, edit or self-link during a sync")
 async def _(world):
     for happens, mended in (
         (lambda: drop(world, "east", "west"), lambda: None),
@@ -153,7 +158,7 @@ async def _(world):
         await _shows(world, PeerState.LIVE)
 
 
-@scenario("a day passes at once", "fresh imports expire when the clock is set far forward")
+@scenario("clock jumps forward", "fresh imports expire when the clock is set far forward")
 async def _(world):
     east = world.replicas["east"]
     world.link("east", "west", 3600)
@@ -168,7 +173,7 @@ async def _(world):
     await _again(world)
 
 
-@scenario("an hour too early", "after the clock is set back, imports have an unknown age and count as stale")
+@scenario("clock jumps back", "after the clock is set back, imports have an unknown age and count as stale")
 async def an_hour_too_early(world):
     east = world.replicas["east"]
     world.link("east", "west", _NEVER)
@@ -203,7 +208,7 @@ async def _(world):
     world.reroute("west")
 
 
-@scenario("a name that nobody knows", "the status shows a DNS failure, and the link recovers after a fix")
+@scenario("unknown host name", "the status shows a DNS failure, and the link recovers after a fix")
 async def _(world):
     east = world.replicas["east"]
     dialer = east.peerd.federation._connections.dialer
@@ -247,7 +252,7 @@ async def _(world):
 # -- processes and disks ---------------------------------------------------------------------------------
 
 
-@scenario("recreated in a moment", "a new cluster with the old name is refused once, because of its lineage")
+@scenario("cluster is recreated", "a new cluster with the old name is refused once, because of its lineage")
 async def recreated_in_a_moment(world):
     west = world.replicas["west"]
     await west.crash()
@@ -274,7 +279,7 @@ def _replace(response, frame):
     response.resources.extend(DeltaDiscoveryResponse.FromString(frame).resources)
 
 
-@scenario("lies at the first meeting", "peerd checks the first PeerInfo of a peer against the peer's Gateway")
+@scenario("wrong first PeerInfo", "peerd checks the first PeerInfo of a peer against the peer's Gateway")
 async def _(world):
     east, west = world.replicas["east"], world.clusters["west"]
     info = world.replicas["west"].peerd.federation.info
@@ -317,7 +322,7 @@ async def _(world):
     await world.replicas["east"].start()
 
 
-@scenario("another expiry", "changing the expiry of a link does not end its connection")
+@scenario("expiry is changed", "changing the expiry of a link does not end its connection")
 async def _(world):
     before = dialled(world, "east", "west")
     for expiry in (_NEVER, EXPIRY):
@@ -327,9 +332,7 @@ async def _(world):
     must(NO_WORK, same, "changing the expiry ended a stream to the peer")
 
 
-@scenario(
-    "kept from who asked for it", "removals are also withheld in on-demand mode", a=1, b=1, on_demand=("a",)
-)
+@scenario("withheld on demand", "removals are also withheld in on-demand mode", a=1, b=1, on_demand=("a",))
 async def _(world):
     cut(world, "a", "b")
     await restart_without_disk(world.replicas["a"])
@@ -343,7 +346,7 @@ async def _(world):
 # -- the cluster's own gateway ---------------------------------------------------------------------------
 
 
-@scenario("a gateway of its own", "adding an east-west gateway to a cluster ends no stream to its peers")
+@scenario("gateway is added", "adding an east-west gateway to a cluster ends no stream to its peers")
 async def _(world):
     before = dialled(world, "east", "west")
     world.clusters["east"].apply(objects.eastwest_gateway("192.0.2.250"))
