@@ -97,7 +97,7 @@ class PeerImports:
         if parts and self._parts - _parts(previous.record if previous else None) + parts > PEER_PARTS.value:
             hit(PEER_PARTS)
             return (
-                f"over quota: its services have over {PEER_PARTS.value} parts: places times ports times names"
+                f"over quota: its services have over {PEER_PARTS.value} parts (localities, ports and names)"
             )
         return ""
 
