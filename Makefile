@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test test-newest test-ztunnel test-istiod test-envoy-gateway test-upgrade lint types layers unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm manifests fields docs bench clean
+.PHONY: help install demo test test-newest test-ztunnel test-istiod test-envoy-gateway test-upgrade lint types layers collect unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm manifests fields docs bench clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -36,11 +36,11 @@ install: $(STAMP)  ## install peerd and all test tools into .venv
 demo: $(if $(wildcard $(STAMP)),$(STAMP),$(DEMO_STAMP))  ## run two linked clusters on this machine
 	@$(BIN)/peerd demo
 
-# Tests of whole clusters wait most of the time. Meanwhile mypy and then the simulation use the processor.
-test: $(STAMP)  ## lint, types, layers, generated code, all tests, the simulation's fixed seeds
-	@$(MAKE) --no-print-directory --jobs=2 apiserver helm
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint layers proto-check
-	@$(MAKE) --no-print-directory --jobs=2 unit types simulation
+# Each line keeps two cores busy. The simulation uses the processor while tests of whole clusters wait.
+test:  ## lint, types, layers, generated code, all tests, the simulation's fixed seeds
+	@$(MAKE) --no-print-directory --jobs=2 install apiserver helm
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync collect lint layers proto-check types
+	@$(MAKE) --no-print-directory --jobs=2 unit simulation
 
 lint: $(STAMP)
 	$(BIN)/ruff check .
@@ -68,6 +68,10 @@ test-envoy-gateway: $(STAMP) apiserver helm  ## the same with Envoy Gateway as i
 
 test-upgrade: $(STAMP) apiserver helm  ## upgrade and roll back under traffic: ZTUNNEL=/path/to/ztunnel FROM=commit
 	PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) PEERD_TEST_FROM=$(FROM) $(BIN)/pytest tests/e2e/test_upgrade.py
+
+# Compile the tests once. Otherwise each worker does it.
+collect: $(STAMP)
+	$(BIN)/pytest --collect-only -qq | { grep -v '^tests/.*: [0-9]*$$' || true; }
 
 unit: $(STAMP)
 	$(BIN)/pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
@@ -101,16 +105,16 @@ proto: $(STAMP)  ## generate peerd/api from api/*.proto
 proto-check: $(STAMP)  ## check that peerd/api matches api/*.proto
 	$(BIN)/python api/generate.py --check peerd/api
 
-apiserver: $(STAMP)  ## kube-apiserver and etcd for tests, with Go, once; kept in .cache/apiserver
-	@$(BIN)/python -m tests.support.go_build apiserver
+apiserver:  ## kube-apiserver and etcd for tests, with Go, once; kept in .cache/apiserver
+	@$(PYTHON) -m tests.support.go_build apiserver
 
-helm: $(STAMP)  ## helm, kubectl and promtool for tests, with Go, once; kept in .cache/helm
-	@$(BIN)/python -m tests.support.go_build helm
+helm:  ## helm, kubectl and promtool for tests, with Go, once; kept in .cache/helm
+	@$(PYTHON) -m tests.support.go_build helm
 
-manifests: helm  ## render manifests/base from the chart
+manifests: $(STAMP) helm  ## render manifests/base from the chart
 	$(BIN)/python manifests/render.py
 
-fields: apiserver  ## names and types of objects' fields, from a real API server
+fields: $(STAMP) apiserver  ## names and types of objects' fields, from a real API server
 	$(BIN)/python manifests/fields.py
 
 docs: $(STAMP)  ## write docs/settings.md and docs/limits.md from the code

@@ -29,6 +29,9 @@ settings.register_profile(
 settings.register_profile("search", settings.get_profile("repeated"), derandomize=False, max_examples=1_000)
 settings.load_profile("repeated")
 
+# With one thread, the API server needs a third less processor time. Its tests send few requests at once.
+os.environ.setdefault("GOMAXPROCS", "1")
+
 # libyaml parses the tests' YAML ten times faster.
 yaml.SafeLoader = yaml.CSafeLoader  # type: ignore[misc, assignment]
 

@@ -5,8 +5,8 @@ Next to a go.mod (apiserver, helm), a module `build.py` has a `Recipe`. `make ap
 """
 
 import hashlib
-import importlib
 import os
+import runpy
 import shutil
 import subprocess
 import sys
@@ -88,4 +88,5 @@ class Recipe:
 
 
 if __name__ == "__main__":
-    sys.exit(importlib.import_module(f"tests.support.{sys.argv[1]}.build").RECIPE.main())
+    # By path, because importing its package needs libraries that pip may still be installing.
+    sys.exit(runpy.run_path(str(Path(__file__).parent / sys.argv[1] / "build.py"))["RECIPE"].main())
