@@ -33,8 +33,8 @@
     - tests/unit/gateway/test_envoy_secrets.py::test_a_file_is_replaced_by_rename_and_readable_by_its_owner_alone
     - tests/unit/gateway/test_companion.py::test_it_is_renewed_at_half_its_life_with_a_new_key
 - statement: >-
-    | callers' tokens | memory, while they are valid; never in a log or a file | call as that account until
-    the token expires |
+    | callers' tokens | memory, while they are valid; never in a log or a file | call as the token's account
+    until the token expires |
   tests:
     - tests/unit/identity/test_authentication.py::test_a_token_is_in_no_log_line
     - tests/unit/identity/test_token_review.py::test_no_answer_outlives_the_token
@@ -71,9 +71,9 @@
     - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
     - tests/unit/identity/test_certificate_rules.py::test_without_trusted_accounts_every_caller_is_refused
 - statement: >-
-    | `--peer-addr`, mutual TLS 1.3 | a control plane: its certificate has the account set in
-    `--peer-service-account` or on an istio-remote Gateway | *peer* | read exported services, segments and
-    peer information |
+    | `--peer-addr`, mutual TLS 1.3 | a control plane whose certificate names an accepted account. You set
+    that account in `--peer-service-account` or on an istio-remote Gateway | *peer* | read exported services,
+    segments and peer information |
   tests:
     - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
     - tests/integration/test_peer_identity.py::test_a_client_that_is_no_peer_is_refused_by_the_server
@@ -154,8 +154,8 @@
     - tests/unit/identity/test_access.py::test_a_request_by_a_page_of_another_site_is_refused
     - tests/unit/identity/test_access.py::test_a_typed_address_and_our_own_links_are_answered
 - statement: >-
-    When peerd refuses a control plane, the error names the identity and issuer that it presented. The error
-    does not reveal the accepted ones.
+    When peerd refuses a control plane, the error names the identity and issuer that the control plane
+    presented. The error does not reveal which identities and issuers peerd accepts.
   tests:
     - tests/integration/test_peering.py::test_a_refusal_names_the_presented_identity
 - statement: >-
@@ -202,8 +202,9 @@
     - tests/integration/test_gateway_callers.py::test_a_revoked_certificate_is_refused
     - tests/unit/identity/test_ca_bundle.py::test_a_revocation_list_is_handed_on
 - statement: >-
-    A user with write access to one namespace cannot affect other namespaces. Clients in those namespaces
-    reach the same endpoints under the same policies as before, and peers receive the same data about them.
+    A user with write access to one namespace cannot affect other namespaces. Whatever the user writes,
+    clients in other namespaces reach the same endpoints under the same policies. The data that peers receive
+    about those namespaces does not change either.
   tests:
     - tests/unit/derive/test_tenants.py::test_nothing_that_a_tenant_writes_changes_what_others_have
 - statement: >-
@@ -214,14 +215,14 @@
     - tests/unit/derive/test_gateway_trust.py::test_a_tenants_gateway_does_nothing_and_says_which_setting_it_needs
     - tests/unit/publish/test_status_publisher.py::test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs
 - statement: >-
-    A ServiceEntry applies only to its own namespace if it names another namespace's host or somebody else's
-    address. This includes the addresses of other owners' Pods and VMs, of nodes, and of other clusters'
-    gateways.
+    If a ServiceEntry names another namespace's host or somebody else's address, the entry applies only to its
+    own namespace. Such addresses include those of other owners' Pods and VMs, of nodes, and of other
+    clusters' gateways.
   tests:
     - tests/unit/derive/test_claims.py::test_an_entry_with_a_host_or_address_of_others_serves_only_its_own_namespace
 - statement: >-
-    If a WorkloadEntry or an endpoint uses another owner's address, callers reach it only through its own
-    services.
+    If a WorkloadEntry or an endpoint uses another owner's address, callers reach that entry or endpoint only
+    through the services that it belongs to.
   tests:
     - tests/unit/derive/test_claims.py::test_a_workload_with_an_address_of_others_is_only_reached_through_services
 - statement: >-
@@ -236,19 +237,19 @@
     - tests/unit/app/test_generated_entries.py::test_a_copy_of_our_object_cannot_record_addresses_or_takeovers_of_others
 - statement: >-
     A WorkloadEntry lets a [machine](docs/machines.md) read addresses only if its Namespace allows machines.
-    Only a user who may change the Namespace can allow them.
+    Only a user who may change the Namespace can allow machines.
   tests:
     - tests/unit/identity/test_machines.py::test_an_entry_counts_only_where_an_operator_allows_machines
     - tests/unit/derive/test_outside.py::test_a_workload_entry_changes_nothing_where_no_operator_allows_machines
 - statement: >-
     Host names and addresses outside the cluster belong to the oldest entry that names them, as in Istio. To
-    keep every ServiceEntry to its own namespace, set `serviceEntryVisibility` in the mesh configuration.
-    ztunnels before 1.31 ignore this setting. A free alias, or a free name in the segment's domain, goes to
-    the first tenant that uses it.
+    restrict every ServiceEntry to its own namespace, set `serviceEntryVisibility` in the mesh configuration.
+    ztunnels before 1.31 ignore this setting. An unused alias, or an unused name in the segment's domain, goes
+    to the first tenant that claims it.
   untested: says what is not protected
 - statement: >-
-    Both ends verify the other's certificate: its root, its trust domain, its namespace and its account.
-    Certificates of workloads and gateways are refused.
+    Each control plane verifies the certificate of the other one: its root, its trust domain, its namespace
+    and its account. Certificates of workloads and gateways are refused.
   tests:
     - tests/integration/test_peer_identity.py::test_the_dialler_refuses_a_server_with_an_unexpected_identity
     - tests/integration/test_peer_identity.py::test_a_client_that_is_no_peer_is_refused_by_the_server
@@ -265,8 +266,8 @@
   tests:
     - tests/unit/derive/test_global_services.py::test_nothing_imported_is_exported_again
 - statement: >-
-    A peer cannot name hosts of our system namespace. It replaces local names only if the Service, its
-    Namespace or the peer's Gateway allows that.
+    A peer cannot name hosts of our system namespace. A peer can take over the name of a local Service only if
+    that Service, its Namespace or the peer's Gateway allows it.
   tests:
     - tests/unit/peering/test_validation.py::test_the_system_namespace_is_never_imported_into
     - tests/unit/derive/test_global_services.py::test_an_exporter_cannot_take_over_a_local_name
@@ -288,13 +289,13 @@
   tests:
     - tests/unit/derive/test_global_services.py::test_identities_outside_the_peers_trust_domain_are_refused
 - statement: >-
-    A peer can set a service's age only for the names that it exports.
+    The creation time that a peer reports for a service affects only the names that this peer exports.
   tests:
     - tests/unit/derive/test_peers_claims.py::test_a_peer_with_an_older_service_gets_no_alias_of_ours
     - tests/unit/derive/test_hostile_peer.py::test_a_peer_changes_nothing_but_the_names_that_it_owns
 - statement: >-
     A peer cannot claim an address of our Pods, Services, gateways or nodes. It also cannot claim an address
-    that belongs to an older entry, or to a peer with an older Gateway.
+    of an older ServiceEntry or WorkloadEntry, or of a peer whose Gateway is older.
   tests:
     - tests/unit/derive/test_peers_claims.py::test_a_peers_workload_cannot_have_an_address_of_this_cluster
     - tests/unit/derive/test_outdated_links.py::test_a_peer_cannot_announce_addresses_of_this_cluster
@@ -305,12 +306,12 @@
     - tests/unit/peering/test_imports.py::test_one_resource_too_many_is_refused_and_an_update_of_a_held_one_is_not
     - tests/unit/peering/test_imports.py::test_a_resource_too_large_is_refused_and_counted
 - statement: >-
-    A new connection can replace the connection of a peer's replica only if both certificates have the same
-    issuer.
+    A new connection can replace the existing connection of a peer's replica only if the certificates of both
+    connections have the same issuer.
   tests:
     - tests/integration/test_peering.py::test_an_instance_is_not_displaced_by_a_certificate_of_another_issuer
 - statement: >-
-    A peer does not receive services of scope `segment` if our own link to it shows that it is in another
+    A peer does not receive services of scope `segment` if our own link to that peer places it in another
     segment.
   tests:
     - tests/integration/test_peering.py::test_a_peer_cannot_see_another_segment_by_claiming_it
@@ -320,9 +321,9 @@
   tests:
     - tests/unit/peering/test_linking.py::test_clusters_outside_the_allow_list_are_not_linked
 - statement: >-
-    A member that lies about others gains nothing. It only announces an address to dial. The program that
-    answers there must have a certificate of the announced trust domain and issuer, and must announce the same
-    cluster.
+    A member gains nothing by lying about other clusters, because it only announces an address to dial. The
+    program that answers there must have a certificate of the announced trust domain and issuer, and must
+    identify itself as the announced cluster.
   tests:
     - tests/simulation/test_linked.py::test_members_link_to_each_other_and_to_no_others
     - tests/unit/app/test_linking.py::test_a_link_requires_the_announced_issuer
@@ -358,11 +359,12 @@
     **This is not protected.** With automatic links each accepted control plane learns the ids and addresses
     of all members. In a shared trust domain, a new cluster can take an unused id, unless `linking-allow`
     names an issuer for that id. A hostile peer can serve wrong endpoints for the services that it exports, or
-    stop serving them. It can claim an address that no cluster of the mesh has, and addresses of peers with
-    younger Gateways. If we have no link to a control plane, it can claim to be in our segment and read the
-    summaries of the segment's services. A control plane can do the same under another cluster's name, unless
-    that cluster's issuer is pinned. If tenants do not trust each other's control planes, pin each peer's
-    issuer and link both ways, or give each tenant a trust domain.
+    stop serving them. It can claim an address that no cluster of the mesh has. It can also claim the
+    addresses of peers whose Gateways are newer than its own. If we have no link to a control plane, that
+    control plane can claim to be in our segment and read the summaries of the segment's services. A control
+    plane can also read these summaries by using another cluster's name, unless that cluster's issuer is
+    pinned. If tenants do not trust each other's control planes, pin each peer's issuer and link both ways.
+    Alternatively, give each tenant its own trust domain.
   untested: says what is not protected
 - statement: >-
     A gateway admits workloads of accepted trust domains. It verifies each workload against the roots of that
@@ -397,10 +399,10 @@
     **This is not protected.** A gateway does not check which workload may call which service: every caller of
     an accepted trust domain reaches the Pod's ztunnel. A caller in another segment can reach a service of
     scope `segment` by guessing its name. In a shared trust domain, another cluster's gateway may have the
-    same namespace and account as ours. It can then read the addresses of exported Pods from `--gateway-addr`.
-    Keep that port inside the cluster, as the chart's NetworkPolicy does. With `--gateway-image` peerd may
-    write Deployments, Services and ServiceAccounts in the gateways' namespaces. So any program with peerd's
-    account can run any Pod there.
+    same namespace and account as ours. That gateway can then read the addresses of exported Pods from
+    `--gateway-addr`. Keep that port inside the cluster, as the chart's NetworkPolicy does. With
+    `--gateway-image` peerd may write Deployments, Services and ServiceAccounts in the gateways' namespaces.
+    So any program with peerd's account can run any Pod there.
   untested: says what is not protected
 - statement: >-
     By default all clusters share one trust domain, and ztunnel needs that for traffic between clusters. The
@@ -411,7 +413,7 @@
     policies name identities, not clusters.
   untested: says what is not protected
 - statement: >-
-    An account of the same namespace and name in two clusters is the same identity.
+    Two accounts in different clusters have the same identity if their namespace and name are the same.
   untested: says what is not protected
 - statement: >-
     Control planes of all clusters have the same identity, too. peerd distinguishes them by the key of the CA
@@ -419,13 +421,13 @@
   untested: says what is not protected
 - statement: >-
     If a Gateway pins that key (`peering.peerd.io/issuer-sha256`, as `peerd certs show` prints it), no other
-    cluster's CA can pose as that peer to peerd.
+    cluster's CA can make peerd accept an impostor as that Gateway's peer.
   tests:
     - tests/integration/test_peer_identity.py::test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart
 - statement: >-
-    The pin does not limit what another cluster's CA can do to traffic. If that risk is too high, give each
-    cluster its own trust domain. Control planes then verify each other against each other's roots. Traffic
-    between clusters works only where ztunnel can verify the identities.
+    The pin does not protect traffic: another cluster's CA can still issue any workload's identity. If that
+    risk is too high, give each cluster its own trust domain. Control planes then verify each other against
+    each other's roots. Traffic between clusters works only where ztunnel can verify the identities.
   untested: says what is not protected
 - statement: >-
     Everything that can grow has a limit. [peerd/limits.py](peerd/limits.py) gives the reason for each limit,
@@ -443,7 +445,7 @@
   tests:
     - tests/unit/identity/test_fair_queue.py::test_a_frequent_caller_waits_only_behind_its_own_requests
 - statement: >-
-    peerd sends tokens to the API server for review round-robin by client host.
+    When peerd sends tokens to the API server for review, it takes them from each client host in turn.
   tests:
     - tests/unit/identity/test_token_review.py::test_many_bad_tokens_of_one_host_do_not_delay_others
 - statement: >-
@@ -451,8 +453,8 @@
     remove`).
   untested: says what is not protected
 - statement: >-
-    With `--jwks-file` a token of a deleted account is valid until it expires. Without that setting the API
-    server checks tokens, and peerd caches its answer for a minute.
+    With `--jwks-file`, the token of a deleted account stays valid until the token expires. Without that
+    setting the API server checks tokens, and peerd caches its answer for a minute.
   untested: says what is not protected
 - statement: >-
     `/debug` on `--http-addr` takes a token over plain HTTP. Keep that address inside the cluster, use a
@@ -463,8 +465,8 @@
     option.
   untested: says what is not protected
 - statement: >-
-    peerd may list the Secrets of its system namespace, to warn of old remote secrets. It reads their names
-    only. If you remove this right, you lose only the warning.
+    peerd may list the Secrets of its system namespace, so that it can warn about leftover remote secrets of
+    Istio. It reads their names only. If you remove this right, you lose only the warning.
   untested: says what is not protected
 - statement: >-
     The signing key is in the process's memory, not in a hardware module. Use an intermediate CA, never the
@@ -472,5 +474,5 @@
   untested: says what is not protected
 - statement: >-
     Without a CA of your own, peerd makes a root, and keeps its key in the state directory or in Secret
-    `istio-ca-secret`. No other cluster trusts it.
+    `istio-ca-secret`. No other cluster trusts that root.
   untested: says what is not protected
