@@ -14,10 +14,10 @@ PACKAGE_DOC = '"""Generated from api/**/*.proto by `make proto`; never edited.""
 
 
 def generate(target: Path) -> None:
-    """Write one `_pb2.py` and `_pb2.pyi` per `.proto` file below *target*.
+    """Generate a `_pb2.py` and a `_pb2.pyi` for each `.proto` file, and write them to *target*.
 
     Raises:
-        SystemExit: protoc refused a file; its own message is on standard error.
+        SystemExit: protoc refused a file. protoc's error message is on standard error.
     """
     from grpc_tools import protoc
 

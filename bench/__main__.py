@@ -1,4 +1,7 @@
-"""`python -m bench` lists the benchmarks. With a NAME it runs one, and exits with 1 if a bar is missed."""
+"""`python -m bench` lists the benchmarks.
+
+`python -m bench NAME` runs one benchmark, and exits with 1 if that benchmark misses a bar.
+"""
 
 import ast
 import importlib
@@ -9,7 +12,7 @@ _HELPERS = {"__init__", "__main__", "figures"}
 
 
 def names() -> dict[str, str]:
-    """Return each benchmark with the first line of its docstring, without importing it."""
+    """Map each benchmark's name to the first line of its docstring. No benchmark is imported."""
     summaries: dict[str, str] = {}
     for path in sorted(Path(__file__).parent.glob("*.py")):
         if path.stem in _HELPERS or path.stem.startswith("_"):

@@ -1,8 +1,8 @@
 """The processes of bench/ca: one peerd whose Pod changes all the time, and 1,000 callers of its CA.
 
 `python -m bench._ca_stage serve DIR` runs peerd and prints its address. `... ask DIR ADDRESS COUNT ROUNDS`
-connects to it. For each line on standard input, it requests COUNT certificates at once, and prints the start
-and end time.
+runs the callers, which connect to that address. For each line on standard input, they request COUNT
+certificates at once. Their process then prints when the round started and ended.
 """
 
 import asyncio
@@ -69,7 +69,7 @@ def pod(namespace: str, name: str, account: str, address: str, app: str = "") ->
 
 async def serve(directory: Path) -> None:
     """Run one peerd until standard input ends."""
-    logging.configure("json", "error")  # to standard error: standard output is for the benchmark
+    logging.configure("json", "error")  # logs go to stderr, because the benchmark reads stdout
     config = ServeConfig(
         source="memory",
         state_dir=str(directory / "state"),
@@ -140,5 +140,5 @@ if __name__ == "__main__":
     if sys.argv[1] == "serve":
         uvloop.run(serve(Path(sys.argv[2])))  # as `peerd serve` does
     else:
-        os.nice(10)  # real callers run on other machines, so these must not take the server's core
+        os.nice(10)  # real callers run on other machines, so leave the CPU to the server
         asyncio.run(ask(Path(sys.argv[2]), sys.argv[3], int(sys.argv[4]), int(sys.argv[5])))

@@ -18,7 +18,7 @@ LARGE = 100_000
 
 
 class Client:
-    """One stream. It answers every response, and records its latency."""
+    """One stream. It answers every response, and records the latency of each pushed resource."""
 
     def __init__(self, load: "Load", channel: GrpcChannel) -> None:
         self._load = load
@@ -58,7 +58,7 @@ class Client:
 
     @staticmethod
     def _type(count: int) -> str:
-        return AUTHORIZATION if count == 1 else ADDRESS  # peerd's order; the bare server ignores it
+        return AUTHORIZATION if count == 1 else ADDRESS  # the order in which peerd answers
 
 
 class Load:

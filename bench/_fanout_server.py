@@ -29,7 +29,7 @@ from peerd.xds.debug import DebugTypes
 
 HEADER = any_header(ADDRESS)
 PUSHED = 330  # bytes of one push, as measured on istiod
-STATIC = 200  # payload bytes of a resource that never changes; the size of a Pod
+STATIC = 200  # payload bytes of a resource that never changes; about the size of a Pod's workload
 
 
 def resource(name: str, payload: bytes, type_url: str = ADDRESS) -> ResourceChange:
@@ -233,7 +233,7 @@ class Control:
                 forget_peak()
             case "collect":
                 gc.collect()
-                ctypes.CDLL(None).malloc_trim(0)  # do not count free memory that malloc keeps
+                ctypes.CDLL(None).malloc_trim(0)  # release malloc's free memory, so it is not counted
         return {
             **usage(),
             **self._stage.counts(),

@@ -1,4 +1,4 @@
-"""The peerd of bench/gateway. This process simulates its API server and reports Envoy's ACKs."""
+"""The peerd of bench/gateway. The process also simulates the API server, and reports Envoy's ACKs."""
 
 import asyncio
 import time

@@ -1,4 +1,4 @@
-"""Hostile peers for `bench.hostile`. One kind runs at a time, at full speed."""
+"""Hostile peers for `bench.hostile`. Only one kind of peer runs at a time, and it runs at full speed."""
 
 import asyncio
 import itertools
@@ -23,7 +23,7 @@ from tests.support.hostile import INFO, Behaviour, Hostile, exporting, summaries
 from tests.support.peering import renamed, service, workload
 
 HOST = "127.21.0.1"
-NETWORK = "bench"  # the network of the peerd under test, so that it imports Pods
+NETWORK = "bench"  # peerd imports Pods only from peers on its own network, and this is that network
 FLAPS = 100  # per second
 _INFO = renamed(INFO, network=NETWORK)
 _PART = 2_000  # resources per message
@@ -49,7 +49,7 @@ async def after_its_end(peer: Hostile) -> None:
 
 
 async def huge_names(peer: Hostile) -> None:
-    """Send names of 30 kB for ever, a hundred per message."""
+    """Keep sending services whose names are 30 kB long, a hundred services per message."""
     await peer.introduce(_INFO)
     frame = encode_federated_service(service("x" * 30_000 + "0000000")).frame
     for _ in itertools.count():
@@ -78,14 +78,14 @@ async def flood_of_changes(peer: Hostile) -> None:
 
 
 async def _flood(peer: Hostile, type_url: str, frame: bytes, count: int, *, part: int = _PART) -> None:
-    """Send *count* copies of *frame*, each with its own number in place of the seven zeros."""
+    """Send *count* copies of *frame*. In each copy, the copy's number replaces the text `0000000`."""
     for start in range(0, count, part):
         numbers = range(start, min(count, start + part))
         await peer.say(type_url, *(frame.replace(b"0000000", b"%07d" % number) for number in numbers))
 
 
 async def large(peer: Hostile) -> None:
-    """Sync as an honest peer of the maximum size. The benchmark measures its removal."""
+    """Sync as an honest peer of the maximum size. The benchmark measures the removal of this peer."""
     await peer.introduce(_INFO)
     await peer.nothing_of(SEGMENT)
     names = [f"s{number}" for number in range(PEER_RESOURCES.value)]
@@ -142,7 +142,7 @@ class Peers:
         return {}
 
     async def begin(self, root: Path, kind: str, port: int) -> None:
-        """Start a peer of that *kind*. It either waits for peerd's dial, or dials *port*."""
+        """Start a peer of that *kind*. The peer waits for peerd to connect, or connects to *port* itself."""
         self._count = 0
         self._met.clear()
         of_1970 = kind == "clock-of-1970"
@@ -184,7 +184,7 @@ class Peers:
         return data
 
     async def _flap(self, port: int, own: FixedTls) -> None:
-        """Open and drop a connection with a stream, a hundred times a second."""
+        """Connect, open a stream and drop the connection, a hundred times a second."""
         loop, flaps = asyncio.get_running_loop(), set[asyncio.Task[None]]()
         start = loop.time()
         for number in itertools.count():
@@ -203,7 +203,10 @@ class Peers:
         await channel.close()
 
     async def _never_ack(self, port: int, own: FixedTls) -> None:
-        """Send heartbeats, subscribe to everything and read, but never ACK. Reconnect when cut off."""
+        """Send heartbeats, subscribe to all services and read responses, but never ACK.
+
+        Reconnect when peerd closes the connection.
+        """
         while True:
             channel = Http2Channel("127.0.0.1", port, tls=own)
             try:

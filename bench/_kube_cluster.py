@@ -23,7 +23,7 @@ _CREATED = "2026-01-10T06:00:00Z"
 
 @contextmanager
 def api_server() -> Iterator[ApiServer]:
-    """Run an API server in a temporary folder. If its programs are missing, exit with a message."""
+    """Run an API server in a temporary folder. If its binaries are missing, exit with a message."""
     try:
         binaries = find()
     except MissingError as missing:

@@ -1,4 +1,4 @@
-"""Measures the speed of this machine while a benchmark runs, because it can change within a minute."""
+"""Measures the speed of this machine during a benchmark, because the speed can change within a minute."""
 
 import asyncio
 import json
@@ -17,7 +17,10 @@ _FEWEST = 9  # the minimum number of measurements in a phase
 
 
 def fixed_work() -> None:
-    """Do work that is typical of peerd, without its code: objects, JSON, protobuf and socket messages."""
+    """Do work that is typical of peerd, without using peerd's code.
+
+    The work involves Python objects, JSON, protobuf and socket messages.
+    """
     near, far = socket.socketpair()
     with near, far:
         for number in range(195):
@@ -37,7 +40,10 @@ class Machine:
         self._measuring: asyncio.Task[None] | None = None
 
     async def handle(self, command: Command) -> Command:
-        """`begin` resets the samples. `slowness` returns the slowdown factor since then."""
+        """Answer a command.
+
+        `begin` discards the samples. `slowness` returns the median of the samples, divided by WORK_MS.
+        """
         if command["op"] == "begin":
             self._took.clear()
             self._measuring = self._measuring or asyncio.ensure_future(self._measure_always())

@@ -45,7 +45,7 @@ from peerd.transport.tls import FixedTls, TlsMaterial
 IDENTITY = "spiffe://cluster.local/ns/istio-system/sa/peerd"
 PORT = 15012
 TOLD = 200
-"""How many clusters each peer announces, with automatic links."""
+"""How many clusters each peer announces when automatic links are on."""
 
 
 def address(number: int) -> str:
@@ -54,7 +54,10 @@ def address(number: int) -> str:
 
 
 def tls(root: Path, cluster: str, clock: float | None = None) -> FixedTls:
-    """Make a cluster's CA and its control plane's certificate, issued at *clock* (Unix seconds)."""
+    """Make a CA for a cluster, and a certificate for the cluster's control plane.
+
+    That certificate is issued at the time *clock* (Unix seconds).
+    """
     issuer = load_root(root)
     now = time.time()
     files = make_cluster_ca(issuer, cluster, now)
@@ -79,7 +82,7 @@ def service(cluster: int, name: str, healthy: int) -> FederatedService:
 
 
 def member(cluster: int) -> Member:
-    """Return a cluster as other members announce it."""
+    """Return the record with which other members announce *cluster*."""
     entrance = DataPlaneAddress("IPAddress", address(cluster), 15008, PORT)
     identity = parse_spiffe_id(IDENTITY)
     return Member(
@@ -130,7 +133,7 @@ class Peers:
 
     async def serve(self, root: Path, peers: int, names: int, *, distinct: bool) -> None:
         """Serve *peers* clusters with *names* services each."""
-        gc.disable()  # these objects are never freed, and scanning millions would delay the changes
+        gc.disable()  # scanning these millions of permanent objects would delay the changes
         for number in range(peers):
             authorizer = PeerAuthorizer(lambda: parse_spiffe_id(IDENTITY), f"c{number}")
             peer = PeerService(
@@ -164,7 +167,7 @@ class Peers:
     ) -> list[tuple[int, str, int, float]]:
         """Commit *rate* changes per second. Return (peer, name, healthy, monotonic time) for each change.
 
-        The capacities count up from *first*, so that no two changes are equal.
+        The number of healthy endpoints counts up from *first*, so that no two changes are equal.
         """
         source = random.Random(seed)
         sent = []
@@ -178,7 +181,10 @@ class Peers:
         return sent
 
     async def dial(self, root: Path, peers: int, port: int) -> None:
-        """Keep *peers* connections to peerd open, with heartbeats. Each stays at the start of its sync."""
+        """Keep *peers* connections to peerd open, with heartbeats.
+
+        No connection gets past the start of its sync.
+        """
         for number in range(peers):
             channel = Http2Channel("127.0.0.1", port, tls=tls(root, f"in{number}"))
             hello = Hello(f"in{number}", "one")
@@ -210,7 +216,7 @@ class Peers:
 
 
 async def _open(channel: Http2Channel, hello: Hello) -> ClientStream:
-    """Open a data stream, with retries: the peer port opens shortly after `/ready` succeeds."""
+    """Open a data stream. Retry, because the peer port opens shortly after `/ready` succeeds."""
     deadline = time.monotonic() + 10
     while True:
         try:
@@ -222,6 +228,6 @@ async def _open(channel: Http2Channel, hello: Hello) -> ClientStream:
 
 
 if __name__ == "__main__":
-    # Standard output is reserved for answers.
+    # Turn the log off, because standard output is reserved for answers to the benchmark.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
     serve(Peers().handle)

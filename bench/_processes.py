@@ -62,7 +62,7 @@ class Helper:
 
 def serve(handle: Callable[[Command], Awaitable[Command]]) -> None:
     """Run a helper until its stdin ends."""
-    # stdout is for answers. Clients cause errors on purpose here, so their log is not needed.
+    # stdout is for answers. Clients cause errors on purpose here, so only errors are logged.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
 
     async def run() -> None:
@@ -79,7 +79,7 @@ def serve(handle: Callable[[Command], Awaitable[Command]]) -> None:
 
 
 def usage() -> Command:
-    """Return this process's CPU seconds, its resident bytes, and their peak since `forget_peak`."""
+    """Return this process's CPU seconds, its resident bytes, and its peak memory since `forget_peak`."""
     times = os.times()
     status = Path("/proc/self/status").read_text()
     fields = dict(line.split(":", 1) for line in status.splitlines() if line.startswith("Vm"))
@@ -91,5 +91,5 @@ def usage() -> Command:
 
 
 def forget_peak() -> None:
-    """Begin a new measurement of the peak."""
+    """Begin a new measurement of this process's peak memory."""
     Path("/proc/self/clear_refs").write_text("5")

@@ -71,7 +71,7 @@ class Load:
             if kind == "slow":
                 await asyncio.sleep(self._random.uniform(0, 5))
             if kind == "mute" and received > 10:
-                continue  # until the server ends the stream
+                continue  # stay silent until the server ends the stream
             await stream.send(self._answer(kind, client, response))
             if kind == "asking" and response.type_url == ADDRESS:
                 await self._ask(client, stream)

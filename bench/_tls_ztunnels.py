@@ -1,7 +1,8 @@
 """Many ztunnels over TLS, one connection each. They record and ACK every response.
 
-Unlike real ztunnels, these share a machine with the measured control plane, so they must be cheap. They write
-HTTP/2 frames by hand, because a gRPC library would need more CPU time than the control plane.
+Unlike real ztunnels, these clients share a machine with the measured control plane, so they must use little
+CPU. They build their HTTP/2 frames themselves, because a gRPC library would need more CPU time than the
+control plane.
 """
 
 import asyncio
@@ -42,7 +43,7 @@ def message(content: bytes) -> bytes:
 
 
 def opening(token: str) -> bytes:
-    """Return the start of a connection: the preface, windows of the maximum size, and the headers."""
+    """Return a client's first HTTP/2 bytes: the preface, maximum flow-control windows, and the headers."""
     headers = (
         (":method", "POST"),
         (":scheme", "https"),
@@ -63,19 +64,19 @@ def opening(token: str) -> bytes:
 
 
 def acknowledge(content: bytes) -> tuple[str, bytes]:
-    """Return the type of a response, and its ACK."""
+    """Return the type URL of a response, and the ACK for that response."""
     response = discovery.DeltaDiscoveryResponse.FromString(content)
     return response.type_url, message(delta_ack(response.type_url, response.nonce))
 
 
 class Ztunnel(asyncio.Protocol):
-    """One connection. After the initial responses, each response is added to *arrived* with its time."""
+    """One connection. It adds each response and its arrival time to *arrived*, except the initial ones."""
 
     def __init__(self, begin: bytes, requests: bytes, arrived: list[tuple[float, bytes]]) -> None:
         self._begin = begin
         self._arrived = arrived
         self._unsent = memoryview(requests)
-        self._windows = [65_535, 65_535]  # of the connection and of its stream
+        self._windows = [65_535, 65_535]  # the send windows of the connection and of its stream
         self._frames = b""
         self._messages = b""
         self._asked = {ADDRESS, AUTHORIZATION}

@@ -2,8 +2,8 @@
 
 Each peer has a link in both directions, and all peers export the same 100 names. Each second, one service of
 a peer changes. The benchmark measures how long the change takes to reach the last ztunnel. It also measures
-peerd's CPU use, and the longest time for which its event loop is blocked. Two ztunnels use plaintext, all
-others TLS. `python -m bench.all_at_once 1000 20 10` sets other numbers of Pods, ztunnels and peers.
+peerd's CPU use, and the longest time for which peerd's event loop is blocked. Two ztunnels use plaintext, and
+all others use TLS. `python -m bench.all_at_once 1000 20 10` sets other numbers of Pods, ztunnels and peers.
 """
 
 import asyncio
@@ -70,11 +70,11 @@ def write_cluster(source: Path, pods: int) -> None:
         items = objects[start : start + _FILE_OBJECTS]
         path = source / f"cluster-{start}.json"
         path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-        os.utime(path, (0, 1))  # peerd reads an old file without waiting for more writes
+        os.utime(path, (0, 1))  # make the file look old, so that peerd does not wait for more writes
 
 
 async def synced(port: int, workloads: int) -> tuple[Latencies, asyncio.Future[None]]:
-    """Start a ztunnel, and wait until it has this many workloads. Return the ztunnel and its task."""
+    """Start a ztunnel, and wait until it has *workloads* workloads. Return the ztunnel and its task."""
     ztunnel = Latencies(port)
     following = asyncio.ensure_future(ztunnel.run())
     await ztunnel.until(workloads, 900, following)
@@ -94,7 +94,7 @@ async def measure(
     ztunnel, first = await synced(plain, workloads)
     await asyncio.to_thread(connect_others, ztunnel.versions)
     ztunnel, last = await synced(plain, workloads)  # the newest stream gets each change last
-    gc.freeze()  # otherwise garbage collection here adds to the latency
+    gc.freeze()  # otherwise garbage collection in this process adds to the latency
     await asyncio.sleep(10)
     figures.begin()
     holds, before, began = Holds(plain), cpu_seconds(pid), time.monotonic()

@@ -1,9 +1,9 @@
 """Signatures per second compared with raw cryptography, and push latency in a storm of requests.
 
-"Raw" makes the same certificate with `cryptography` alone: it parses and verifies the request, then builds,
-signs and encodes the certificate. In a storm, 1,000 connected ztunnels all request a certificate at once.
-There are ten storms. A client measures the time from an object event in the server process until the push
-arrives, both during and between the storms.
+The "raw" variant makes the same certificate with the library `cryptography` alone. It parses and verifies the
+request. Then it builds, signs and encodes the certificate. In a storm, 1,000 connected ztunnels all request a
+certificate at once. There are ten storms. A client measures how long a change of a Pod in the server process
+takes to arrive as a push. It measures both during and between the storms.
 """
 
 import asyncio
@@ -61,7 +61,7 @@ def _signatures(figures: Figures, name: str, *, use_rsa: bool) -> None:
     bundle = parse_bundle(files, Path("bench"), now)
     request = csr()
     ours, raw = [], []
-    for _ in range(BATCHES):  # interleaved, so that other load affects both equally
+    for _ in range(BATCHES):  # alternate, so that other load on the machine affects both variants equally
         ours.append(_each(lambda: sign_request(bundle, request, WEB, 3600, now)))
         raw.append(_each(lambda: _raw(bundle, request, now)))
     ratios = [one / other for one, other in zip(ours, raw, strict=True)]
@@ -146,7 +146,7 @@ async def _storm(figures: Figures, directory: Path) -> None:
     await _line(callers)
 
     quiet, storms = [], []
-    for _ in range(STORMS):  # interleaved, so that other load affects both equally
+    for _ in range(STORMS):  # alternate quiet periods and storms, so that other load affects both equally
         await asyncio.sleep(0.5)
         quiet.append((time.monotonic_ns(), time.monotonic_ns() + int(IDLE_SECONDS * 1e9)))
         await asyncio.sleep(IDLE_SECONDS)
@@ -170,7 +170,8 @@ async def _storm(figures: Figures, directory: Path) -> None:
     seconds = [(ended - began) / 1e9 for began, ended in storms]
     figures.quantile("storm_of_1000", seconds, 0.5, "s")
     figures.figure("storm_rate", CALLERS / quantile(seconds, 0.5), "1/s")
-    # A change waits a whole merge window or almost nothing, so a median would jump between the two.
+    # A change waits either a whole merge window or almost no time. The median would jump between these
+    # two values, so use the mean.
     figures.figure("push_idle_mean", statistics.mean(idle), "ms")
     figures.quantile("push_idle_p99", idle, 0.99, "ms")
     figures.figure("push_storm_mean", statistics.mean(busy), "ms")

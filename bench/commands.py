@@ -2,8 +2,8 @@
 
 Each command runs as a new process, and reads objects from a real API server. It reads the debug pages through
 a port-forward to a server in this process (see bench/page.py). `peerd --help` is the baseline, because it
-does no work. `check` runs without new dials, which take longer with 2,000 peers. `unlink` lists the names
-that would disappear, and gets no confirmation.
+does no work. `check` skips its test connections, because they take longer with 2,000 peers. `unlink` only
+lists the names that would disappear, because the benchmark does not confirm the removal.
 """
 
 import asyncio
@@ -80,7 +80,7 @@ def _pod(node: str) -> dict[str, Any]:
 
 
 async def _run(kubeconfig: Path, words: tuple[str, ...]) -> tuple[float, str]:
-    """Run a command. Return its duration and output. Exit code 1 (it found a problem) is accepted."""
+    """Run a command. Return its duration and output. Accept exit code 1, which means "problem found"."""
     options = () if words == ("--help",) else ("--kubeconfig", str(kubeconfig))
     before = time.perf_counter()
     process = await asyncio.create_subprocess_exec(
@@ -99,7 +99,7 @@ async def _run(kubeconfig: Path, words: tuple[str, ...]) -> tuple[float, str]:
 
 
 async def measure(server: ApiServer) -> dict[str, list[float]]:
-    """Return the seconds of each command."""
+    """Return the durations of each command's runs, in seconds."""
     admin = server.admin
     admin.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": _NAMESPACE}})
     clients = itertools.cycle([server.new_admin() for _ in range(8)])

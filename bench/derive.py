@@ -1,7 +1,7 @@
 """50,000 Pods, 1,000 Services, 1,000 Nodes: from JSON bytes to encoded resources, then one change at a time.
 
-It uses peerd's own World, Pipeline and ResourceStore. Each size runs in a separate process, so that its
-memory can be measured.
+The benchmark uses peerd's own World, Pipeline and ResourceStore. Each cluster size runs in a separate
+process, so that its memory can be measured.
 """
 
 import asyncio
@@ -42,7 +42,7 @@ def _json(tree: dict[str, Any]) -> bytes:
 
 
 def pod(number: int, *, ready: bool = True) -> bytes:
-    """A Pod as an API server returns it, with the fields peerd drops."""
+    """A Pod as an API server returns it, including the fields that peerd drops."""
     service = number // PODS_OF_A_SERVICE
     template = f"{service * 2654435761 % (1 << 32):08x}"
     ip = f"10.{number >> 16}.{number >> 8 & 255}.{number & 255}"
@@ -160,7 +160,7 @@ REMOTE_GATEWAY = _json(
 
 
 def put(kind: Kind, raw: bytes) -> ObjectChange:
-    """Decode one object as the source does, and return its change."""
+    """Decode one object as a source does, and return it as an ObjectChange."""
     obj = decode_json(kind, raw)
     return ObjectChange(kind.name, obj.key, obj)
 
@@ -200,7 +200,8 @@ class _Clock:
 async def holds_of(work: Coroutine[Any, Any, None]) -> tuple[list[float], list[float]]:
     """Run *work*, and return how long another task waited for each of its turns, in ms.
 
-    Both wall time and this thread's CPU time are given. Other processes cause the difference.
+    The first list has wall time, and the second has this thread's CPU time. The two differ when other
+    processes use the CPU.
     """
     waits: list[float] = []
     burnt: list[float] = []
@@ -235,7 +236,7 @@ def one_change(stage: Stage, raw: bytes) -> float:
 
 
 async def measure(pods: int) -> dict[str, Any]:
-    """All figures of one size."""
+    """Return all figures for a cluster with *pods* Pods."""
     chance = random.Random(SEED)
     text = bytearray()
     parts: list[tuple[Kind, int, int]] = []
@@ -310,7 +311,7 @@ def _in_own_process(pods: int) -> dict[str, Any]:
 
 
 def main() -> int:
-    """Measure both sizes and print the figures."""
+    """Measure a large and a small cluster, and print the figures."""
     figures = Figures("derive", SEED)
     large, small = _in_own_process(PODS), _in_own_process(SMALL)
     figures.figure("derive_encode_50000", large["seconds"], "s", within=4.0)
@@ -324,7 +325,7 @@ def main() -> int:
     figures.figure("transformations_more_than_at_1000", more, "runs", at_most=0.0)
     ratio = quantile(large["changes"], 0.5) / quantile(small["changes"], 0.5)
     figures.figure("one_change_ratio_to_1000", ratio, "x", at_most=2.0)
-    # Use the median of five, because other processes also delay the loop.
+    # Use the median of five rounds, because other processes can also delay the event loop.
     figures.quantile("gateway_longest_hold", large["holds"], 0.5, "ms", within=20.0)
     figures.quantile("gateway_longest_hold_cpu", large["burnt"], 0.5, "ms")
     figures.figure("gateway_reached", float(large["gateway_reached"]), "yes", at_least=1.0)

@@ -1,8 +1,8 @@
 """Pushes to many ztunnels: CPU, memory, latency, reconnects, cold starts; compared with bare grpc.aio.
 
 The servers and the clients run in separate processes. Each client has its own TLS connection. The bare server
-only writes and waits for the ACK. Both servers take turns in one run. `python -m bench.fanout PART...` runs
-only some parts.
+only sends a response and waits for the ACK. In one run, peerd and the bare server are measured in turn.
+`python -m bench.fanout PART...` runs only some parts.
 """
 
 import os
@@ -126,7 +126,7 @@ def latency(figures: Figures, folder: str) -> None:
             seconds = 20 if rate == 1 else 8
             peerd.ask("churn", rate=rate, seconds=seconds)
             ages = to_peerd.ask("ages")["ages"]
-            # peerd merges changes above 100 per second, so the bare server must merge them too.
+            # Above 100 changes per second peerd merges changes, so the bare server must merge them too.
             messages = min(rate, 90)
             bare.ask("churn", rate=messages, seconds=seconds, merge=max(1, rate // messages))
             base = quantile(to_bare.ask("ages")["ages"], 0.99)
@@ -135,7 +135,7 @@ def latency(figures: Figures, folder: str) -> None:
 
 
 def reconnect(figures: Figures, folder: str) -> None:
-    """Measure what is sent when 1,000 up-to-date clients reconnect at once, with 5,000 resources."""
+    """Measure what is sent when 1,000 up-to-date clients with 5,000 resources each reconnect at once."""
     with server("peerd", folder) as (helper, address), load(folder) as clients:
         helper.ask("fill", count=5_000)
         first = clients.ask("connect", address=address, count=1)["first_bytes"]
@@ -150,7 +150,10 @@ def reconnect(figures: Figures, folder: str) -> None:
 
 
 def versions(figures: Figures, folder: str) -> None:
-    """Reconnect 50 up-to-date clients at once, with 50,000 resources, while another stream gets pushes."""
+    """Reconnect 50 up-to-date clients with 50,000 resources each, all at once.
+
+    Meanwhile, one more client receives pushes.
+    """
     costs: dict[str, list[float]] = {"peerd": [], "parsing": []}
     ages: list[float] = []
     with (
@@ -210,7 +213,10 @@ def differing(figures: Figures, _folder: str) -> None:
 
 
 def withheld(figures: Figures, _folder: str) -> None:
-    """Release 5,000 and 50,000 withheld names to a client. The time must grow linearly."""
+    """Measure how long it takes to stop withholding 5,000 names from a client, and then 50,000 names.
+
+    The time must grow linearly with the number of names.
+    """
     seconds = []
     for count in (5_000, 50_000):
         missing = Missing(*(f"remote-{number}" for number in range(count)))
@@ -245,7 +251,7 @@ def cold(figures: Figures, folder: str) -> None:
 
 def main(parts: tuple[str, ...] = PARTS) -> int:
     """Run *parts*. Return 1 if a bar was missed."""
-    # Use the cheapest settings of grpcio. Without them, a message costs a third more.
+    # Use the grpcio settings that need the least CPU. Without them, a message needs a third more CPU time.
     os.environ["GRPC_EXPERIMENTS"] = "-event_engine_listener,-event_engine_client"
     figures = Figures("fanout")
     with tempfile.TemporaryDirectory() as folder:

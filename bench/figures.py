@@ -1,13 +1,14 @@
 """What every benchmark prints and keeps (decision D40).
 
-Each figure is printed on one line: `figure <name> <value> <unit> bar <= <bar>`. The bar may also be `>=`, or
-be missing. The samples, the seed and the machine go to `bench/results/<benchmark>.json`, so that a figure can
-be checked afterwards.
+Each figure is printed on one line: `figure <name> <value> <unit> bar <= <bar>`. A lower bound has `>=`
+instead of `<=`, and some figures have no bar. The samples, the seed and a description of the machine are
+written to `bench/results/<benchmark>.json`, so that a figure can be checked afterwards.
 
-Machines differ, so a bar in seconds or per cent of a core is given as `within`. Such a bar is for the machine
-of docs/sizing.md, and is scaled for slower machines. If a fixed piece of work (`bench/_machine.py`) takes
-twice the processor time in the same phase, the bar is doubled. A bar is never lowered, because many times
-include fixed waits, such as the merge window.
+Machines differ in speed, so a bar for a time or for CPU use is passed in the argument `within`. Such a bar
+applies to the machine of docs/sizing.md, and is scaled for slower machines. `bench/_machine.py` times a fixed
+piece of work during each phase of the benchmark. If that work needs twice the processor time that it needs on
+the machine of docs/sizing.md, the bar is doubled. A bar is never lowered for a faster machine, because many
+measured times include fixed waits, such as the merge window.
 """
 
 import json
@@ -26,7 +27,7 @@ RESULTS = Path(__file__).parent / "results"
 
 
 class Figures:
-    """The figures of one run; `finish` writes the raw file and gives the exit code."""
+    """The figures of one run; `finish` writes them to a JSON file and returns the exit code."""
 
     def __init__(self, benchmark: str, seed: int = 0, results: Path = RESULTS) -> None:
         self._benchmark = benchmark
@@ -38,9 +39,9 @@ class Figures:
         self._machine: Helper | None = None
 
     def begin(self) -> None:
-        """Begin a phase. The next bars are scaled by the machine's speed from now on.
+        """Begin a phase. Later bars are scaled by the speed that the machine has during this phase.
 
-        Without this call, the speed is measured at the first bar.
+        Without this call, the speed is measured when the first bar needs scaling.
         """
         if self._machine is None:
             self._machine = Helper("bench._machine")
@@ -57,7 +58,10 @@ class Figures:
         within: float | None = None,
         samples: Sequence[float] = (),
     ) -> None:
-        """Print one figure with its bar, if any, and keep its samples. *within* is for times and `%core`."""
+        """Print one figure with its bar, if any, and keep its samples.
+
+        *within* is an upper bar that is scaled for slower machines. Use it for times and for `%core`.
+        """
         if 3 - (at_most, at_least, within).count(None) > 1:
             raise ValueError(f"figure {name}: only one bar is allowed")
         if within is not None:
@@ -98,7 +102,7 @@ class Figures:
         return float(self._machine.ask("slowness")["slowness"])
 
     def finish(self) -> int:
-        """Write the raw file, name every missed bar, and return 0 or 1."""
+        """Write the JSON file and print every missed bar. Return 1 if a bar was missed, else 0."""
         if self._machine is not None:
             self._machine.stop()
         self._results.mkdir(parents=True, exist_ok=True)
@@ -124,7 +128,11 @@ class Figures:
 
 
 def quantile(samples: Sequence[float], share: float) -> float:
-    """The smallest sample that at least *share* of all samples do not exceed; NaN without samples."""
+    """Return the quantile *share* of *samples*, or NaN if there are no samples.
+
+    The result is the smallest sample that is at least as large as that share of all samples. For 0.5,
+    it is the usual median.
+    """
     if not samples:
         return float("nan")
     if share == 0.5:

@@ -1,9 +1,10 @@
 """A gateway with 10,000 exported services: bytes and time until Envoy ACKs a change, and request costs.
 
-It runs a whole peerd with an in-process source, and a real Envoy under `peerd gateway`. Services are added
-and endpoints changed one by one. Each change is timed from the watch event to Envoy's last ACK, including
-Envoy's requests for endpoints. Tunnel latency and throughput are compared with a static Envoy with one
-service. They have no bar, because they measure Envoy and the client.
+The benchmark runs a whole peerd with an in-process source. It also runs a real Envoy under `peerd gateway`.
+It adds services and changes endpoints, one at a time. Each change is timed from the watch event to Envoy's
+last ACK, including Envoy's requests for endpoints. Tunnel latency and throughput are compared with those of a
+statically configured Envoy that has one service. These two figures have no bar, because they measure Envoy
+and the client.
 """
 
 import asyncio
@@ -125,7 +126,7 @@ class Run:
         self._ca = parse_bundle(files, root, now)
 
     def start(self, figures: Figures) -> None:
-        """Bring up everything, with all services."""
+        """Start peerd and its gateway, with all services exported."""
         issuer = local_tokens.make_issuer()
         ca_create.write_new(self._root / "tokens", local_tokens.issuer_files(issuer))
         token = local_tokens.service_account_token(issuer, "istio-system", "istio-eastwest", time.time())
@@ -213,7 +214,7 @@ class Run:
         figures.quantile("endpoint-change-ack-p99", seconds, 0.99, "ms", within=100.0)
 
     async def traffic(self, figures: Figures) -> None:
-        """Measure tunnels and throughput of both Envoys in turn, so that other load affects both."""
+        """Measure tunnel latency and throughput. Use both Envoys in turn, so that other load affects both."""
         server = await asyncio.start_server(_echo, self._pod, 15008)
         self._start_static()
         latency: dict[str, list[float]] = {"peerd": [], "static": []}

@@ -1,12 +1,14 @@
-"""200,000 services of 2,000 peers, under distinct names and under the same 100: then one change at a time.
+"""Derivation of 200,000 services from 2,000 peers, and then of one change at a time.
 
-It uses peerd's own World, Pipeline and ResourceStore. Each case runs in a separate process, so that its
-memory can be measured. Each peer has its own network and gateway. It exports two identities for each service:
-one shared by all clusters, and its own. In the second case this cluster has the 100 Services too, so each
-name merges 2,001 clusters. A change is timed from the importer's record to the encoded resources.
+In the first case, all services have different names. In the second case, all peers export the same 100 names.
+The benchmark uses peerd's own World, Pipeline and ResourceStore. Each case runs in a separate process, so
+that its memory can be measured. Each peer has its own network and gateway. A peer exports two identities for
+each service: one that all clusters share, and one that only this peer has. In the second case this cluster
+has the 100 Services too, so 2,001 clusters serve each name. A change is timed from the importer's record to
+the encoded resources.
 """
 
-# ruff: noqa: N999 (its name is the word users type: `make bench NAME=global`)
+# ruff: noqa: N999 (the module is named after the word that users type: `make bench NAME=global`)
 
 import asyncio
 import gc
@@ -79,7 +81,7 @@ def gateway(peer: int) -> bytes:
 
 
 def own_service(number: int) -> bytes:
-    """This cluster's Service of the same name."""
+    """This cluster's own Service, with the same name as a service of the peers."""
     return msgspec.json.encode(
         {
             "metadata": {
@@ -117,7 +119,7 @@ def federated(case: str, peer: int, number: int, *, healthy: int = 3, extra: str
 
 
 def view(peer: int) -> PeerView:
-    """The view of a fresh peer."""
+    """The PeerView of a peer that is not stale."""
     return PeerView(
         key(peer),
         PeerInfo(f"cluster-{peer}", f"net-{peer}", "cluster.local", f"lineage-{peer}"),
@@ -180,7 +182,10 @@ def _changes(case: str) -> Iterator[Change]:
 
 
 def one_change(stage: Stage, peer: int, service: FederatedService, resources: int) -> float:
-    """Return milliseconds from a changed import to the encoded resources, and check their number."""
+    """Return the milliseconds from a changed import to the encoded resources.
+
+    *resources* is the number of resources that must change.
+    """
     before = time.perf_counter()
     stage.world.apply([ImportChange(key(peer), service.resource_name, service)])
     stage.world.work()
@@ -234,7 +239,10 @@ async def measure(case: str) -> dict[str, Any]:
 
 
 def reading(*, changed: bool) -> float:
-    """Return the microseconds to decode and check a peer's service: a new one, or a *changed* one."""
+    """Return how many microseconds it takes to decode and check a peer's service.
+
+    If *changed* is true, an earlier version of the service is already known.
+    """
     info, local = view(0).info, LocalCluster("home", "istio-system", "own")
     if info is None:
         raise AssertionError("the peer has no PeerInfo")

@@ -1,9 +1,10 @@
 """How time grows with the size of users' input: ten times the size may take ten times as long, not a hundred.
 
-Each row is an input that has become large in a real cluster. It is derived at a size that users have, and at
-ten times that size. A figure is the ratio of the two times. Quadratic growth gives a ratio of 100. Then a
-real `peerd serve` gets the large input. Its `/ready` must keep answering, and it must stay within the memory
-that the chart gives it. To run only some rows: `python -m bench.growth "policies"`.
+Each row of ROWS describes an input that has become large in a real cluster. The benchmark times derivation
+twice: with an input of a realistic size, and with one ten times as large. A figure is the ratio of the two
+times. Quadratic growth gives a ratio of 100. Then a real `peerd serve` gets the large input. That process
+must keep answering `/ready`, and must stay within the chart's memory limit. To run only some rows:
+`python -m bench.growth "policies"`.
 """
 
 import contextlib
@@ -54,7 +55,7 @@ GROWTH = 10
 SLOWER = 30  # linear growth gives 10, quadratic growth 100
 LONGEST_STEP = 0.3  # seconds for which the event loop may be blocked
 ANSWER = 1.0  # seconds: the timeout of a probe
-MEMORY = 768  # MiB: the chart's value for a small cluster
+MEMORY = 768  # MiB: the chart's memory limit for a small cluster
 SHORTEST = 0.000_5  # shorter times are only noise
 
 Seconds = Mapping[str, float]
@@ -65,7 +66,7 @@ class Row(NamedTuple):
     """One input.
 
     `measure` takes a size and returns the seconds of each timed step. `world` takes a size and returns the
-    objects for a real peerd. It is None if the input does not consist of objects.
+    objects for a real peerd. `world` is None if the input does not consist of Kubernetes objects.
     """
 
     name: str
@@ -75,9 +76,9 @@ class Row(NamedTuple):
 
 
 def put(kind: str, name: str, namespace: str = "shop", **fields: Any) -> ObjectChange:
-    """Return the change for an object.
+    """Build an object, and return it as an ObjectChange.
 
-    *fields* go into its metadata (labels, ...) or its top level (spec, ...).
+    Each of the *fields* goes into the object's metadata (such as labels) or its top level (such as spec).
     """
     inner = {"labels", "annotations", "creationTimestamp"}
     metadata = {"name": name, "namespace": namespace} | {k: v for k, v in fields.items() if k in inner}
@@ -94,7 +95,7 @@ def ip(number: int, net: int = 10) -> str:
 def pod(
     number: int, labels: Mapping[str, str] | None = None, *, ready: bool = True, **spec: Any
 ) -> ObjectChange:
-    """A captured Pod of app `web`."""
+    """A Pod of app `web` that is in the ambient mesh."""
     return put(
         "Pod",
         f"web-{number}",
@@ -121,7 +122,7 @@ def service(
 def timed(
     world: Callable[[int], Iterable[Change]], change: Callable[[int], Iterable[Change]]
 ) -> Callable[[int], Seconds]:
-    """Time the derivation and encoding of a *world* from scratch, and of one *change* after it."""
+    """Return a function that times derivation and encoding: first of a whole *world*, then of a *change*."""
 
     def measure(size: int) -> Seconds:
         derivation = _Derivation()
@@ -142,7 +143,7 @@ def derived(
     world: Callable[[int], Iterable[ObjectChange]],
     change: Callable[[int], ObjectChange],
 ) -> Row:
-    """Make a row whose input is objects. A real peerd gets them too."""
+    """Make a row whose input consists of Kubernetes objects. A real peerd also gets these objects."""
     return Row(name, users_bring, timed(world, lambda turn: [change(turn)]), world)
 
 
@@ -155,7 +156,7 @@ class _Derivation:
         self._allocated = 0
 
     def seconds(self, changes: Iterable[Change]) -> tuple[float, float]:
-        """Return the seconds to process *changes*, and those of the longest blocking step."""
+        """Process *changes*. Return the total time and the time of the longest blocking step, in seconds."""
         given = list(changes)
         gc.collect()
         steps = [0.0]
@@ -210,7 +211,7 @@ def _system() -> Namespace:
 
 
 def imported(number: int, places: int = 3, healthy: int = 2) -> Change:
-    """A service of the linked cluster, with endpoints in *places* racks."""
+    """A service of the linked cluster, with endpoints in several racks. *places* is the number of racks."""
     name = f"imported-{number}"
     service = FederatedService(
         name=name,
@@ -247,7 +248,7 @@ def application(number: int) -> dict[str, str]:
 
 
 def policy(number: int, kind: str = "AuthorizationPolicy", selects: int | None = None) -> ObjectChange:
-    """A policy that selects the application *selects*, by default the application *number*."""
+    """A policy for one application. *selects* is that application's number, and defaults to *number*."""
     selector = {"matchLabels": application(number if selects is None else selects)}
     spec: dict[str, Any] = {"rules": [{}]} if kind == "AuthorizationPolicy" else {"mtls": {"mode": "STRICT"}}
     return put(kind, f"policy-{number}", spec={"selector": selector, **spec})
@@ -397,7 +398,7 @@ def _manifest(change: ObjectChange) -> bytes:
 
 
 def _written(value: Any) -> Any:
-    """Return the tree without empty fields."""
+    """Return the JSON *value* without its empty fields, at any depth."""
     if isinstance(value, dict):
         fields = {key: _written(each) for key, each in value.items()}
         return {key: each for key, each in fields.items() if each not in ("", 0, None, [], {})}
@@ -411,7 +412,7 @@ def _status(port: int) -> int:
 
 
 def main(names: Iterable[str] = ()) -> int:
-    """Measure all rows, or those with *names*."""
+    """Measure the rows that *names* lists, or all rows if it is empty."""
     figures = Figures("growth")
     wanted = set(names)
     for row in ROWS:
