@@ -1,10 +1,10 @@
 """Latency from a healthy peer to a ztunnel, with and without a hostile peer of each kind.
 
-It runs a real `peerd serve`, a healthy peer with 100 services and 100 changes per second, and a ztunnel-like
-client. The hostile peers (bench/_hostile.py) run at full speed in another process. The baseline is measured
-before each kind, once the previous one is fully removed. The last kind is an honest peer of the maximum size,
-which is unlinked during the measurement. To run only some kinds:
-`python -m bench.hostile flaps million-pods`.
+The benchmark runs a real `peerd serve`, a healthy peer and a ztunnel-like client. The healthy peer has 100
+services and makes 100 changes per second. The hostile peers (bench/_hostile.py) run at full speed in another
+process. Before each kind, the benchmark waits until the previous hostile peer is fully removed, and then
+measures a baseline. The last kind is an honest peer of the maximum size, which is unlinked during the
+measurement. To run only some kinds: `python -m bench.hostile flaps million-pods`.
 """
 
 import asyncio
@@ -30,9 +30,11 @@ DIALLING = ("never-acks", "flaps")
 KINDS = (*(kind for kind in DIALLED if kind != UNLINKED), *DIALLING, UNLINKED)
 RATE = 100
 SECONDS = 8.0
-LONGEST = 10  # times the baseline p99; withdrawing a peer in one batch would block for seconds
+# The bar for the longest latency, as a multiple of the baseline's p99. Withdrawing all imports of a peer in
+# one batch would block peerd for seconds.
+LONGEST = 10
 SEED = 11
-REST = 0.03  # peerd is idle below this share of a core
+REST = 0.03  # peerd counts as idle if it uses less than this share of a core
 HOSTILE = """\
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
@@ -115,8 +117,8 @@ class Bench:
     async def _rests(self, done: Callable[[int], bool]) -> None:
         """Wait until peerd is idle and *done* accepts the number of served resources.
 
-        peerd goes on withdrawing imports after their Gateway is deleted. That would distort the next
-        baseline.
+        peerd goes on withdrawing imports after their Gateway is deleted. Without this wait, that work would
+        distort the next baseline.
         """
         async with asyncio.timeout(300):
             while True:
@@ -148,7 +150,7 @@ class Bench:
 
 
 def main(kinds: tuple[str, ...] = KINDS) -> int:
-    """Measure the named kinds, or all."""
+    """Measure the given *kinds* of hostile peers; by default, all kinds."""
     figures = Figures("hostile", SEED)
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)

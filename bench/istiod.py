@@ -1,8 +1,11 @@
-"""peerd compared with a real istiod on the same API server: 0.5 means that peerd needs half as much.
+"""Compare peerd with a real istiod on the same API server.
+
+The results are ratios: 0.5 means that peerd needs half as much time or memory as istiod.
 
 Set ISTIOD to the path of `pilot-discovery`. peerd and istiod run in turn with the same clients. Everything
 runs in an isolated network namespace, because istiod may look for a cloud's metadata server. Creating that
-namespace needs root. `python -m bench.istiod 1000 200` uses 1,000 Pods, and 200 ztunnels in the large round.
+namespace needs root. `python -m bench.istiod 1000 200` uses 1,000 Pods, and 200 ztunnels in the round with
+many ztunnels.
 """
 
 import asyncio
@@ -26,12 +29,12 @@ from tests.support.apiserver import ApiServer
 
 STARTS = 5
 FEW, MANY = 20, 1_000  # ztunnels
-SLOW = 20  # changed Pods at one a second
+SLOW = 20  # how many Pods are changed at the slow rate of one per second
 RATES = {
     "change": (SLOW, 1.0),
     "change-fast": (100, 10.0),
     "change-faster": (200, 20.0),
-}  # Pods, and per second
+}  # the number of changes, and changes per second
 FAST_MS = 28.0  # the bar for peerd at ten changes a second
 MESH = "rootNamespace: istio-system\ntrustDomain: cluster.local\n"
 _ALONE = "PEERD_BENCH_ALONE"
@@ -39,13 +42,14 @@ _ALONE = "PEERD_BENCH_ALONE"
 Samples = dict[str, list[float]]
 ROWS = {
     "change": (0.5, "ms", 0.15),  # median latency of a Pod change, with few ztunnels and 1 change/s
-    # istiod waits for a pause of 100 ms. At 10 changes/s it finds one by chance, so the ratio has no bar.
+    # istiod pushes after 100 ms without a change. At 10 changes/s such a pause occurs only by chance, so this
+    # ratio has no bar.
     "change-fast": (0.99, "ms", None),
     "change-faster": (0.99, "ms", 0.01),  # 99th percentile, with 20 changes/s
-    "change-many": (0.5, "ms", 0.4),  # median, with many ztunnels over TLS and 1 change/s
+    "change-many": (0.5, "ms", 0.4),  # median latency, with many ztunnels over TLS and 1 change/s
     "message-cpu": (0.5, "us", 0.6),  # processor time per message, with many ztunnels
     "ready": (0.5, "s", 0.4),  # cold start until ready
-    "ready-cpu": (0.5, "s", 0.3),  # processor time of that start
+    "ready-cpu": (0.5, "s", 0.3),  # processor time of a cold start
     "memory": (0.5, "MiB", 0.2),  # after the first ztunnel has connected
 }
 """For each figure: its quantile, its unit, and the highest allowed ratio of peerd to istiod."""
@@ -65,7 +69,7 @@ class Comparison:
         self.samples: dict[str, Samples] = {name: {row: [] for row in ROWS} for name in ("peerd", "istiod")}
 
     async def turn(self, name: str, pods: int, ztunnels: int = 0) -> None:
-        """Run one control plane with few ztunnels, or with many."""
+        """Measure the control plane *name* with the given number of *ztunnels*; 0 means `FEW`."""
         rows = self.samples[name]
         running = await asyncio.to_thread(self._start, name)
         try:
@@ -132,7 +136,7 @@ class Comparison:
 
 
 def run_istiod(program: str, root: Path, kubeconfig: Path) -> Running:
-    """Start an istiod for ztunnels only, and wait until it is ready."""
+    """Start an istiod that serves only ztunnels, and wait until it is ready."""
     web, plain, tls, monitoring = free_ports(4)
     (root / "mesh.yaml").write_text(MESH)
     command = [
@@ -146,13 +150,16 @@ def run_istiod(program: str, root: Path, kubeconfig: Path) -> Running:
         "POD_NAMESPACE": "istio-system",
         "POD_NAME": "istiod",
         "ROOT_CA_DIR": str(root / "certs" / "bench"),
-        "CLOUD_PLATFORM": "none",  # it must not look for a cloud's metadata server
+        "CLOUD_PLATFORM": "none",  # istiod must not look for a cloud's metadata server
     }
     return Running(command, web, plain, tls, {**os.environ, **environment})
 
 
 async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, int]) -> dict[str, Samples]:
-    """Run both in turn. *size*: the number of Pods, and of ztunnels in the large round."""
+    """Run peerd and istiod in turn.
+
+    *size* has two numbers: the Pods, and the ztunnels of the round with many ztunnels.
+    """
     pods, ztunnels = size
     few = min(cluster.SERVICES, pods)
     async with cluster.session(server) as api:

@@ -1,8 +1,8 @@
-"""One peerd on a real API server with 50,000 Pods: time to ready, memory, a Pod's change to a ztunnel.
+"""One peerd on a real API server with 50,000 Pods: time to ready, memory, and latency of Pod changes.
 
 The API server and its etcd (`make apiserver`) run on the same cores as peerd. peerd has exactly the rights of
-manifests/base. Its requests to the API server are counted in the audit log. Other sizes:
-`python -m bench.kubernetes 1000` for this many Pods.
+manifests/base. Its requests to the API server are counted in the audit log. For another number of Pods, run
+for example `python -m bench.kubernetes 1000`.
 """
 
 import asyncio
@@ -58,7 +58,7 @@ class Arrivals(Ztunnel):
 class Running:
     """One control plane, from its start until it is stopped.
 
-    Port *http* has `/ready`, *plain* serves xDS, and *tls* serves it over TLS.
+    It serves `/ready` on port *http*, plaintext xDS on port *plain*, and xDS over TLS on port *tls*.
     """
 
     def __init__(
@@ -81,7 +81,7 @@ class Running:
         self.ready_cpu = cpu_seconds(self.process.pid)
 
     def mib(self, what: str) -> float:
-        """Return `VmRSS` (current memory) or `VmHWM` (its peak)."""
+        """Return `VmRSS` (current memory) or `VmHWM` (peak memory)."""
         lines = Path(f"/proc/{self.process.pid}/status").read_text().splitlines()
         return int(next(line.split()[1] for line in lines if line.startswith(f"{what}:"))) / 1024
 
@@ -143,7 +143,7 @@ async def measure(server: ApiServer, root: Path, figures: Figures, pods: int) ->
 async def serve(
     server: ApiServer, api: aiohttp.ClientSession, peerd: Running, figures: Figures, size: tuple[int, int]
 ) -> None:
-    """Measure latency to a ztunnel, and load on the API server. *size*: Pods, Services."""
+    """Measure latency to a ztunnel, and load on the API server. *size* is (Pods, Services)."""
     ztunnel = Arrivals(peerd.plain)
     with following(ztunnel):
         connected = time.monotonic()
@@ -201,8 +201,8 @@ async def changes(
 ) -> list[float]:
     """Change the readiness of Pods at *rate*. Return the latency of each change in milliseconds.
 
-    The latency runs from the response to the write until the ztunnel receives the change. The Pods become
-    unready one by one. After the last one, they become ready again.
+    The latency starts when the API server answers the write, and ends when the ztunnel receives the change.
+    The Pods become unready one by one. When all are unready, they become ready again one by one.
     """
     pods, services = size
     waiting = []
@@ -218,7 +218,7 @@ async def changes(
 
 
 def begun(requests: Sequence[Request]) -> list[Request]:
-    """Remove duplicates: the audit log has each watch at its start and at its end."""
+    """Remove duplicates: the audit log lists each watch twice, when it starts and when it ends."""
     return [each for each in requests if each.verb != "watch" or not each.finished]
 
 

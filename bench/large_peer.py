@@ -1,7 +1,7 @@
 """One peer with 20,000 services: what its changes cost, and how long they delay the change of another peer.
 
-It runs peerd's derivation, store and allocator in this process. The bars are relative to the time for
-importing these services in the same run.
+The benchmark runs peerd's derivation, store and allocator in this process. The bars are relative to the time
+for importing these services in the same run.
 """
 
 import asyncio
@@ -34,7 +34,7 @@ from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.state.keyed_log import Table
 from peerd.xds.core.store import ResourceStore
 
-peers = import_module("bench.global")  # its name is a keyword
+peers = import_module("bench.global")  # `global` is a keyword, so `import` cannot name it
 LARGE, SMALL = 0, 1
 _capacities = count(10)
 
@@ -45,7 +45,7 @@ def imported(peer: int, number: int, healthy: int = 3) -> ImportChange:
 
 
 async def cpu_of(pipeline: Pipeline, changes: Sequence[Change], batch: int) -> float:
-    """Return the seconds of processor time for *changes*, in batches as a link submits them."""
+    """Submit *changes* in batches, as a link does. Return the processor time in seconds."""
     before = time.process_time()
     for start in range(0, len(changes), batch):
         pipeline.submit(changes[start : start + batch])
@@ -55,7 +55,7 @@ async def cpu_of(pipeline: Pipeline, changes: Sequence[Change], batch: int) -> f
 
 
 async def delay_by(pipeline: Pipeline, change: Change) -> float:
-    """Return how long a change of the small peer takes if it comes just after *change*, in seconds."""
+    """Submit *change*, then a change of the small peer. Return how many seconds the second change takes."""
     pipeline.submit([change])
     await asyncio.sleep(0)
     before = time.monotonic()

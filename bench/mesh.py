@@ -1,8 +1,9 @@
-"""Twenty clusters link automatically: seconds until the mesh is complete, and until it shows each change.
+"""Twenty clusters link automatically: the time until all are linked, and until later changes are visible.
 
-Each cluster is a real `peerd serve` on the loopback address. At the start, every other cluster has one link,
-to the first cluster. Later one cluster leaves, one is renamed and one is paused. All results are read from
-the page `/debug/mesh` of the seventh cluster. For another number of clusters: `python -m bench.mesh 5`.
+Each cluster is a real `peerd serve` on the loopback address. At the start, the first cluster has no links,
+and each of the others has one link to the first cluster. Later one cluster leaves, one is renamed and one is
+paused. All results are read from the page `/debug/mesh` of the seventh cluster. For another number of
+clusters: `python -m bench.mesh 5`.
 """
 
 import json
@@ -66,7 +67,7 @@ class Cluster:
         (source / "all.yaml").write_text(text + (LINK % first.peer if first else ""))
 
     def start(self, *flags: str) -> None:
-        """Start its peerd; it is not ready yet."""
+        """Start the cluster's peerd, without waiting until it is ready."""
         home = self._root / self.name
         self.process = subprocess.Popen(
             [
@@ -79,13 +80,13 @@ class Cluster:
         )  # fmt: skip
 
     def stop(self) -> None:
-        """Stop its peerd, and wait for the exit."""
+        """Stop the cluster's peerd, and wait until it exits."""
         self.process.send_signal(signal.SIGCONT)
         self.process.terminate()
         self.process.wait()
 
     def mesh(self) -> dict[str, Any]:
-        """Return the rows of its page `/debug/mesh`, by cluster."""
+        """Return the rows of this cluster's page `/debug/mesh`, by cluster."""
         with urlopen(f"http://127.0.0.1:{self.http}/debug/mesh", timeout=30) as answer:
             return {row["cluster"]: row for row in json.load(answer)}
 
@@ -111,7 +112,8 @@ def main(count: int = CLUSTERS) -> int:
             )
         first = Cluster(root, 1, None)
         clusters = [first, *(Cluster(root, number, first) for number in range(2, count + 1))]
-        watched = clusters[min(_WATCHED, count - 3) - 1]  # the last three will be changed
+        # Not one of the last three clusters, because `story` changes them.
+        watched = clusters[min(_WATCHED, count - 3) - 1]
         try:
             for cluster in clusters:
                 cluster.start()
@@ -128,7 +130,7 @@ def story(figures: Figures, clusters: list[Cluster], watched: Cluster) -> None:
     """Change the clusters, and measure when *watched* shows each change."""
 
     def all_linked(*, but: str = "") -> bool:
-        """Every cluster shows that it is connected to all others."""
+        """Return whether *watched* shows that every cluster is connected to all others."""
         names = {each.id for each in clusters} - {but}
         shown = watched.mesh()
         return shown.keys() == names and all(

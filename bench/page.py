@@ -1,12 +1,12 @@
-"""The page at / with 2,000 peers, 20,000 global names and 5,000 clients: its time, and the delay for others.
+"""How long it takes to build the page at /, and how long that delays other tasks.
 
-Two clusters serve each name. The tables come from a real derivation, and the server is the application's own.
-While the page is built, a task on the same event loop records how late it wakes up. A ztunnel or a heartbeat
-would wait just as long.
+The cluster has 2,000 peers, 20,000 global names and 5,000 clients. Two peers serve each name. The page's data
+comes from a real derivation, and the HTTP server is peerd's own. While the page is built, a task on the same
+event loop records how late it wakes up. A ztunnel or a heartbeat would wait just as long.
 
-There are two comparisons. One is `/debug/names` with the same names. The other is a thread that only counts
-for half a second. It shows how late tasks wake up on this machine anyway. The bar for the delay is 50 ms
-above that.
+For comparison, two other loads are measured. The first is a request for all names from `/debug/names`. The
+second is a thread that only increments a counter for half a second. This thread shows how late tasks wake up
+on this machine even without the page. The page may delay tasks at most 50 ms longer than this thread does.
 """
 
 import asyncio
@@ -40,7 +40,7 @@ from peerd.peering.core.validation import LocalCluster
 from peerd.peering.peers import PeerTable
 from peerd.xds.connections import ConnectionRegistry, TypeView
 
-world: Any = importlib.import_module("bench.global")  # its name is a keyword
+world: Any = importlib.import_module("bench.global")  # `global` is a keyword, so `import` cannot name it
 
 PEERS, NAMES, CLIENTS = 2_000, 20_000, 5_000
 TIMES = 5
@@ -89,7 +89,7 @@ async def _no_probe(_query: Query) -> object:
 
 
 async def _latest(stop: asyncio.Event) -> float:
-    """Return the longest delay, in seconds, with which this task woke up."""
+    """Sleep for 1 ms again and again until *stop* is set. Return the longest extra delay, in seconds."""
     worst = 0.0
     while not stop.is_set():
         before = time.perf_counter()
@@ -140,12 +140,12 @@ async def _all_names(session: aiohttp.ClientSession, url: str) -> None:
 
 @asynccontextmanager
 async def serving() -> AsyncIterator[str]:
-    """Serve the page and the debug pages of the large cluster. Yield the address."""
+    """Serve the page at / and the debug pages of the large cluster. Yield the address."""
     clock = SystemClock()
     stage = world.Stage()
     await stage.run(list(_changes()))
     table, registry = _table(clock), _registry(clock)
-    freeze_objects()  # as the application does after the first sync
+    freeze_objects()  # as peerd does after the first sync
 
     def snapshot(streams: tuple[StreamView, ...] = ()) -> Snapshot:
         now = clock.time()

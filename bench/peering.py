@@ -1,9 +1,9 @@
 """One peerd among many peers: time to sync, memory, CPU at a steady rate of changes, latency to a ztunnel.
 
-It runs one real `peerd serve`, one ztunnel-like client on the loopback address, and fake peers in a helper
-process. Each peer has its own CA, certificate, address and Gateway. Other sizes:
-`python -m bench.peering 10 100`. With the variable PEERD_LINKING=automatic all clusters link themselves and
-share their views.
+The benchmark runs one real `peerd serve` and one ztunnel-like client on the loopback address. Fake peers run
+in a helper process. Each peer has its own CA, certificate, address and Gateway. For other numbers of peers:
+`python -m bench.peering 10 100`. With the variable PEERD_LINKING=automatic all clusters link automatically
+and share their views.
 """
 
 import asyncio
@@ -56,7 +56,7 @@ spec:
 
 
 class Latencies(Ztunnel):
-    """Notes when each capacity of each remote workload arrived."""
+    """A ztunnel-like client that records when each new capacity value of a remote workload arrived."""
 
     def __init__(self, port: int) -> None:
         super().__init__(port)
@@ -76,7 +76,7 @@ class Latencies(Ztunnel):
         self.workloads.difference_update(response.removed)
 
     async def until(self, count: int, seconds: float, following: asyncio.Future[None]) -> None:
-        """Wait for that many remote workloads. If *following* fails first, raise its error."""
+        """Wait for *count* remote workloads. If the task *following* fails first, raise its error."""
         async with asyncio.timeout(seconds):
             while len(self.workloads) < count:
                 if following.done():
@@ -91,7 +91,7 @@ class Latencies(Ztunnel):
     def milliseconds(self, sent: Iterable[tuple[int, str, int, float]]) -> list[float]:
         """Return the latency of each change that arrived. A change is (peer, service, capacity, time).
 
-        Times are monotonic. A change never arrives if another replaces it in the same merge window.
+        Times are monotonic. A change never arrives if a later change replaces it in the same merge window.
         """
         return [
             (seen - when) * 1000
@@ -101,7 +101,7 @@ class Latencies(Ztunnel):
 
 
 async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, bars: bool) -> None:
-    """Measure peers that this peerd dials."""
+    """Measure a peerd that dials the given number of *peers*."""
     kind = f"{peers}-{'distinct' if distinct else 'same'}"
     helper = Helper("bench._peers")
     helper.ask("serve", root=str(root / "certs"), peers=peers, names=SERVICES, distinct=distinct)
@@ -122,7 +122,7 @@ async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, b
         figures.figure(f"cpu-sync-{kind}", spent / (peers * SERVICES) * 1000, "ms for each service")
         most = 1536.0 if distinct else 1024.0
         figures.figure(f"rss-{kind}", resident(process.pid), "MiB", at_most=most if bars else None)
-        gc.freeze()  # or the client's garbage collector delays what it measures
+        gc.freeze()  # otherwise garbage collection in the client would add to the measured latency
         await asyncio.sleep(10)
         figures.begin()
         before, at = cpu_seconds(process.pid), time.monotonic()
@@ -145,7 +145,7 @@ async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, b
 
 
 async def inbound(root: Path, figures: Figures, peers: int, *, bars: bool) -> None:
-    """Measure peers that dial this peerd and send only heartbeats."""
+    """Measure a peerd whose peers dial it and then send only heartbeats."""
     helper = Helper("bench._peers")
     xds, peer, http, plain = free_ports(4)
     process = serve(root, HEAD, f"in-{peers}", (xds, peer, http, plain))
@@ -169,7 +169,7 @@ def serve(root: Path, manifests: str, kind: str, ports: tuple[int, int, int, int
     """Start `peerd serve` with its own source and state directory. *ports*: xDS, peers, HTTP, plaintext."""
     xds, peer, http, plain = ports
     source = root / f"manifests-{kind}"
-    source.mkdir(exist_ok=True)  # it may already contain the objects of a cluster
+    source.mkdir(exist_ok=True)  # the directory may already contain the objects of a cluster
     (source / "all.yaml").write_text(manifests)
     os.utime(source / "all.yaml", (0, 1))
     command = [
@@ -191,7 +191,7 @@ def resident(pid: int) -> float:
 
 
 def main(sizes: tuple[int, ...] = SIZES) -> int:
-    """Measure all sizes. The bars are made for the largest."""
+    """Measure all sizes. Most bars apply only to the largest default size."""
     figures = Figures("peering", SEED)
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)

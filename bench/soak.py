@@ -1,8 +1,9 @@
 """Ten minutes of churn, slow readers, reconnects and NACKs: memory and tasks must not leak.
 
-Resources are replaced under new names all the time. The change log is short, so slow clients fall behind it.
-The baseline for memory is taken after a short first round, so that one-time allocations (pools, caches,
-interned strings) do not count. Free memory is returned to the system first. SOAK_SECONDS shortens the run.
+Resources are constantly replaced by resources with new names. The change log is short, so slow clients fall
+behind it. The baseline for memory is taken after a short first round, so that one-time allocations (pools,
+caches, interned strings) do not count. Before each measurement, the server returns its free memory to the
+system. SOAK_SECONDS shortens the run.
 """
 
 import os
@@ -16,7 +17,7 @@ from bench.figures import Figures
 
 SECONDS = float(os.environ.get("SOAK_SECONDS", "600"))
 WARM = min(60.0, SECONDS / 4)
-CLIENTS = 20  # for each of the six kinds
+CLIENTS = 20  # for each of the six kinds of client in bench/_soak_clients.py
 RESOURCES = 5_000
 CHANGES = 20  # per second
 MIB = 1024 * 1024
@@ -45,7 +46,7 @@ def main() -> int:
 
 
 def round_of(helper: Helper, address: str, folder: str, seconds: float) -> tuple[Command, Command]:
-    """Run the load for *seconds* and stop it. Return the figures of server and load."""
+    """Run the load for *seconds* and stop it. Return the figures of the server and of the clients."""
     load = Helper("bench._soak_clients", folder)
     try:
         load.ask("connect", address=address, count=CLIENTS)
@@ -55,6 +56,6 @@ def round_of(helper: Helper, address: str, folder: str, seconds: float) -> tuple
         counts = load.ask("close")
     finally:
         load.stop()
-    time.sleep(15)  # until the server drops shared frames and notices closed connections
+    time.sleep(15)  # wait until the server drops shared frames and notices closed connections
     helper.ask("collect")
     return helper.ask("usage"), counts

@@ -1,8 +1,8 @@
-"""Time to ready and idle CPU of `peerd serve`, compared with a Python that only imports grpc.
+"""Time to ready and idle CPU of `peerd serve`, compared with a Python process that only imports grpc.
 
-Three starts are measured, each with an empty state directory: without peers, with twenty peers that are not
-dialled, and with twenty unreachable peers. The third must be as fast as the second. Each start is a separate
-process, and uses only public flags.
+Three kinds of start are measured: without peers, with twenty peers that are not dialled, and with twenty
+unreachable peers. The third kind must be as fast as the second. The state directory is always empty. Each
+start is a separate process, and uses only public flags.
 """
 
 import compileall
@@ -70,7 +70,8 @@ def main() -> int:
         plain = MANIFESTS + "".join(POD % (n, n) for n in range(1, 21))
         peers = plain + "".join(PEER % (n, n, n, port) for n in range(20))
         imports, without, off, unreached = [], [], [], []
-        for _ in range(ROUNDS):  # interleaved, so that other load affects all equally
+        # Interleaved, so that other load on the machine affects all measurements equally.
+        for _ in range(ROUNDS):
             imports.append(import_grpc())
             without.append(start(root, plain)[0])
             off.append(start(root, peers, "--peering=off")[0])
@@ -82,7 +83,8 @@ def main() -> int:
     figures.figure("ready-over-import-grpc", quantile(without, 0.5) / baseline, "x", at_most=4.0)
     figures.quantile("ready-peers-off", off, 0.5, "s")
     figures.quantile("ready-peers-unreachable", unreached, 0.5, "s")
-    # Both runs have the same objects. Waiting for even one dial would exceed this bar by far.
+    # The two compared runs have the same objects. If peerd waited for even one dial, it would miss this bar
+    # by far.
     figures.figure(
         "ready-unreachable-over-off", quantile(unreached, 0.5) / quantile(off, 0.5), "x", at_most=1.2
     )
@@ -92,7 +94,7 @@ def main() -> int:
 
 def make_cas(root: Path) -> None:
     """Create a root and one cluster's CA with `peerd certs`. Benchmarks call this first."""
-    # Compile bytecode, as `pip install` of a wheel does. An editable install may have none.
+    # Compile bytecode, as `pip install` of a wheel does. An editable install may have no bytecode.
     compileall.compile_dir(Path(peerd.__file__).parent, quiet=1)
     run = [str(PEERD), "certs"]
     subprocess.run([*run, "root", "--dir", str(root / "certs")], check=True, stdout=subprocess.DEVNULL)
@@ -105,14 +107,14 @@ def make_cas(root: Path) -> None:
 
 @contextlib.contextmanager
 def unreachable() -> Iterator[int]:
-    """Yield a port that refuses connections. It is bound, so that no other program gets it."""
+    """Yield a port that refuses connections. The port stays bound, so that no other program takes it."""
     with socket.socket() as held:
         held.bind(("127.0.0.1", 0))
         yield held.getsockname()[1]
 
 
 def import_grpc() -> float:
-    """Seconds of `python -c "import grpc"`."""
+    """Return how many seconds `python -c "import grpc"` takes."""
     started = time.perf_counter()
     subprocess.run([sys.executable, "-c", "import grpc"], check=True)
     return time.perf_counter() - started
@@ -128,12 +130,16 @@ def free_ports(count: int) -> list[int]:
 
 
 def start(root: Path, manifests: str, *flags: str, idle: float = 0.0) -> tuple[float, float]:
-    """Start one peerd with an empty state directory. Return the seconds to ready, and its idle CPU share."""
+    """Start one peerd with an empty state directory.
+
+    Return the seconds until it is ready, and the share of a core that it uses when idle.
+    """
     source, state = root / "manifests", root / "state"
     shutil.rmtree(state, ignore_errors=True)
     source.mkdir(exist_ok=True)
     (source / "all.yaml").write_text(manifests)
-    os.utime(source / "all.yaml", (0, 1))  # peerd reads an old file without waiting for more writes
+    # Make the file look old, so that peerd reads it without waiting for more writes.
+    os.utime(source / "all.yaml", (0, 1))
     xds, peer, http = free_ports(3)
     command = [
         str(PEERD), "serve", "--source", f"dir:{source}", "--cluster-id", "bench",
@@ -167,11 +173,11 @@ def wait_ready(process: subprocess.Popen[bytes], port: int, seconds: float = 30.
         with contextlib.suppress(OSError):  # not listening yet, or 503
             urlopen(f"http://127.0.0.1:{port}/ready", timeout=1).close()
             return
-        time.sleep(max(0.005, elapsed / 100))  # each request slows the start down
+        time.sleep(max(0.005, elapsed / 100))  # pause, because each request slows peerd's start
     raise SystemExit(f"peerd serve was not ready within {seconds:.0f} s")
 
 
 def cpu_seconds(pid: int) -> float:
-    """User and system time of a process so far."""
+    """Return the CPU time (user and system) that a process has used so far."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -1,7 +1,8 @@
 """Speed, latency and cost of writing a flat network's endpoints for istiod, on a real API server.
 
-It uses peerd's real writer, clock and watch; only derivation is faked. A peer's 1,000 Pods are replaced all
-at once, then ten per second. Last, one Pod fails and returns ten times a second.
+The benchmark uses peerd's real writer, clock and watch; only derivation is faked. First, all 1,000 Pods of a
+peer are replaced at once. Then ten Pods are replaced per second. Last, one Pod switches between failed and
+healthy ten times a second.
 """
 
 import asyncio
@@ -26,12 +27,12 @@ from tests.support.apiserver import ApiServer
 
 SEED = 11
 PODS = 1_000
-RATE, SECONDS = 10, 60  # replaced Pods a second, and for how long
+RATE, SECONDS = 10, 60  # how many Pods are replaced per second, and for how many seconds
 _PATIENCE = 120.0
 
 
 class Cluster:
-    """The API server's objects, as peerd's watch reports them; a `peerd.sources.base.Sink`."""
+    """A `peerd.sources.base.Sink` that tracks the API server's objects, as peerd's watch reports them."""
 
     def __init__(self, objects: KubeClient, clock: SystemClock) -> None:
         self.writer = Writer(objects, clock=clock, source=random.Random(SEED))
@@ -62,7 +63,7 @@ class Cluster:
         self.kept.update(changes)
 
     async def until(self, keys: set[str], gone: set[str] = frozenset()) -> float:  # type: ignore[assignment]
-        """Wait until *keys* exist and *gone* do not. Return that time."""
+        """Wait until all objects in *keys* exist and no object in *gone* exists. Return that time."""
         async with asyncio.timeout(_PATIENCE):
             while not all(self.seen.get(key) for key in keys) or any(self.seen.get(key) for key in gone):
                 self._changed.clear()
@@ -78,7 +79,7 @@ class Cluster:
 
 
 def pod(number: int) -> tuple[str, GeneratedWorkloadEntry]:
-    """The entry of one endpoint, and its key."""
+    """Return the key and the WorkloadEntry of one endpoint."""
     entry = GeneratedWorkloadEntry(
         namespace="shop",
         name=f"autogenflat.west.shop.reviews-{number}.{number:012x}",
@@ -125,7 +126,7 @@ async def all_at_once(cluster: Cluster, figures: Figures) -> None:
     first, second = (dict(map(pod, range(start, start + PODS))) for start in (0, PODS))
     cluster.want(*first.items())
     await cluster.until(set(first))
-    # Let the rate limit refill its burst.
+    # Wait until the rate limit allows a full burst again.
     await asyncio.sleep(2.0)
     writes, began, cpu = cluster.writes, time.monotonic(), time.process_time()
     cluster.want(*second.items(), *((key, None) for key in first))
@@ -135,13 +136,16 @@ async def all_at_once(cluster: Cluster, figures: Figures) -> None:
     figures.figure("replaced-writes", count / PODS, "writes/Pod", at_most=2.0)
     burst = 2 * KUBE_WRITES.value
     figures.figure("replaced-rate", (count - burst) / seconds, "writes/s", at_most=KUBE_WRITES.value)
-    # The rate limit alone takes 38 s. The rest is spent in the API server or in peerd.
+    # Waiting for the rate limit takes 38 s. The rest of the time is spent in the API server or in peerd.
     figures.figure("replaced-seconds", seconds, "s", within=45.0)
     figures.figure("replaced-cpu", cpu / count * 1000, "ms/write")
 
 
 async def one_after_the_other(cluster: Cluster, figures: Figures) -> None:
-    """Replace ten Pods per second. Measure until each new endpoint is written and seen in the watch."""
+    """Replace ten Pods per second.
+
+    Measure the time until each new endpoint is written and seen in the watch.
+    """
     samples: list[float] = []
     writes, began = cluster.writes, time.monotonic()
     waiting = []
@@ -163,7 +167,10 @@ async def one_after_the_other(cluster: Cluster, figures: Figures) -> None:
 
 
 async def fail_and_return(cluster: Cluster, figures: Figures) -> None:
-    """Let one Pod flap ten times a second for a minute. The write limit per object must apply."""
+    """Let one Pod flap ten times a second for a minute.
+
+    The limit on writes per object must slow the writes down.
+    """
     key, entry = pod(3 * PODS)
     writes, began = cluster.writes, time.monotonic()
     for step in range(RATE * SECONDS):

@@ -1,6 +1,7 @@
-"""Write the generated pages of the manual: `make docs`. With `--check`, only name the outdated ones.
+"""Write the generated pages of the manual: `make docs`. With `--check`, only list the outdated pages.
 
-docs/settings.md comes from the options of two commands, docs/limits.md from peerd/limits.py.
+docs/settings.md comes from the options of `peerd serve` and `peerd gateway`. docs/limits.md comes from
+peerd/limits.py.
 """
 
 import sys
@@ -125,7 +126,7 @@ def _table(rows: Iterable[dict[str, str]]) -> str:
 
 
 def main() -> int:
-    """Write the pages. With `--check`, return 1 if one is out of date."""
+    """Write the pages. With `--check`, return 1 if a page is out of date."""
     stale = []
     for name, text in pages().items():
         path = _HERE / name

@@ -24,7 +24,7 @@ _CONDITION = "one of True|False|Unknown"
 
 
 def collect(document: Callable[[str], Mapping[str, Any]]) -> str:
-    """Return the content of the file.
+    """Return the content of fields.json.
 
     Args:
         document: gives the OpenAPI document of a path such as `apis/apps/v1`.
@@ -101,7 +101,7 @@ def _references(schema: Mapping[str, Any]) -> Iterator[str]:
 
 
 def main() -> int:
-    """Start an API server and write the file. With `--check`, only compare it."""
+    """Start an API server and write fields.json. With `--check`, only compare it."""
     # The paths of the server's sockets must be short (at most 108 characters).
     root = Path(tempfile.mkdtemp(prefix="apiserver-"))
     server = ApiServer(root, find())

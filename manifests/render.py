@@ -1,7 +1,9 @@
-"""Generates the kustomize base from the chart: `make manifests`. `--check` says whether it is up to date.
+"""Generates the kustomize base from the chart: `make manifests`.
 
-The roles, the account and the CRDs are written by hand, and the chart takes its rules from those roles.
-Everything else is the chart's output for its default values, without helm's own labels.
+`--check` says whether the base is up to date.
+
+The roles, the service account and the CRDs are written by hand. The chart takes its RBAC rules from those
+roles. Everything else in the base is the chart's output for its default values, without helm's own labels.
 """
 
 import sys

@@ -1,7 +1,7 @@
 """Services of a Consul catalogue as objects for peerd: `--source plugin:consul:http://127.0.0.1:8500`.
 
-Each service becomes a ServiceEntry in namespace `consul`, and each healthy instance a WorkloadEntry. Callers
-use Consul's own name, `<service>.service.consul`. An instance with the metadata `ztunnel=true` runs a
+Each service becomes a ServiceEntry in namespace `consul`, and each healthy instance becomes a WorkloadEntry.
+Callers use Consul's own name, `<service>.service.consul`. An instance with the metadata `ztunnel=true` runs a
 ztunnel, so other clusters can call it too.
 """
 

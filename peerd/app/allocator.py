@@ -20,22 +20,28 @@ from peerd.state.journal import StateError
 log = structlog.get_logger("peerd.allocator")
 
 _RETRY_SECONDS = 5.0
-_PATIENCE_SECONDS = 0.2  # a healthy disk needs less, and a longer wait would delay local changes
+# How long `record` waits for a write. A healthy disk needs less time, and a longer wait would delay local
+# changes.
+_PATIENCE_SECONDS = 0.2
 
 
 class Allocator(Protocol):
     """The interface of an address allocator.
 
-    `DiskAllocator` records in the state directory, `GeneratedEntries` in the API server. `GeneratedEntries`
-    can use the default methods, because its records arrive with the other objects.
+    `DiskAllocator` keeps its records in the state directory. `GeneratedEntries` keeps them in the API server.
+    `GeneratedEntries` can use the default methods, because the source reads its records along with all other
+    objects.
     """
 
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
-        """The host names without an address."""
+        """The problems of host names that have no address."""
 
     async def record(self, commit: Commit) -> Sequence[Change]:
-        """Record the requests in *commit*. Return the new records for derivation."""
+        """Record the addresses and takeovers that *commit* requests.
+
+        Return the new records for derivation.
+        """
 
     def restore(self) -> Sequence[Change]:
         """Return all records of the previous process, for the first derivation."""
@@ -49,7 +55,7 @@ class Allocator(Protocol):
         return False
 
     def free_unused(self) -> None:
-        """Free the records that no commit requested. Call it once, when sources and peers are complete."""
+        """Free the records that no commit requested. Call it once, when all sources and peers have synced."""
         return
 
     async def close(self) -> None:
@@ -58,10 +64,10 @@ class Allocator(Protocol):
 
 
 class DiskAllocator(Allocator):
-    """Writes in a thread, and retries failed writes.
+    """An allocator that writes its records to disk in a thread, and retries failed writes.
 
-    A slow disk delays other changes only for a moment. Derivation gets an address when it is on disk.
-    `retry` is called when `record` should run again.
+    A slow disk delays other changes only for a moment. Derivation gets an address only after the address is
+    on disk. `retry` is called when `record` should run again.
     """
 
     def __init__(
@@ -70,7 +76,7 @@ class DiskAllocator(Allocator):
         self._allocations = allocations
         self._takeovers = takeovers
         self._retry = retry
-        # The hosts and services of all requests so far, until `free_unused`.
+        # The hosts and services that commits have requested. `free_unused` frees all other records.
         self._requested_hosts: set[str] | None = set()
         self._requested_takeovers: set[str] = set()
         self._written: list[Change] = []
@@ -96,7 +102,7 @@ class DiskAllocator(Allocator):
         return [*self._allocations.restore(), *self._takeovers.restore()]
 
     def free_unused(self) -> None:
-        """`Allocator.free_unused`. The next `record` frees the unused records."""
+        """`Allocator.free_unused`. The next call of `record` frees the unused records."""
         self._free_unused, self._empty = True, False
 
     async def record(self, commit: Commit) -> list[Change]:
@@ -120,8 +126,8 @@ class DiskAllocator(Allocator):
         """Like `Allocator.recorded`, but in two cases also wait until a failing write succeeds.
 
         In the first case, the disk was empty at the start, so clients would lose the names that have no
-        address yet. In the second case, *of_peers* is set and `free_unused` has not been called, even after a
-        restart.
+        address yet. In the second case, *of_peers* is set, and `free_unused` has not run since the disk was
+        last empty, not even in an earlier process.
         """
         waited = await self._wait_for_write()
         while self._failing and (self._empty or (of_peers and self._allocations.unfinished)):
@@ -139,7 +145,7 @@ class DiskAllocator(Allocator):
         if task is None:
             return False
         await asyncio.wait({task})
-        task.exception()  # marks the exception as retrieved, in case no `record` follows
+        task.exception()  # marks the exception as retrieved, in case `record` is not called again
         return True
 
     def _request_hosts(self, hosts: Iterable[tuple[str, str | None]]) -> None:

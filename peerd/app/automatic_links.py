@@ -41,7 +41,7 @@ class AutomaticLinks:
     ) -> None:
         namespaces = gateway_namespaces(config).remote
         if publishing is not None:
-            # peerd may write only in namespaces where it may run gateways.
+            # peerd may write Gateways only in the namespaces where it may run gateways.
             writable = {config.system_namespace, *config.gateway_namespaces}
             namespaces = tuple(name for name in namespaces if name in writable)
         self._store: DirectoryLinks | ClusterLinks = (

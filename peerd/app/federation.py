@@ -38,15 +38,17 @@ if TYPE_CHECKING:
 
 
 class Federation:
-    """Follows commits from the first one on. It connects to peers when the sources have synced.
+    """Exchanges services with peers.
+
+    It receives every commit from the start, but connects to peers only after the sources have synced.
 
     The order of calls is `restore`, `sources_synced`, `begin`, `stop`, `close`.
 
     Args:
         config: the settings.
-        parts: the outside world.
-        lineage: identifies the cluster, also after restarts (decision D18).
-        replica: identifies this replica, also after restarts (decision D16).
+        parts: the clock, the network, the disk and other external dependencies.
+        lineage: the cluster's permanent id; it does not change on restart (decision D18).
+        replica: this replica's id; it does not change on restart (decision D16).
         epoch: identifies this process (decision D24).
         emit: gives changes to derivation.
         derived: waits until the emitted changes are derived.
@@ -100,7 +102,7 @@ class Federation:
         self._unsynced: frozenset[ObjectKey] = frozenset()
         self._sources_synced = False
         self._exported: set[str] = set()
-        # Collects all exports until `begin` is called.
+        # These dicts collect all exports until `begin` is called.
         self._exports: dict[str, FederatedService | None] = {}
         self._flat_exports: dict[str, Workload | None] = {}
         self._segment_flat_exports: dict[str, Workload | None] = {}
@@ -119,7 +121,7 @@ class Federation:
         if not self._config.peering:
             return []
         stored = self._journal.load()
-        # An interrupted first sync left only a part of the imports.
+        # Leave out a peer whose first sync was interrupted, because only some of its imports are stored.
         self._restored = frozenset(peer.peer for peer in stored if peer.resources and peer.complete)
         self._importer.restore(stored)
         changes = self._importer.restored_changes(self._parts.clock.time())
@@ -136,7 +138,7 @@ class Federation:
 
     def begin(self, own: Callable[[], SpiffeId], info: PeerInfo, tls: TlsSource) -> dict[str, Handler]:
         """Connect to peers, and return the handlers that serve them."""
-        # Imported late: peerd is ready without these modules (`Network.prepare_peers`).
+        # Imported late: peerd does not need these modules to become ready (`Network.prepare_peers`).
         from peerd.peering.access import PeerAuthorizer
         from peerd.peering.core.linking import allow_list
         from peerd.peering.core.messages import Hello
@@ -167,7 +169,8 @@ class Federation:
             publish=self._publish,
             automatic=self._automatic,
         )
-        # An entry without a trust domain means ours. The authorizer always accepts our current one.
+        # An entry of the allow list without a trust domain means our own trust domain. The authorizer always
+        # accepts our current trust domain.
         allowed = allow_list(config.linking_allow, "") if self._automatic else ()
         trust_domains = {*config.peer_trust_domains, *(each.trust_domain for each in allowed)} - {"", "*"}
         authorizer = PeerAuthorizer(
@@ -214,7 +217,7 @@ class Federation:
     # -- commits and Gateways ----------------------------------------------------------------------------
 
     def committed(self, commit: Commit) -> None:
-        """Export a commit to peers, and follow its Gateways."""
+        """Send the exports of a commit to peers, and apply the links that the commit changed."""
         info = commit.info
         if info is not None:
             capabilities = (CAPABILITY,) if self._automatic else ()
@@ -246,7 +249,8 @@ class Federation:
         if info is not None and self.info is not None:
             service.commit_info(self.info)
             self._connections.dialer.update_hello(self.info.segment, self.info.network, self._introduction)
-        # Most commits change no export. Skip the calls then: each would wake the streams of all peers.
+        # Most commits change no export. Skip the calls below in that case, because each call would wake the
+        # streams of all peers.
         if commit.exports:
             self._connections.exports.put(commit.exports)
         if commit.flat_exports:
@@ -276,7 +280,7 @@ class Federation:
             await self._connections.dialer.unlink(key)
 
     def _configure_importer(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:
-        """Apply changed Gateways before `begin`."""
+        """Pass changed Gateways to the importer. This method is used before `begin`."""
         now = self._parts.clock.time()
         changes = tuple(changes)
         for name, remote in changes:
@@ -287,7 +291,7 @@ class Federation:
         self._add_unsynced(changes)
 
     def _configure_connections(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:
-        """Apply changed Gateways after `begin`."""
+        """Pass changed Gateways to the authorizer and the dialler. This method is used after `begin`."""
         changes = tuple(changes)
         if self._connections is None or not changes:
             return
@@ -310,7 +314,7 @@ class Federation:
     # -- automatic links ---------------------------------------------------------------------------------
 
     def introduce(self, member: Member) -> None:
-        """Announce to each peer how to link back. If that changed, every link connects again."""
+        """Tell each peer how to link back to this cluster. If *member* has changed, every link reconnects."""
         self._introduction = member
         if self._connections is not None and self.info is not None:
             self._connections.dialer.update_hello(self.info.segment, self.info.network, member)
@@ -326,7 +330,7 @@ class Federation:
         return len(self._exported)
 
     def announce_trust(self, trust: Trust) -> None:
-        """Announce to peers which roots this cluster has, after the first commit."""
+        """Announce to peers which roots this cluster has. Before the first commit, do nothing."""
         if self.info is not None and self.info.trust != trust:
             self.info = msgspec.structs.replace(self.info, trust=trust)
             if self._connections is not None:
@@ -358,7 +362,8 @@ class Federation:
     def owner_of_announced(self, address: bytes) -> str:
         """Return the local object that owns a peer's announced *address*; empty if the peer may use it.
 
-        If we announce a loopback address ourselves, peers may too: they run on the same machine.
+        If we announce a loopback address ourselves, peers may announce one too, because then they run on the
+        same machine.
         """
         own = () if self.info is None else self.info.addresses
         if is_loopback(address) and any(is_loopback(parse_ip(each.value)) for each in own):
@@ -383,13 +388,15 @@ class Federation:
     async def update_unsynced(self, served: Callable[[], Awaitable[None]]) -> None:
         """Await *served*, then remove the peers that have synced or expired from `unsynced`.
 
-        *served* waits until clients can get all imports. Without this wait, the new imports would seem to be
-        gone between the sync and the next revision (decision D13).
+        *served* waits until clients can get all imports. Without this wait, a peer would count as synced
+        before a revision contains its imports, and clients would be told that those imports are gone
+        (decision D13).
         """
         unsynced = frozenset(self._importer.unsynced())
         if self._unsynced - unsynced:
             await served()
-        # A peer that synced during the wait stays until the next call. New peers are in the second set.
+        # A peer that synced during the wait counts as unsynced until the next call. The importer is asked
+        # again, because peers may have been added during the wait.
         self._unsynced = unsynced | frozenset(self._importer.unsynced())
 
     def accepted_identities(self) -> tuple[str, ...]:
@@ -399,7 +406,7 @@ class Federation:
         return tuple(map(str, sorted(self._connections.authorizer.identities)))
 
     def global_domains(self) -> frozenset[str]:
-        """Return the domains of global services, of this cluster and of known peers."""
+        """Return the domains that this cluster and its known peers use for global services."""
         own = () if self.info is None else (self.info.segment_domain,)
         return self._importer.domains().union(own)
 

@@ -24,8 +24,8 @@ log = structlog.get_logger("peerd.generated")
 class GeneratedEntries(Allocator):
     """The generated ServiceEntries and WorkloadEntries of one cluster.
 
-    They also record addresses and takeovers. The replica with the Lease chooses an address and writes it;
-    each replica serves it after reading it back.
+    These entries also record addresses and takeovers. The replica with the Lease chooses an address and
+    writes it into an entry. Each replica serves the address only after reading it from the API server.
 
     Args:
         writer: writes the objects.
@@ -49,13 +49,14 @@ class GeneratedEntries(Allocator):
         self._emit = emit
         self._objects = GeneratedObjects(writer)
         self._logged_no_imports = False  # whether we logged why no ServiceImports are written
-        # A service can have several entries, also briefly while an entry moves. Each records the takeover.
+        # A service can have several entries, for example briefly while an entry is being moved. Each entry
+        # records the takeover.
         self._takeovers: dict[str, dict[str, Takeover]] = {}
         """The recorded takeovers by service and entry."""
         self._service_of: dict[str, str] = {}
         """The service of each entry that records a takeover."""
         self._emitted: dict[str, Takeover] = {}
-        """The takeovers that derivation has, by service."""
+        """The takeovers that were passed to derivation, by service."""
         self._allocations = ClusterAllocations(
             record=self._objects.set_addresses,
             emit=emit,
@@ -75,19 +76,19 @@ class GeneratedEntries(Allocator):
         self._objects.update_takeovers(commit.takeovers)
 
     async def record(self, commit: Commit) -> Sequence[Change]:
-        """`Allocator.record`. Derivation gets an address when it is read back."""
+        """`Allocator.record`. Derivation gets an address only after it is read from the API server."""
         self._allocations.want(commit.wanted_hosts)
         self._allocations.allocate()
         return ()
 
     def apply(self, changes: Iterable[ObjectChange]) -> None:
-        """Receive the objects of users: their ServiceEntries may need addresses too."""
+        """Receive the objects that users wrote, because their ServiceEntries may need addresses too."""
         self._allocations.apply_users(changes)
 
     def apply_generated(self, changes: Sequence[GeneratedChange]) -> None:
         """Receive generated objects as they are in the cluster, and pass their records to derivation (D5)."""
         self._objects.observe(changes)
-        # Any user can copy our labels, so ignore records about services of other namespaces.
+        # Any user can copy our labels, so ignore an entry that describes a service outside its own namespace.
         trusted = [
             change
             if is_trusted(change, self._system_namespace)
@@ -100,7 +101,10 @@ class GeneratedEntries(Allocator):
             self._emit(takeovers)
 
     def _apply_takeover(self, change: GeneratedChange) -> Iterator[Change]:
-        """Yield the changed takeover of a service. A takeover ends when no entry records it (D23)."""
+        """Yield the changes of takeovers that *change* causes.
+
+        A takeover ends when no entry records it (D23).
+        """
         if change.kind != SERVICE_ENTRY.kind:
             return
         name = str(change.key)
@@ -124,8 +128,9 @@ class GeneratedEntries(Allocator):
     def delete_unused(self, unknown: frozenset[str], unsynced: frozenset[str] = frozenset()) -> None:
         """Delete objects that derivation does not need. Call it periodically after the first derivation.
 
-        *unsynced* are the Gateways of peers that have not synced since the start. *unknown* are those of them
-        without stored imports. Objects that may belong to these peers stay (decision D13).
+        *unsynced* are the Gateways of peers that have not synced since the start. *unknown* are the unsynced
+        Gateways without stored imports. Objects that may belong to unsynced peers are not deleted (decision
+        D13).
         """
         self._objects.start(unknown, unsynced)
         self._allocations.allocate()  # this replica may have acquired the Lease meanwhile

@@ -34,14 +34,15 @@ if TYPE_CHECKING:
 
 
 class Identity:
-    """Certificates and authentication. In mode beside, CA and roots are those of istiod (D33, D34).
+    """Certificates and authentication. In mode `beside`, peerd uses istiod's CA and roots (D33, D34).
 
     Args:
         config: the settings.
-        parts: the outside world.
+        parts: the clock, the API server and other external dependencies.
         trust_domain: returns the present trust domain.
         permit: says whether this replica may write ConfigMaps; None without an API server.
-        table: returns the storage for data that must survive a restart, if there is no API server.
+        table: returns the storage for data that must survive a restart. It is used only without an API
+            server.
 
     Raises:
         ConfigError: the CA or the keys for tokens cannot be used.
@@ -97,7 +98,7 @@ class Identity:
         return SpiffeId(self._trust_domain(), config.system_namespace, config.peer_service_account)
 
     def issuer(self) -> str:
-        """Return the SHA-256 of the public key of the CA that issues our certificate; empty if unknown."""
+        """Return the SHA-256 hash of our issuing CA's public key; empty if that CA is unknown."""
         chain = self.proof.chain()
         return public_key_sha256(chain[0]) if chain else ""
 
@@ -153,13 +154,13 @@ def _authority(config: ServeConfig, parts: Parts) -> WatchedCa:
 
 
 def _istiod_identity(config: ServeConfig, parts: Parts) -> "IstiodIdentity":
-    from peerd.identity.istiod import IstiodIdentity  # imported late: only mode beside needs it
+    from peerd.identity.istiod import IstiodIdentity  # imported late: only mode `beside` needs it
 
     return IstiodIdentity(config, parts.clock, parts.random)
 
 
 def _authenticate(config: ServeConfig, parts: Parts, trust_domain: Callable[[], str]) -> Authenticate:
-    """Return the authentication of all callers except peers and gateways."""
+    """Return the function that authenticates all callers except peers and gateways."""
     verifier = _token_verifier(config, parts)
     if verifier is None:
         return chain()
@@ -175,6 +176,7 @@ def _token_verifier(config: ServeConfig, parts: Parts) -> TokenVerifier | None:
             raise ConfigError("--jwks-file", config.jwks_file, str(error), "name a JWKS file") from error
     if parts.kube is None:
         return None
-    from peerd.identity.token_review import TokenReviewVerifier  # imported late: only an API server needs it
+    # Imported late: peerd needs this module only with an API server.
+    from peerd.identity.token_review import TokenReviewVerifier
 
     return TokenReviewVerifier(parts.kube.transport, config.token_audiences, parts.clock)

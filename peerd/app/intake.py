@@ -14,12 +14,12 @@ Follower = Callable[[Sequence[ObjectChange]], None]
 
 
 class Intake:
-    """The `Sink` of the source. It passes each batch of changes to its followers, in their order."""
+    """The `Sink` of the source. It passes each batch of changes to its followers, one after another."""
 
     def __init__(self, problems: Problems) -> None:
         self._problems = problems
         self.followers: list[Follower] = []
-        """These followers receive no changes of Pods, which are the most frequent changes."""
+        """These followers receive all changes except those of Pods, which are the most frequent."""
         self.pod_followers: list[Follower] = []
         """These followers receive all changes. Derivation is last, because it reads from other followers."""
         self.generated_followers: list[Callable[[Sequence[GeneratedChange]], None]] = []
@@ -48,8 +48,8 @@ class Intake:
 class LineageCheck:
     """A follower that reports a problem when the system Namespace was created again.
 
-    Peers know this cluster by the uid of its old Namespace (decision D18). A running process keeps that
-    lineage: with a new lineage, peers would treat this cluster as a different one.
+    Peers know this cluster by the uid of its old Namespace (decision D18). A running process keeps the old
+    uid as its lineage. If the lineage changed, peers would treat this cluster as a different one.
     """
 
     def __init__(self, problems: Problems, namespace: str, lineage: str) -> None:
@@ -72,15 +72,15 @@ class LineageCheck:
         problem = Diagnostic(
             f"Namespace/{self._namespace}",
             "metadata.uid",
-            f"was {self._lineage} when peerd started; the cluster was created again, but peers still take it"
-            " for the old one",
+            f"was {self._lineage} when peerd started; the cluster was created again, but peers still treat it"
+            " as the old cluster",
             "restart every replica of peerd",
         )
         return (problem,)
 
 
 class RemovedPeers:
-    """The follower that feeds derivation. It delays the removal of a Gateway to a peer with many imports.
+    """The follower that feeds derivation. It delays the removal of a Gateway whose peer has many imports.
 
     The imports are withdrawn first, in small steps. Otherwise derivation would have to remove all of them in
     one long batch.
@@ -88,7 +88,7 @@ class RemovedPeers:
     Args:
         submit: gives changes to derivation.
         derived: waits until the submitted changes are derived.
-        has_many_imports: whether the peer of a Gateway has more imports than one batch.
+        has_many_imports: says whether the peer of a Gateway has more imports than fit in one batch.
         withdraw: ends the connection to the peer of a Gateway, and withdraws its imports.
     """
 
@@ -104,7 +104,7 @@ class RemovedPeers:
         self._derived = derived
         self._has_many_imports = has_many_imports
         self._withdraw = withdraw
-        # By Gateway: its removal, and its last change since then, if any.
+        # For each Gateway: its delayed removal, followed by its latest change since then, if there is one.
         self._delayed: dict[ObjectKey, list[ObjectChange]] = {}
         self._wake = asyncio.Event()
 
@@ -136,7 +136,8 @@ class RemovedPeers:
     async def _finish(self, key: ObjectKey) -> None:
         await self._withdraw(key)
         self._submit(self._delayed[key][:1])
-        # Derive the removal first. In the same batch, a new Gateway would look like an edit of the old one.
+        # Derive the removal first. If the removal and a new Gateway were in one batch, the new Gateway would
+        # look like an edit of the old one.
         await self._derived()
         if later := self._delayed.pop(key)[1:]:
             self._submit(later)

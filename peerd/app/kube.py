@@ -29,20 +29,20 @@ log = structlog.get_logger("peerd.kube")
 
 @dataclass(frozen=True, slots=True)
 class Kube:
-    """The connection to the API server. It is created once the server has responded."""
+    """The connection to the API server. It is created after the server has responded."""
 
     transport: ApiTransport
     cluster_uid: ClusterUid
     lineage: str
     """The uid of the system Namespace (decision D18)."""
     ca: CaSecret | None
-    """None with `--ca-dir`, and in mode beside."""
+    """The CA from a Secret. It is None if `--ca-dir` is set or the mode is `beside`."""
     rights: Rights
-    """The rights that the API server refused on `transport`."""
+    """Tracks which rights the API server refused to requests on `transport`."""
     events: dict[str, Counter[str]] = field(default_factory=dict)
     """How many objects were added, updated and deleted since the start, by kind."""
     installed: set[str] = field(default_factory=set)
-    """The kinds that the API server has, as far as the source has read them."""
+    """The kinds that the source has found on the API server so far."""
 
     def source(self, config: ServeConfig, random: Random) -> KubernetesSource:
         """Return the source of the cluster's objects."""
@@ -59,7 +59,7 @@ class Kube:
         self, config: ServeConfig, random: Random, changed: Callable[[IstiodFlags], None]
     ) -> None:
         """Follow the flags of the istiod in this cluster, until cancelled."""
-        from peerd.sources.istiod import IstiodWatch  # imported late: only beside istiod
+        from peerd.sources.istiod import IstiodWatch  # imported late: needed only with an istiod
 
         await IstiodWatch(
             self.transport,
@@ -88,7 +88,7 @@ async def connect(config: ServeConfig, clock: Clock, random: Random) -> Kube:
     Raises:
         ConfigError: there are no credentials, or the CA in a Secret is invalid.
     """
-    # Imported late: it takes half a second, and a directory source does not need it.
+    # Imported late: the import takes half a second, and a directory source does not need this module.
     from peerd.kube.http import Credentials, CredentialsError, HttpTransport
 
     credentials = Credentials(config.source.partition(":")[2], config.kube_context)
@@ -119,7 +119,7 @@ async def join(transport: ApiTransport, config: ServeConfig, clock: Clock, rando
             uid = await cluster_uid.read()
             if uid:
                 ca = None
-                if not config.ca_dir and config.mode != "beside":  # beside istiod, the CA is istiod's (D34)
+                if not config.ca_dir and config.mode != "beside":  # mode `beside` uses istiod's CA (D34)
                     ca = await open_ca(
                         transport,
                         organization=config.cluster_id,

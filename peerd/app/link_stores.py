@@ -50,7 +50,7 @@ class DirectoryLinks:
             self._apply([_change(tree)])
 
     def follow(self, changes: Sequence[ObjectChange]) -> None:
-        """Receive changed objects. A link that a user wrote replaces ours of the same name."""
+        """Receive changed objects. A link that a user wrote replaces an automatic link of the same name."""
         for change in changes:
             if change.kind != GATEWAY.kind:
                 continue
@@ -113,9 +113,9 @@ def _change(tree: dict[str, Any]) -> ObjectChange:
 class ClusterLinks:
     """Stores links in the API server. Each replica reads them back, just like the links that users wrote.
 
-    The replica with the Lease writes them. But a cluster may connect to any of our replicas, and announces
-    its address only to that replica. So each replica may create and correct the links of clusters that
-    announce themselves to it.
+    Normally the replica with the Lease writes the links. But another cluster may connect to any one of our
+    replicas, and it announces its address only to that replica. So each replica may create and correct the
+    links of clusters that announce themselves to it.
     """
 
     def __init__(self, publishing: Publishing) -> None:
@@ -130,7 +130,7 @@ class ClusterLinks:
         """Do nothing: the source reads the links from the API server."""
 
     async def run(self) -> None:
-        """Return at once: the writer runs already."""
+        """Return at once, because the writer already runs in another task."""
 
     def follow(self, changes: Sequence[ObjectChange]) -> None:
         for change in changes:
@@ -140,14 +140,14 @@ class ClusterLinks:
             if isinstance(change.object, Gateway):
                 self._existing[change.key] = change.object
             if before is not None and not _same(before, change.object):
-                # Another replica or a user changed the link. If it is wrong, `put` is called again.
+                # Another replica or a user changed the link. If the link is now wrong, `put` is called again.
                 self._writer.forget(_ref(change.key))
 
     def put(self, tree: dict[str, Any], *, proven: bool) -> None:
         metadata = tree["metadata"]
         key = ObjectKey(metadata["namespace"], metadata["name"])
         if self._permit.remaining() > 0:
-            # Others may add annotations, such as a draining weight.
+            # The match is not exact, because users may add annotations, such as a draining weight.
             self._writer.ensure(_ref(key), tree, exact=False)
         elif proven and key not in self._existing:
             self._begin(key, tree, self._client.create)

@@ -1,4 +1,7 @@
-"""Links this cluster to others automatically (decision D48): observes peers, decides, and writes Gateways."""
+"""Links this cluster to others automatically (decision D48).
+
+It observes peers, decides which links should exist, and writes their Gateways.
+"""
 
 import asyncio
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
@@ -28,7 +31,7 @@ from peerd.transport.tasks import run_in_turns
 log = structlog.get_logger("peerd.linking")
 
 _PAUSE = 1.0  # seconds between two decisions, to batch changes
-_REST = 10  # the pause is at least 10 times as long as a decision
+_REST = 10  # the pause lasts at least 10 times as long as the last decision took
 _DEFAULT_REVISION = "default"  # as in the label istio.io/rev
 _LOOK = 10.0  # seconds until the next decision if no peer has changed
 _LOOK_FOR_REVISIONS = 60.0
@@ -38,13 +41,16 @@ class LinkStore(Protocol):
     """Stores automatic links: in the API server, or in memory if the source is a directory."""
 
     def put(self, tree: dict[str, Any], *, proven: bool) -> None:
-        """Create or change a Gateway. *proven* means that the peer itself sent this replica its address."""
+        """Create or change a Gateway.
+
+        *proven* means that the peer itself told its address to this replica.
+        """
 
     def delete(self, key: ObjectKey) -> None:
-        """Delete a Gateway that `put` made, here or in another replica."""
+        """Delete a Gateway that `put` created in this replica or in another replica."""
 
     async def has_ended(self, revision: str) -> bool:
-        """Return whether another revision of peerd no longer runs in this cluster."""
+        """Return whether the given *revision* of peerd has stopped running in this cluster."""
 
 
 class Linking:
@@ -56,10 +62,10 @@ class Linking:
         expire_after: how long a cluster may be silent, as in `peering.peerd.io/expire-after`.
         federation: the peers.
         store: keeps the Gateways.
-        namespaces: the allowed namespaces for links. The first is used if the peer's gateway is in none of
-            them.
+        namespaces: the allowed namespaces for links. A link goes into the namespace of the peer's gateway if
+            that is allowed, and otherwise into the first of these namespaces.
         own: returns the identity of this peerd.
-        issuer: returns the SHA-256 of the key of its CA.
+        issuer: returns the SHA-256 hash of our CA's public key.
         report: receives the current problems.
     """
 
@@ -91,9 +97,11 @@ class Linking:
         self._introduction: Member | None = None
         self._announced: dict[str, Member] = {}
         self._since: dict[ObjectKey, float] = {}  # when each link was first seen here, by the wall clock
-        self._linked: dict[str, Member] = {}  # the links that were written last
+        self._linked: dict[str, Member] = {}  # the most recently written links, by cluster
         self._refused: dict[str, str] = {}
-        self._left: set[str] = set()  # clusters that now link by hand; kept while a peer names them
+        # Clusters that have switched to manual linking. Each stays in this set while a peer still announces
+        # it.
+        self._left: set[str] = set()
         self._ended: set[str] = set()  # stopped revisions of peerd; we took over their links
         self._looked = float("-inf")  # when `_ended` was last updated
         self._wake = asyncio.Event()
@@ -103,7 +111,7 @@ class Linking:
         self._wake.set()
 
     def introduce(self) -> None:
-        """Prepare this cluster's announcement. Call it before the first connections."""
+        """Prepare this cluster's announcement. Call this method before connecting to any peer."""
         if self._allow is not None and self._federation.info is not None:
             self._introduce(self._federation.info)
 
@@ -158,7 +166,7 @@ class Linking:
     # -- what we announce to others----------------------------------------------------------------------
 
     def _introduce(self, info: PeerInfo) -> None:
-        """Announce our addresses in each connection. If they change, all connections start again."""
+        """Announce our addresses in each connection. If the addresses change, all links reconnect."""
         addresses = info.addresses[: TOLD_GATEWAYS.value]
         self._report(() if addresses else (self._nobody_can_enter(),))
         present = self._introduction
@@ -215,7 +223,8 @@ class Linking:
     ) -> Iterator[Link]:
         now = self._clock.time()
         self._since = {row.key: self._since.get(row.key, now) for row in rows}
-        # A link has no cluster label if the id is not a valid label value. Find the id by the link's name.
+        # A link has no cluster label if the cluster id is not a valid label value. In that case, find the id
+        # from the link's name.
         nameless = any(not row.remote.cluster and not row.cluster for row in rows)
         known = (*announced.introduced, *announced.reported) if nameless else ()
         names = {link_name(each.cluster): each.cluster for each in known}
@@ -227,13 +236,17 @@ class Linking:
                 remote=row.remote,
                 member=proven[row.key],
                 takes_part=row.status.state is not PeerState.LIVE or _takes_part(row),
-                # If another replica or an earlier process made the link, assume that the peer answered then.
+                # If another replica or an earlier process made the link, assume that the peer answered at
+                # that time.
                 answered=last > 0 or cluster not in self._linked,
                 silent=now - max(last, since),
             )
 
     def _without_left(self, announced: Announced, links: Iterable[Link]) -> Announced:
-        """Remove clusters that no longer link automatically, although others still announce them."""
+        """Return *announced* without the clusters that no longer link automatically.
+
+        Other clusters may still announce them.
+        """
         self._left |= {link.cluster for link in links if not link.takes_part}
         if not self._left:
             return announced
@@ -263,9 +276,11 @@ class Linking:
             key = link.remote.key
             if not link.remote.automatic:
                 continue
-            # If the peer's gateway moved to another namespace, it has two links. Prefer the working link.
+            # If the peer's gateway moved to another namespace, the peer has two links. Prefer the working
+            # link.
             double = written.setdefault(link.cluster, key) != key
-            # Keep another revision's link if we only refuse its cluster. Delete it if the cluster is gone.
+            # Keep a link of another peerd revision if this revision merely refuses the cluster. Delete the
+            # link if the cluster is gone.
             allowed_there = link.cluster in refused and not self._is_own(link.remote)
             if double or (link.cluster not in choice.links and not allowed_there):
                 log.info("cluster_unlinked", cluster=link.cluster, gateway=str(key))
@@ -277,7 +292,7 @@ class Linking:
         self._refused = refused
 
     def _leads_here(self, member: Member) -> str:
-        """Return a reason if others announce one of our own addresses for *member*, else an empty text."""
+        """Return a reason to refuse *member* if one of its addresses is ours, else an empty text."""
         for each in member.addresses:
             packed = parse_ip(each.value)
             if packed is not None and (owner := self._federation.owner_of_announced(packed)):
@@ -293,7 +308,7 @@ class Linking:
     def _is_own(self, remote: RemotePeer) -> bool:
         """Return whether an automatic link belongs to this revision of peerd, or to a stopped revision.
 
-        Links of older versions name no revision.
+        A link that names no revision comes from an older version of peerd, and counts as ours.
         """
         return remote.revision in {"", self._revision, *self._ended}
 
@@ -303,7 +318,10 @@ def _takes_part(row: PeerSnapshot) -> bool:
 
 
 def _steady(member: Member, before: Member | None, info: PeerInfo | None) -> Member:
-    """Keep the old addresses while the peer announces any of them, so that a new node causes no update."""
+    """Return *member* with its previous addresses, as long as the cluster still announces any of them.
+
+    This way, adding a node to that cluster causes no update.
+    """
     if before is None or info is None or not set(before.addresses) & set(info.addresses):
         return member
     return msgspec.structs.replace(member, addresses=before.addresses)

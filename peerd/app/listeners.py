@@ -26,7 +26,7 @@ _PROBLEMS = {
     ),
     errno.EADDRNOTAVAIL: (
         "this machine does not have that address",
-        "use one of its own, or only :PORT for all of them",
+        "use an address of this machine, or write only :PORT to listen on all addresses",
     ),
     errno.EACCES: (
         "this user may not listen on that port",
@@ -38,7 +38,9 @@ _ANY_HOST = {"", "0.0.0.0", "::"}  # noqa: S104 (compared, not bound)
 
 
 def check_addresses(config: ServeConfig) -> None:
-    """Check at the start that peerd can listen on each address. Some addresses are bound only much later.
+    """Check at the start that peerd can listen on each address.
+
+    Without this check some errors would appear late, because peerd binds some addresses only much later.
 
     Raises:
         ConfigError: peerd cannot listen on an address, or two settings have the same port.
@@ -89,7 +91,7 @@ def address_error(flag: str, address: str, error: Exception) -> ConfigError:
 
 
 def _bind(address: str) -> None:
-    """Bind *address* and close it again. It is enough if either IPv4 or IPv6 is available."""
+    """Bind a socket to *address*, and close the socket again. Either IPv4 or IPv6 is enough."""
     host, port = split_address(address)
     missing: OSError | None = None
     bound = False
@@ -126,7 +128,7 @@ class Listeners:
         bundle: Callable[[], CaBundle],
         clock: Clock,
     ) -> dict[str, str]:
-        """Serve *handlers* to ztunnels, and *plain* on the insecure loopback address if there is one."""
+        """Serve *handlers* to ztunnels. If `--insecure-plaintext-addr` is set, serve *plain* there."""
         config = self._config
         names = server_names(config.system_namespace, config.revision, _own_hosts(config.xds_addr))
         tls = OwnTls(bundle, lambda ca, now: server_certificate(ca, names, now), clock)
@@ -166,6 +168,6 @@ class Listeners:
 
 
 def _own_hosts(address: str) -> tuple[str, ...]:
-    """Return the host of a listening address, unless it means all interfaces."""
+    """Return the host of a listening address, unless that host stands for all interfaces."""
     host, _ = split_address(address)
     return () if host in _ANY_HOST else (host,)

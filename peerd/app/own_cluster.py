@@ -41,7 +41,7 @@ class OwnCluster:
         self._emit = emit
         self._flags_known = not derivation_settings(config).generate.for_istiod
         self.flags: IstiodFlags | None = None
-        """The flags of the istiod beside peerd, once they are known."""
+        """The flags of the istiod that runs beside peerd; None until they are known."""
         self.publishing = Publishing(config, kube.transport, clock=parts.clock, source=parts.random)
         self.entries = GeneratedEntries(
             self.publishing.writer,
@@ -52,7 +52,7 @@ class OwnCluster:
         )
 
     def follow(self, intake: Intake) -> None:
-        """Receive the objects of the cluster."""
+        """Register with *intake* to receive the objects of the cluster."""
         intake.followers += [self.entries.apply, self.publishing.applied]
         intake.generated_followers.append(self.entries.apply_generated)
 
@@ -71,7 +71,7 @@ class OwnCluster:
         """Follow the flags of the istiod beside peerd, until cancelled (decision D41)."""
         if self._flags_known:
             return
-        from peerd.identity.istiod import explicit_flags  # imported late: only beside istiod
+        from peerd.identity.istiod import explicit_flags  # imported late: needed only with an istiod
 
         explicit = explicit_flags(self._config)
         if explicit is not None:
@@ -105,14 +105,18 @@ class OwnCluster:
             await asyncio.sleep(_INTERVAL)
 
     def _missing_rights(self) -> Iterator[Diagnostic]:
-        """Yield a problem of the system Namespace for each right that the API server refused to peerd."""
+        """Yield a problem for each right that the API server refused to peerd.
+
+        The problems are reported on the system Namespace.
+        """
         for refusal in self._kube.rights.missing():
             where = f" in namespace {refusal.namespace}, and perhaps in others" if refusal.namespace else ""
             yield Diagnostic(
                 f"Namespace/{self._config.system_namespace}",
                 f"rules ({refusal.right})",
-                f"the API server refuses {refusal.right} to peerd{where}; work that needs it is not done",
-                f"grant it to ServiceAccount {self._config.peer_service_account}, as ClusterRole and Roles of"
-                " the chart and of manifests/base do",
+                f"the API server refuses {refusal.right} to peerd{where}; work that needs this right is not"
+                " done",
+                f"grant it to ServiceAccount {self._config.peer_service_account}; see the ClusterRole and"
+                " the Roles in the chart or in manifests/base",
                 Severity.WARNING,
             )

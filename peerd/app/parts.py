@@ -1,6 +1,7 @@
-"""The outside world of one peerd: objects, clock, randomness, network, disk.
+"""The external dependencies of one peerd: the source of objects, clock, randomness, network and disk.
 
-`peerd serve` uses the real parts, and the simulation uses its own. Everything else is the same in both.
+`peerd serve` uses the real parts, and the simulation uses simulated parts. All other code is the same in both
+cases.
 """
 
 import importlib
@@ -26,7 +27,7 @@ class Network(Protocol):
     """Listeners and connections."""
 
     def listen(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource | None) -> Server:
-        """Return a server for ztunnels and command lines. It requests no client certificate."""
+        """Return a server for ztunnels and command-line tools. It requests no client certificate."""
 
     def prepare_peers(self) -> None:
         """Prepare `listen_peers` and `probe`. This may take a while, so call it in a thread."""
@@ -72,14 +73,14 @@ class SystemNetwork:
 
 @dataclass(frozen=True, slots=True)
 class Parts:
-    """The outside world of one peerd."""
+    """The external dependencies of one peerd, which the simulation replaces."""
 
     source: Source
     clock: Clock = field(default_factory=SystemClock)
     random: Random = field(default_factory=SystemRandom)
     network: Network = field(default_factory=SystemNetwork)
     resolve: Callable[[str], Awaitable[list[str]]] | None = None
-    """Returns the addresses of a host name. None: the resolver of the system."""
+    """Returns the addresses of a host name. If this field is None, the system's resolver is used."""
     kube: "Kube | None" = None
     """The API server, if the objects come from one."""
     disk: Disk = field(default_factory=Disk)

@@ -22,7 +22,7 @@ from peerd.transport.dial import DialError, Step, dial
 from peerd.transport.tls import TlsSource
 
 PAUSE = 5.0
-"""Seconds between two probes of one peer. A request in between waits for the next probe."""
+"""Seconds between two probes of one peer. A request that comes sooner waits for the next probe."""
 
 _Check = Callable[[PeerCertificate], str]
 _Place = tuple[str, int, Resolve, _Check]
@@ -31,7 +31,7 @@ _Place = tuple[str, int, Resolve, _Check]
 class PeerDials:
     """Dials a peer's control plane and gateway, at the addresses that peerd normally uses.
 
-    Call `committed` for each commit, and `start` once there are certificates.
+    Call `committed` for each commit, and `start` as soon as peerd has its certificates.
     """
 
     def __init__(self, table: PeerTable, clock: Clock) -> None:
@@ -43,11 +43,11 @@ class PeerDials:
         self._network = ""
         self._gateways: dict[ObjectKey, dict[str, NetworkGateway]] = {}
         self._running: dict[ObjectKey, asyncio.Task[dict[str, Any]]] = {}
-        self._last: dict[ObjectKey, float] = {}  # when each peer was dialled
+        self._last: dict[ObjectKey, float] = {}  # when each peer was last dialled
         self._turns = asyncio.Semaphore(PEER_PROBES.value)
 
     def start(self, tls: TlsSource, resolve: Resolve, resolve_announced: Resolve) -> None:
-        """Use *tls*, which has the certificate of our control plane.
+        """Allow dials from now on. *tls* has the certificate of our control plane.
 
         *resolve* resolves host names in Gateways. *resolve_announced* resolves host names that peers
         announce.
@@ -69,7 +69,10 @@ class PeerDials:
                     del self._gateways[key]
 
     async def page(self, query: Query) -> object:
-        """Dial the peer of `gateway=NAMESPACE/NAME`. A peer is dialled at most once in five seconds."""
+        """Dial the peer that the query parameter `gateway=NAMESPACE/NAME` names.
+
+        A peer is dialled at most once in five seconds.
+        """
         namespace, _, name = query.get("gateway", "").partition("/")
         key = ObjectKey(namespace, name)
         row = self._table.row(key)
@@ -122,7 +125,7 @@ class PeerDials:
         return dials
 
     async def _data(self, row: PeerSnapshot, tls: TlsSource) -> list[dict[str, str]] | None:
-        """Dial the peer's gateways. Return None if its endpoints are reached without a gateway."""
+        """Dial the peer's gateways. Return None if the peer's endpoints are reached without a gateway."""
         info = row.counts.info
         if info is not None and self._network and info.network == self._network:
             return None
@@ -169,7 +172,7 @@ async def _dial_once(host: str, port: int, ip: str, check: _Check, tls: TlsSourc
 
 
 def _result(host: str, port: int, ip: str, error: DialError | None) -> dict[str, str]:
-    """Return the result of one dial. `failed` is the step that failed, or empty."""
+    """Return the result of one dial. The key `failed` names the step that failed; it is empty on success."""
     return {
         "address": join_address(ip, port),
         "host": host,

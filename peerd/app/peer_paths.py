@@ -19,11 +19,11 @@ class PeerPaths:
     """Tracks the gateways of peers in every commit. Probing starts when `run` is called.
 
     Args:
-        parts: the outside world.
+        parts: the clock, the network and other external dependencies.
         table: the dialled peers.
         owner: returns the local object that owns a given address; empty if there is none.
-        learned: is told which addresses of a peer's gateway answer.
-        changed: receives the key of an istio-remote Gateway when its `facts` have changed.
+        learned: receives the addresses at which a peer's gateway answers.
+        changed: receives the key of an istio-remote Gateway when the result of `facts` for it has changed.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class PeerPaths:
 
     async def run(self, tls: TlsSource) -> None:
         """Probe the gateways of peers with the control plane's certificate, until cancelled."""
-        from peerd.gateway.peer_probe import GatewayProbes  # imported late: peerd is ready without it
+        from peerd.gateway.peer_probe import GatewayProbes  # imported late: not needed to become ready
         from peerd.peering.targets import resolve_host, resolver_of_announced
 
         self._probes = GatewayProbes(

@@ -66,7 +66,7 @@ _INTERVAL = 1.0  # seconds between two checks for newly synced peers
 
 
 class Peerd:
-    """The control plane of one cluster. Call `start`, wait for `finished`, call `stop`.
+    """The control plane of one cluster. Call `start`, then wait for `finished`, then call `stop`.
 
     The constructor builds the parts in this order: state directory, derivation, own cluster, peering,
     identity, and the service for ztunnels and gateways. `start` runs them; `_become_ready` shows their
@@ -170,7 +170,7 @@ class Peerd:
     def _build_own_cluster(self) -> "OwnCluster | None":
         if self._parts.kube is None:
             return None
-        from peerd.app.own_cluster import OwnCluster  # imported late: a directory does not need it
+        from peerd.app.own_cluster import OwnCluster  # imported late: a directory source does not need it
 
         return OwnCluster(self._config, self._parts, self._parts.kube, self.pipeline.submit)
 
@@ -276,9 +276,10 @@ class Peerd:
         return bound
 
     async def _serve_kiali(self, access: DebugAccess) -> dict[str, str]:
-        """Serve Kiali if its port is free.
+        """Serve the port for Kiali, if that port is free.
 
-        A busy port must not stop peerd: the chart always enables this port, and ztunnels matter more.
+        A busy port must not stop peerd: the chart always enables this port, and serving ztunnels matters more
+        than serving Kiali.
         """
         flag = "--kiali-addr"
         try:
@@ -293,14 +294,14 @@ class Peerd:
         await self._ready.wait()
 
     async def finished(self) -> None:
-        """Wait until a task fails, and raise its error. Without an error it never returns."""
+        """Wait until a task fails, and raise its error. If no task fails, this method never returns."""
         # Look at all tasks: one may have failed while `start` was still running.
         done, _ = await asyncio.wait(self._tasks, return_when=asyncio.FIRST_EXCEPTION)
         for task in done:
             task.result()
 
     async def stop(self, grace: float) -> None:
-        """Refuse new streams, send clients elsewhere, and write the state, in about *grace* seconds."""
+        """Stop in about *grace* seconds: refuse new streams, send clients elsewhere, and save the state."""
         self._not_ready = "stopping"
         await self.federation.stop()
         await self.ads.drain(grace / 4)
@@ -327,7 +328,7 @@ class Peerd:
     # -- from objects to resources -----------------------------------------------------------------------
 
     def _follow_objects(self) -> None:
-        """Connect the source with all parts that need objects. Derivation is the last one."""
+        """Connect the source with all parts that need objects. Derivation receives each change last."""
         followers = self.objects.followers
         followers += [
             self.identity.machines.apply,
@@ -349,7 +350,10 @@ class Peerd:
             self._links.restore()
 
     async def _committed(self, commit: Commit) -> Sequence[Change]:
-        """Pass a commit to all parts that need it. Return recorded addresses for the next batch."""
+        """Pass a commit to all parts that need it.
+
+        Return the newly recorded addresses, which go into the next batch.
+        """
         for key, diagnostic in commit.diagnostics:
             self.problems.replace(f"{DERIVED}{key}", () if diagnostic is None else (diagnostic,))
         self.federation.committed(commit)
@@ -363,7 +367,7 @@ class Peerd:
         return records
 
     async def derived(self, *, of_peers: bool = False) -> None:
-        """Wait until all changes are derived and their addresses recorded.
+        """Wait until all changes are derived and their addresses are recorded.
 
         With *of_peers*, also wait for the addresses of names imported from peers.
         """
@@ -390,7 +394,7 @@ class Peerd:
         self.problems.complete()
         self.identity.pods.synced = True
         self.federation.sources_synced()
-        await self._served()  # until the restored imports of unlinked peers are withdrawn
+        await self._served()  # wait until the restored imports of unlinked peers are withdrawn
         self._not_ready = ""
         self._ready.set()
         log.info("ready", addresses=len(self.store.collection(ADDRESS)))
@@ -414,7 +418,7 @@ class Peerd:
 
     async def _begin_peering(self) -> None:
         await asyncio.to_thread(self._parts.network.prepare_peers)
-        # Import late, like everything that only peers need.
+        # Imported late, like every module that is needed only for peering.
         from peerd.peering.targets import resolve_host, resolver_of_announced
 
         tls = await self.identity.proof.tls(self.identity.own, self.identity.other_roots.current)
@@ -458,12 +462,12 @@ class Peerd:
 
     @property
     def trust_domain(self) -> str:
-        """The trust domain of the settings, else of the mesh configuration, else Istio's default."""
+        """The trust domain. The order of priority is: settings, mesh configuration, Istio's default."""
         info = self.federation.info
         return self._config.trust_domain or (info.trust_domain if info is not None else "cluster.local")
 
     def snapshot(self, streams: tuple[StreamView, ...] | None = None) -> Snapshot:
-        """Return the present state for metrics and debug views. Pass *streams* if they are known."""
+        """Return the present state for metrics and debug views. Pass *streams* if you already have them."""
         info, registry, ca = self.federation.info, self.registry, self.identity.ca
         certificates, own_cluster = self.identity.certificates.counts, self._own_cluster
         return Snapshot(

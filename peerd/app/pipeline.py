@@ -24,7 +24,8 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 
-# Maps an object's kind, or the class name of any other change, to istiod's name for the reason of a push.
+# The reason for a push, as istiod names it. The key is the kind of the changed object. For changes that are
+# not about an object, the key is the class name of the change.
 _REASONS = {
     "Pod": "endpoint",
     "EndpointSlice": "endpoint",
@@ -75,8 +76,8 @@ class Pipeline:
         world: the state of derivation.
         store: receives the resources for ztunnels and gateways.
         clock: measures the time slices.
-        on_commit: called with each commit after its resources are stored. It returns changes, which go first
-            in the next batch, so that a new address is served without delay.
+        on_commit: called with each commit after its resources are stored. The changes that it returns go
+            first in the next batch, so that a new address is served without delay.
         encode_more: encodes the part of a commit that ztunnels do not need.
     """
 
@@ -105,10 +106,10 @@ class Pipeline:
         """How many batches changed resources, by reason. A batch can have several reasons."""
 
     def submit(self, changes: Iterable[Change]) -> None:
-        """Queue changes for the next batch, in order. Without changes, run an empty batch.
+        """Queue changes for the next batch, in order. If *changes* is empty, a batch still runs.
 
-        A newer change of an object replaces its queued change, so the queue is never longer than the number
-        of objects.
+        A new change of an object replaces any queued change of the same object, so the queue is never longer
+        than the number of objects.
         """
         for change in changes:
             self._queue[self._queue_key(change)] = change
@@ -116,7 +117,7 @@ class Pipeline:
         self._wake.set()
 
     async def idle(self) -> None:
-        """Wait until the queue is empty and its last batch is stored."""
+        """Wait until the queue is empty and the last batch is stored."""
         await self._idle.wait()
 
     async def derived(self) -> None:

@@ -7,13 +7,15 @@ import structlog
 from peerd.model.diagnostic import Diagnostic, Severity
 
 DERIVED = "derive/"
-"""The prefix of each place name that belongs to derivation."""
+"""In `Problems`, this prefix marks the places whose diagnostics come from derivation."""
 
 log = structlog.get_logger("peerd.problems")
 
 
 class Problems:
-    """Diagnostics by the place that reports them: a file, a key of derivation, the allocator.
+    """Diagnostics, grouped by the place that reports them, such as a file or the allocator.
+
+    Derivation reports each diagnostic under a key, and each such key counts as a place.
 
     After each change, *changed* receives the place, its previous diagnostics and its current diagnostics.
     """
@@ -45,7 +47,10 @@ class Problems:
                 self._changed(place, before, now)
 
     def complete(self) -> None:
-        """Log the problems that remain after the first derivation. Before that, many are only temporary."""
+        """Log the problems that remain after the first derivation.
+
+        Derivation's problems are not logged earlier, because many of them are only temporary.
+        """
         self._complete = True
         for place, diagnostics in self._present.items():
             if place.startswith(DERIVED):

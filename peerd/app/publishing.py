@@ -1,7 +1,8 @@
 """Connects all parts that write status and Events. Only the replica that holds the Lease writes.
 
-The parts are the Lease, the writer, statuses (peerd/publish/status_publisher.py), Events, and the search for
-old Secrets. Derivation, the dialler and the probes of peers' gateways report changes by calling methods.
+The parts are the Lease, the writer, the status publisher (peerd/publish/status_publisher.py), the recorder of
+Events, and the search for Secrets left from Istio's classic multicluster. Derivation, the dialler and the
+probes of peers' gateways report changes by calling methods of `Publishing`.
 """
 
 import asyncio
@@ -45,9 +46,11 @@ from peerd.publish.status_publisher import PEERD_CONDITIONS, STATUS_KINDS, Statu
 log = structlog.get_logger("peerd.publishing")
 
 _FLUSH_SECONDS = 0.1  # how long changes are collected before they are written
-_CHECK_SECONDS = 1.0  # between two checks of time-dependent state
-_WEBHOOK_SECONDS = 60.0  # between two checks of istiod's webhook
-_SILENCE_SECONDS = 5.0  # until a silent peer is stale; after a restart most peers answer sooner
+_CHECK_SECONDS = 1.0  # the time between two checks of time-dependent state
+_WEBHOOK_SECONDS = 60.0  # the time between two checks of istiod's webhook
+# How long to wait before a status shows a silent peer as stale. After a restart, most peers answer within
+# this time.
+_SILENCE_SECONDS = 5.0
 _SILENT = frozenset({PeerState.STALE, PeerState.REFUSED})
 
 
@@ -58,7 +61,7 @@ class Publishing:
         config: the settings.
         transport: the API server.
         clock: monotonic and wall-clock time.
-        source: spreads retries.
+        source: random numbers that spread retries over time.
     """
 
     def __init__(
@@ -107,7 +110,7 @@ class Publishing:
         self._gateways = self._gateway_controller(objects) if config.gateway_image else None
         self._leftovers = RemoteSecrets(transport, self.events, config.system_namespace, source)
         self.diagnostics: tuple[Diagnostic, ...] = ()
-        """Problems of the cluster that concern no user's object."""
+        """Problems of the cluster itself, not of an object that a user wrote."""
         self._table: PeerTable | None = None
         self._path: Callable[[ObjectKey], PathFacts] = lambda _key: PathFacts()
         self._new_problems: dict[tuple[str, Diagnostic], None] = {}
@@ -118,13 +121,16 @@ class Publishing:
     # -- changes from other parts ------------------------------------------------------------------------
 
     def follow(self, table: PeerTable, path: Callable[[ObjectKey], PathFacts]) -> None:
-        """Set the peer table and the lookup of each peer's path. Call this once, before the first commit."""
+        """Set the peer table and the function that tells how each peer's endpoints are reached.
+
+        Call this once, before the first commit.
+        """
         self._table = table
         self._path = path
 
     async def has_ended(self, revision: str) -> bool:
-        """Return whether another revision of peerd no longer runs in this cluster."""
-        # Without a revision, peerd calls itself `default`.
+        """Return whether the given *revision* of peerd has stopped running in this cluster."""
+        # The revision `default` can also mean a peerd that has no revision set.
         names = {lease_name(revision), lease_name("" if revision == "default" else revision)}
         try:
             for name in names:
@@ -133,7 +139,7 @@ class Publishing:
                 ):
                     return False
         except (ApiError, ApiUnreachableError):
-            return False  # unknown, so assume that the revision still runs
+            return False  # the Lease cannot be read, so assume that the revision still runs
         return True
 
     def applied(self, changes: Sequence[ObjectChange]) -> None:
@@ -177,9 +183,9 @@ class Publishing:
         self._changed.set()
 
     def settle(self) -> None:
-        """Start to write: all sources and stored imports are derived."""
+        """Start to write. Call this when all sources and stored imports are derived."""
         self._settled = True
-        now = self._clock.monotonic()  # peers are dialled only from now on
+        now = self._clock.monotonic()  # count silence from now, because no peer was dialled earlier
         self._silent = {key: (cluster, now) for key, (cluster, _) in self._silent.items()}
         self._statuses.start()
         if self._gateways is not None:
@@ -230,7 +236,7 @@ class Publishing:
 
     def _gateway_controller(self, objects: KubeClient) -> GatewayController:
         config = self._config
-        # Tools and charts expect a Service named istiod. Beside istiod, that name is taken (D35).
+        # Tools and charts expect a Service named istiod. If an istiod runs too, that name is taken (D35).
         own = "istiod" if config.mode == "standalone" else "peerd"
         suffix = f"-{config.revision}" if config.revision else ""
         installation = Installation(
@@ -239,7 +245,7 @@ class Publishing:
             host=f"{own}{suffix}.{config.system_namespace}.svc",
             ca_host=f"istiod{suffix}.{config.system_namespace}.svc",
             cluster_id=config.cluster_id,
-            trust_domain=config.trust_domain or "cluster.local",  # until the mesh configuration is read
+            trust_domain=config.trust_domain or "cluster.local",  # used until the mesh configuration is read
             system_namespace=config.system_namespace,
             peerd_account=config.peer_service_account,
             namespaces=config.gateway_namespaces,
@@ -271,7 +277,7 @@ class Publishing:
             await asyncio.sleep(wait)
 
     def _record_problems(self) -> None:
-        """Record an Event for each new problem that no condition shows, if this replica writes."""
+        """If this replica holds the Lease, record an Event for each new problem that no condition shows."""
         if not self._settled or self.lease.remaining() <= 0:
             return
         problems, self._new_problems = self._new_problems, {}

@@ -17,8 +17,9 @@ from peerd.app.peerd import Peerd
 from peerd.model.config import ServeConfig
 from peerd.sources.choose import choose
 
-_GC_THRESHOLDS = (5_000, 8, 500)  # short pauses; a full collection is rare
-_GC_AFTER_SECONDS = 5.0  # serve the waiting ztunnels first
+_GC_THRESHOLDS = (5_000, 8, 500)  # these values keep pauses short and full collections rare
+# Delays the garbage collection after the start, so that waiting ztunnels are served first.
+_GC_AFTER_SECONDS = 5.0
 _M_MMAP_THRESHOLD = -3  # glibc's malloc.h
 _LARGE_BLOCK = 128 * 1024  # glibc's default
 
@@ -64,10 +65,10 @@ async def _serve(config: ServeConfig) -> int:
 
 
 async def _parts(config: ServeConfig) -> Parts:
-    """Return the outside world. With an API server, wait for its first response."""
+    """Return peerd's external dependencies. If the source is an API server, wait for its first response."""
     if not config.source.startswith("kube"):
         return Parts(choose(config.source))
-    from peerd.app.kube import connect  # imported late: a directory does not need it
+    from peerd.app.kube import connect  # imported late: a directory source does not need it
 
     random, clock = SystemRandom(), SystemClock()
     kube = await connect(config, clock, random)

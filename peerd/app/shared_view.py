@@ -10,7 +10,9 @@ from peerd.model.federation import Neighbour, SharedView
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 
-_PAUSE = 5.0  # seconds between updates: fast enough for people, and each update goes to every peer
+# Seconds between updates. This is fast enough for people, and a shorter pause would be costly, because each
+# update goes to every peer.
+_PAUSE = 5.0
 
 
 async def share(federation: Federation, look: Callable[[], SharedView]) -> None:
@@ -27,9 +29,9 @@ async def share(federation: Federation, look: Callable[[], SharedView]) -> None:
 
 
 class OwnView:
-    """The state of this cluster for operators of other clusters. It is rebuilt after a change.
+    """A view of this cluster for operators of other clusters. The view is rebuilt only after a change.
 
-    With thousands of peers, that takes a fraction of a second.
+    With thousands of peers, rebuilding takes a fraction of a second.
     """
 
     def __init__(self, federation: Federation, problems: Problems) -> None:

@@ -1,9 +1,9 @@
 """Remove everything that peerd wrote into its cluster (decision D36).
 
-First the Deployment of the control plane is scaled to 0, or it would write everything again. Then generated
-objects are deleted by their label. In other objects, peerd removes only its own part of the status, by an
-empty apply under its field manager. With `purge` the Secret of the CA and the ConfigMaps with the roots are
-deleted too.
+First the Deployment of the control plane is scaled to 0, because a running peerd would write everything
+again. Then generated objects are deleted by their label. In other objects, peerd removes only its own part of
+the status. To do so, it applies an empty manifest as its own field manager. If `purge` is set, the CA's
+Secret and the ConfigMaps with the roots are deleted too.
 """
 
 import asyncio
@@ -40,20 +40,26 @@ WITH_STATUS = (GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_ENTRY, SERVICE_EXPORT)
 """peerd writes conditions or addresses into the status of these resource types."""
 
 PURGED = ((SECRET, SELF_SIGNED_CA), (CONFIG_MAP, ROOTS_CONFIG_MAP), (CONFIG_MAP, CRL_CONFIG_MAP))
-"""The CA's Secret in the system namespace, and the root ConfigMaps: issued certificates need them."""
+"""The CA's Secret in the system namespace, and the ConfigMaps with the roots.
+
+They are deleted only with `purge`, because certificates that were already issued depend on them.
+"""
 
 _POLL_SECONDS = 0.5
 
 
 class StillRunningError(Exception):
-    """A control plane still runs, and would write everything again. The message names it and the fix."""
+    """A control plane still runs, and would write everything again.
+
+    The message names that control plane and says what to do.
+    """
 
 
 class Uninstall:
     """Cleans one cluster.
 
     Args:
-        client: its API server.
+        client: the client for the cluster's API server.
         namespace: the system namespace.
         report: receives one line for each step.
     """
@@ -64,9 +70,10 @@ class Uninstall:
         self._report = report
 
     async def run(self, deployment: str, *, purge: bool, patience: float) -> None:
-        """Stop *deployment* (empty: peerd does not run), then remove everything that peerd wrote.
+        """Stop *deployment*, then remove everything that peerd wrote.
 
-        After a failure, call this again to continue.
+        An empty *deployment* means that peerd is not running. After a failure, call this method again to
+        continue.
 
         Raises:
             StillRunningError: another peerd serves this cluster, or Pods do not end within *patience*
@@ -95,7 +102,7 @@ class Uninstall:
         if others:
             raise StillRunningError(
                 f"Deployment/{self._namespace}/{others[0]['metadata']['name']} is another peerd of this"
-                " cluster and uses the same generated objects; uninstall that one, or omit --deployment"
+                " cluster and uses the same generated objects; uninstall that peerd, or omit --deployment"
             )
         deployment = next((tree for tree in deployments if tree["metadata"]["name"] == name), None)
         if deployment is None:
@@ -136,7 +143,7 @@ class Uninstall:
             self._report(f"deleted {resource.kind}/{namespace}/{name}")
 
     async def _clear_status(self, resource: Resource, tree: Mapping[str, Any]) -> None:
-        """Apply an empty manifest as peerd's field manager, which removes the fields that only peerd owns."""
+        """Remove the status fields that only peerd owns: apply an empty manifest as its field manager."""
         meta = tree["metadata"]
         # Send the uid, so that an object that was deleted meanwhile is not created again.
         manifest = {"metadata": {key: meta[key] for key in ("name", "namespace", "uid") if key in meta}}

@@ -61,11 +61,12 @@ _VIEWS: Mapping[str, Callable[[Snapshot], object]] = {
 
 
 class Views:
-    """Serves metrics and debug pages from *store*, the global *names*, and a new *snapshot* for each request.
+    """Serves metrics and debug pages.
 
-    *registry* has the streams, which *snapshot* takes as an argument. *probe* answers `/debug/probe`.
-    *not_ready* returns why peerd does not serve yet, or an empty text. *prometheus* connects to the
-    configured Prometheus; it is None if none is configured.
+    The data comes from *store*, from the global *names*, and from *snapshot*, which is called for each
+    request. *registry* lists the open streams, which are passed to *snapshot*. *probe* answers
+    `/debug/probe`. *not_ready* returns why peerd does not serve yet, or an empty text. *prometheus* is a
+    function that connects to Prometheus, or None if no Prometheus is configured.
     """
 
     def __init__(
@@ -134,10 +135,10 @@ class Views:
         return self._snapshot(await stream_views_in_slices(self._registry))
 
     async def _page(self, query: Query) -> Answer:
-        from peerd.observe.page import page  # imported late: peerd is ready without it
+        from peerd.observe.page import page  # imported late: not needed to become ready
 
         traffic = await self._traffic()
-        async with self._drawing:  # one at a time, since it may take a second
+        async with self._drawing:  # build one page at a time, because each may take a second
             snapshot = await self._snapshot_in_slices()
             body = await asyncio.to_thread(page.page, snapshot, self._names, query, traffic)
         return Answer(HTTPStatus.OK, "text/html; charset=utf-8", body, page.POLICY)
@@ -162,19 +163,20 @@ class Views:
 
     def _render_metrics(self) -> bytes:
         if self._metrics is None:
-            from peerd.observe.metrics import Metrics  # imported late: it takes a tenth of the startup time
+            # Imported late: this import would take a tenth of the startup time.
+            from peerd.observe.metrics import Metrics
 
             self._metrics = Metrics(self._snapshot)
         return self._metrics.render()
 
 
 def connect_prometheus(config: ServeConfig) -> Callable[[], "Prometheus"] | None:
-    """Return a function that connects to the configured Prometheus; None if none is configured."""
+    """Return a function that connects to Prometheus, or None if no Prometheus is configured."""
     if not config.prometheus_url:
         return None
 
     def connect() -> "Prometheus":
-        from peerd.observe.prometheus import Prometheus  # imported late: peerd is ready without it
+        from peerd.observe.prometheus import Prometheus  # imported late: not needed to become ready
 
         return Prometheus(
             config.prometheus_url,
@@ -247,7 +249,7 @@ def stream_views(registry: ConnectionRegistry) -> tuple[StreamView, ...]:
 
 
 async def stream_views_in_slices(registry: ConnectionRegistry) -> tuple[StreamView, ...]:
-    """Like `stream_views`, but let other tasks run in between: 20,000 streams take 0.2 s."""
+    """Like `stream_views`, but let other tasks run in between, because 20,000 streams take 0.2 s."""
     views: list[StreamView] = []
     for connection in registry:
         views.append(_stream_view(connection))

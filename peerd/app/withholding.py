@@ -1,4 +1,4 @@
-"""Changes that ztunnels do not get yet, because a silent peer may know more (decision D13)."""
+"""Withholds removals from ztunnels until the peer that may own the resources has synced (decision D13)."""
 
 from collections.abc import Callable, Collection, Iterable
 
@@ -15,18 +15,20 @@ class Withholding:
     """The `withheld` rules for the resources of ztunnels (peerd/xds/core/rules.py).
 
     After a restart a peer may not have synced yet. Until it syncs or expires, ztunnels keep the resources
-    that it may own: services of a global domain, and workloads of other clusters. If peerd stored nothing of
-    that peer, ztunnels also keep the names that the peer may have taken over. They also get no update that
-    removes endpoints or identities from a service, until the service's definition in this cluster changes.
+    that this peer may own: services of a global domain, and workloads of other clusters. If peerd has no
+    stored imports from that peer, ztunnels also keep the names that the peer may have taken over. In that
+    case peerd also withholds updates that remove endpoints or identities from a service. It sends such an
+    update only if the service's definition in this cluster changes.
 
     Args:
         cluster: the id of this cluster. No workload of a peer has this cluster id.
-        domain: the domain of this cluster. Peers own a service below `svc.<domain>` only by takeover.
-        global_domains: returns the domains of global services, of this cluster and its peers.
+        domain: the domain of this cluster. A peer can serve a name that ends in `svc.<domain>` only through a
+            takeover.
+        global_domains: returns the domains that this cluster and its peers use for global services.
         unsynced: returns the Gateways of peers that have neither synced nor expired.
         unknown: returns the unsynced Gateways without stored imports.
-        present: says whether the store has a name.
-        world: derivation, with the objects of this cluster.
+        present: says whether the store has a resource with a given name.
+        world: the state of derivation, with the objects of this cluster.
     """
 
     def __init__(
@@ -49,7 +51,7 @@ class Withholding:
         self._world = world
 
     def active(self) -> bool:
-        """Return whether a peer has neither synced nor expired."""
+        """Return whether at least one peer has neither synced nor expired."""
         return bool(self._unsynced())
 
     def __call__(self, type_url: str, name: str) -> bool:
@@ -71,13 +73,16 @@ class Withholding:
     def lingers(self, type_url: str, name: str) -> bool:
         """Return whether a removed service may still exist at a silent peer.
 
-        This applies only to services. A remote workload is removed by its own peer, or with the peer's
-        Gateway.
+        This applies only to services. It does not apply to remote workloads, because a workload is removed
+        only when its own peer removes it or that peer's Gateway is deleted.
         """
         return name.count("/") == 1 and self(type_url, name)
 
     def _may_be_global(self, name: str) -> bool:
-        """Return whether a service may be global. The domain of a peer without stored imports is unknown."""
+        """Return whether a service may be global.
+
+        If a peer has no stored imports, its domain is unknown, so any non-local domain may be global.
+        """
         if name.endswith(tuple(f".{domain}" for domain in self._global_domains())):
             return True
         namespace, _, host = name.partition("/")
@@ -99,13 +104,16 @@ class Withholding:
 
 
 class AwaitedPeers:
-    """The peers that ztunnels wait for, because names are withheld. For the log and metrics."""
+    """Tracks the peers for whose sync peerd withholds names from ztunnels, for the log and metrics."""
 
     def __init__(self) -> None:
         self.peers: tuple[str, ...] = ()
 
     def update(self, names: int, gateways: Iterable[ObjectKey]) -> None:
-        """Set the number of withheld names and the Gateways of silent peers, and log a change."""
+        """Remember the *gateways* of silent peers while any names are withheld, and log when they change.
+
+        *names* is the number of withheld names.
+        """
         previous, self.peers = self.peers, tuple(sorted(map(str, gateways))) if names else ()
         if self.peers == previous:
             return

@@ -14,7 +14,7 @@ from peerd.cli.terminal import say_json
 def card(*, kubeconfig: str, contexts: tuple[str, ...], output: str) -> None:
     """Print what other clusters need to know to link to this one.
 
-    There is nothing secret in it. Give it to operators who have no access to this cluster. They use it with
+    The output contains no secrets. Give it to operators who have no access to this cluster. They pass it to
     `peerd multicluster link --peer FILE`.
     """
     from peerd.operate.card import write_card

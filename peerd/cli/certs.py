@@ -25,7 +25,8 @@ from peerd.transport.tls import extension, is_ca, public_key_sha256
 def describe(certificate: x509.Certificate, now: float) -> dict[str, str]:
     """Return the properties of a certificate, in the order to print them. *now* is in Unix seconds.
 
-    `public key sha256` is what `peering.peerd.io/issuer-sha256` pins (decision D14).
+    The property `public key sha256` is the value that the annotation `peering.peerd.io/issuer-sha256` pins
+    (decision D14).
     """
     names = [str(name.value) for name in extension(certificate, x509.SubjectAlternativeName) or ()]
     return {
@@ -126,7 +127,7 @@ def root(*, directory: Path, organization: str, days: int, use_rsa: bool) -> Non
 @click.argument("names", nargs=-1, required=True, metavar="NAME...", type=Text(forms.CLUSTER_ID))
 @click.option("--root", "root_directory", type=_DIRECTORY, required=True, help="The directory of the root.")
 @click.option(
-    "--dir", "directory", type=_DIRECTORY, required=True, help="The directory for one new folder per cluster."
+    "--dir", "directory", type=_DIRECTORY, required=True, help="Where to create one folder for each cluster."
 )
 @_days(default=ca_create.CLUSTER_DAYS)
 @_rsa
@@ -134,7 +135,7 @@ def root(*, directory: Path, organization: str, days: int, use_rsa: bool) -> Non
 def cluster(
     *, names: tuple[str, ...], root_directory: Path, directory: Path, days: int, use_rsa: bool
 ) -> None:
-    """Create a CA under the root for each cluster: a folder for `peerd serve --ca-dir`.
+    """Create a CA under the root for each cluster. Each CA is a folder to pass to `peerd serve --ca-dir`.
 
     The folder has the same files as Istio's Secret `cacerts`: ca-cert.pem, ca-key.pem, root-cert.pem,
     cert-chain.pem.
@@ -150,7 +151,7 @@ def cluster(
 @click.argument("paths", nargs=-1, required=True, type=click.Path(path_type=Path, exists=True))
 @_short_errors
 def show(paths: tuple[Path, ...]) -> None:
-    """Print names, validity and key of certificates, and the hash that a Gateway can pin."""
+    """Print each certificate's names, validity and key type, and the key hash that a Gateway can pin."""
     now = time.time()
     for path in paths:
         for name, content in _certificate_files(path).items():
@@ -173,7 +174,7 @@ def show(paths: tuple[Path, ...]) -> None:
 )
 @_short_errors
 def verify(directories: tuple[Path, ...], trust_domain: str) -> None:
-    """Check that the files of a cluster match, and that clusters trust each other's roots."""
+    """Check that each cluster's CA files belong together, and that clusters trust each other's roots."""
     now = time.time()
     bundles = {directory: load_bundle(directory, now) for directory in directories}
     for directory, bundle in bundles.items():
@@ -187,8 +188,9 @@ def verify(directories: tuple[Path, ...], trust_domain: str) -> None:
                 name = pem.name_of(bundle.signing_roots[0])
                 raise BundleError(
                     f"{other_directory}/root-cert.pem: lacks the root of {directory}, {name!r}."
-                    " Clusters peer only where each trusts the other's root. Give both a CA under one root"
-                    " (`peerd certs cluster`), or add the other root (`peerd certs rotate --add-root`)"
+                    " Two clusters can peer only if each trusts the other's root. Give both clusters a CA"
+                    " under one root (`peerd certs cluster`), or add the other root"
+                    " (`peerd certs rotate --add-root`)"
                 )
 
 
@@ -212,7 +214,7 @@ A new root, step by step, with a day between the steps (docs/install.md#rotate-c
     default=(),
     metavar="A,B,...",
     type=Names(),
-    help="First ask the mesh by these contexts of the kubeconfig. If the step would cut off a cluster, a"
+    help="First check the mesh through these kubeconfig contexts. If the step would cut off a cluster, a"
     " gateway or a ztunnel, nothing is changed.",
 )
 @kubeconfig_option
@@ -232,10 +234,11 @@ def rotate(
     days: int,
     use_rsa: bool,
 ) -> None:
-    """Do one step of a rotation in the folders of clusters. A running peerd reads them again by itself.
+    """Do one step of a rotation in the folders of clusters. A running peerd reloads the files by itself.
 
-    The command refuses a step that would disconnect workloads: an issuer under a root that is not trusted
-    yet, or removing the root in use. With --contexts it checks the whole mesh, not only the folders.
+    The command refuses a step that would disconnect workloads. It does not switch to an issuer whose root is
+    not trusted yet, and it does not remove a root that is in use. With --contexts it checks the whole mesh,
+    not only the folders.
     """
     if sum(step is not None for step in (add_root, issuer, remove_root)) != 1:
         raise click.UsageError("give exactly one of --add-root, --issuer and --remove-root")
@@ -295,7 +298,7 @@ def _ask_mesh(
         for each in in_the_way:
             say(f"peerd: {'warning' if force else 'error'}: {each}", error=True)
         if in_the_way and not force:
-            say("Nothing was changed. --force does the step, and cuts them off.", error=True)
+            say("Nothing was changed. --force does the step anyway, and breaks connections.", error=True)
             return FINDINGS
         return 0
 
@@ -316,7 +319,10 @@ def _ask_mesh(
 )
 @_short_errors
 def token_issuer(*, directory: Path) -> None:
-    """Create a key that signs tokens, for tests without Kubernetes. In a cluster, the API server does it."""
+    """Create a key that signs tokens, for tests without Kubernetes.
+
+    In a cluster, the API server signs tokens.
+    """
     ca_create.write_new(directory, local_tokens.issuer_files(local_tokens.make_issuer()))
     say(
         f"{directory}: {' and '.join(local_tokens.ISSUER_FILES)}; give jwks.json to `peerd serve --jwks-file`"

@@ -21,7 +21,7 @@ Examples:
 Exit code: 0 no errors; 1 errors; 2 wrong usage; 3 a cluster could not be reached, and no errors elsewhere.
 docs/checks.md explains each check.
 """
-_SECONDS = 5.0  # between two checks with --wait: peerd dials each peer at most once in that time
+_SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at most once in that time
 
 
 @click.command(epilog=_EXAMPLES)
@@ -34,7 +34,7 @@ _SECONDS = 5.0  # between two checks with --wait: peerd dials each peer at most 
     "patience",
     default="0",
     type=Duration(),
-    help="Check again until there are no errors, but at most for this time, such as 2m.",
+    help="Repeat the checks until there are no errors, but no longer than this duration, such as 2m.",
 )
 @click.option("--only", default=(), metavar="ID,...", type=Names(), help="Run only these checks.")
 @click.option("--skip", default=(), metavar="ID,...", type=Names(), help="Leave out these checks.")
@@ -114,7 +114,7 @@ def check(
 
 
 def _shows_symbols() -> bool:
-    """Whether standard output is a terminal that shows coloured symbols, and its user wants them."""
+    """Return whether standard output is a terminal with colours and symbols, and NO_COLOR is not set."""
     encoding = (sys.stdout.encoding or "").lower().replace("-", "")
     dumb = os.environ.get("TERM", "") in {"", "dumb"}
     return sys.stdout.isatty() and encoding == "utf8" and not dumb and not os.environ.get("NO_COLOR")

@@ -22,7 +22,7 @@ _BY_NAME = {setting.name: setting for setting in SETTINGS}
 def options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Decorate a click command with `--config` and one option per setting.
 
-    click only shows defaults and variables; `resolve` applies them.
+    click only shows the defaults and the environment variables in the help. `resolve` applies them.
     """
     for setting in reversed(SETTINGS):
         notes = {"default": setting.default, "example": setting.example, "env": setting.variable}
@@ -47,7 +47,10 @@ def options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _complete(choices: tuple[str, ...]) -> Callable[[click.Context, click.Parameter, str], list[str]]:
-    """Suggest *choices* to the shell. `click.Choice` is not used: its errors omit the value's origin."""
+    """Suggest *choices* to the shell.
+
+    `click.Choice` is not used, because its errors do not say where the value came from.
+    """
     return lambda _context, _parameter, start: [choice for choice in choices if choice.startswith(start)]
 
 
@@ -56,7 +59,7 @@ def resolve(
 ) -> ServeConfig:
     """Return the settings that apply.
 
-    *flags* has the text of each flag by field name; None for a missing flag.
+    *flags* maps each field name to the text of its flag, or to None if the flag was not given.
 
     Raises ConfigError: a value is invalid, a required setting is missing, or the file has an unknown key.
     """
@@ -86,7 +89,7 @@ def resolve(
 
 def _read_file(path: Path) -> dict[str, str]:
     """Return the text of each key in the configuration file."""
-    # Imported late: most starts have no file, and YAML costs 20 ms.
+    # Imported late: peerd usually starts without this file, and importing YAML takes 20 ms.
     from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 
     try:
@@ -123,7 +126,10 @@ def _as_text(setting: Setting, value: object, path: Path) -> str:
 
 
 def _read(setting: Setting, text: str, origin: str) -> object:
-    """Return the value of *text*. A ConfigError names *origin*: the flag, the variable or the key."""
+    """Parse *text* as a value of *setting*.
+
+    *origin* is the flag, variable or key that the text came from. A ConfigError names it.
+    """
     if setting.kind == "list":
         return _read_list(setting, text, origin)
     if setting.kind in {"address", "target"}:

@@ -1,4 +1,4 @@
-"""Options and errors of the commands that read clusters by the contexts of a kubeconfig."""
+"""Options and errors of the commands that reach clusters through the contexts of a kubeconfig."""
 
 import asyncio
 import sys
@@ -31,7 +31,7 @@ kubeconfig_option = click.option(
 
 
 class Names(click.ParamType[tuple[str, ...]]):
-    """Names with commas between them."""
+    """A comma-separated list of names."""
 
     name = "a,b,..."
 
@@ -62,13 +62,14 @@ def choose_pairs(
 ) -> tuple[tuple[str, ...], list[tuple[str, str]]]:
     """Return the contexts to open and the (source, target) pairs, from --from and --to or from --contexts.
 
-    *other* is the value of *option*, which names the other clusters in another way. Then there are no pairs.
+    *option* is an option such as --peer, which names the remote clusters without contexts. *other* is its
+    value. If *other* is set, the list of pairs is empty.
     """
     if bool(source) != bool(target):
         fail("--from and --to belong together; give both")
     if source and target:
         if contexts or other:
-            fail(f"--from and --to: name all clusters; leave out --contexts and {option}")
+            fail(f"--from and --to: already name both clusters; leave out --contexts and {option}")
         return (source, target), [(source, target)]
     if not other and len(set(contexts)) < 2:
         fail(f"--contexts: name two clusters or more, or use --from and --to, or {option}")
@@ -76,12 +77,12 @@ def choose_pairs(
 
 
 def run(command: Callable[[], Coroutine[Any, Any, int]]) -> None:
-    """Run *command*, and exit with the code of `exit_code`."""
+    """Run *command*, and exit with the code that `exit_code` returns."""
     sys.exit(exit_code(command))
 
 
 def exit_code(command: Callable[[], Coroutine[Any, Any, int]]) -> int:
-    """Run *command*, and return the exit code that it returns.
+    """Run *command*, and return its exit code.
 
     The exit code is 2 without usable credentials, and 3 if a cluster refuses or does not answer.
     """
@@ -132,7 +133,7 @@ def run_each(
 
 @contextmanager
 def reported(codes: list[int]) -> Iterator[None]:
-    """Print an error of a cluster, and add its exit code to *codes*."""
+    """Catch an error from a cluster, print it, and add the matching exit code to *codes*."""
     from peerd.kube.base import ApiError, ApiUnreachableError  # imported late, as above
     from peerd.operate.control_plane import PageError
     from peerd.operate.errors import NotDoneError, explain
@@ -148,5 +149,5 @@ def reported(codes: list[int]) -> Iterator[None]:
 
 
 def worst(codes: Iterable[int]) -> int:
-    """Return the exit code for several clusters: findings take priority over an unreachable cluster."""
+    """Return the exit code for several clusters: `FINDINGS` takes priority over `NOT_ASKED`."""
     return min(filter(None, codes), default=0)

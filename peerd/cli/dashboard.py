@@ -30,13 +30,13 @@ _PORT = 15014
 def dashboard(*, kubeconfig: str, context: str, port: int | None, no_browser: bool) -> None:
     """Open the page that shows the state of a cluster and its peers.
 
-    It needs the right to forward ports of Pods. The page is open until you end the command (Ctrl-C).
+    You need the right to forward ports of Pods. The page is available until you end the command (Ctrl-C).
     """
     run(partial(_show, kubeconfig, context, port, browser=not no_browser))
 
 
 async def _show(kubeconfig: str, context: str, port: int | None, *, browser: bool) -> int:
-    from peerd.operate.clusters import open_clusters  # imported late: it takes half a second
+    from peerd.operate.clusters import open_clusters  # imported late: the import takes half a second
     from peerd.operate.dashboard import forward_page
 
     loop, task = asyncio.get_running_loop(), asyncio.current_task()
@@ -58,12 +58,15 @@ async def _show(kubeconfig: str, context: str, port: int | None, *, browser: boo
 
 
 def _has_screen() -> bool:
-    """Return whether a browser can open a window. Otherwise a text browser would take over the terminal."""
+    """Return whether a browser can open a window.
+
+    Without a screen, Python would start a text browser, which would take over the terminal.
+    """
     return sys.platform == "darwin" or any(
         os.environ.get(name) for name in ("BROWSER", "DISPLAY", "WAYLAND_DISPLAY")
     )
 
 
 def _open(address: str) -> None:
-    # In a thread, because some browsers run until their window is closed.
+    # Use a thread, because some browsers run until their window is closed.
     threading.Thread(target=webbrowser.open, args=(address,), daemon=True).start()

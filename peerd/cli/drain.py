@@ -21,9 +21,9 @@ Examples:
     "--weight",
     required=True,
     type=click.IntRange(0, 100),
-    help="How much traffic to take away, in per cent. Open connections stay. 0: none.",
+    help="The percentage by which to reduce the traffic to CLUSTER; 0 ends the drain. Open connections stay.",
 )
-@click.option("--from", "source", metavar="PEER", help="Only for connections from this cluster.")
+@click.option("--from", "source", metavar="PEER", help="Drain only connections from the cluster PEER.")
 @kubeconfig_option
 @contexts_option
 def drain(
@@ -31,7 +31,8 @@ def drain(
 ) -> None:
     """Send new connections to other clusters, before maintenance of CLUSTER.
 
-    CLUSTER and PEER are ids of clusters. Where the context has another name than the cluster, give --context.
+    CLUSTER and PEER are ids of clusters. Use --context if the name of the kubeconfig context differs from the
+    cluster id.
     """
     # Imported late: these libraries take half a second to import.
     from peerd.operate.clusters import has_context, open_clusters

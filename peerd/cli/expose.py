@@ -18,8 +18,8 @@ from peerd.model import forms
     "--namespace",
     default="",
     type=Text(forms.NAMESPACE, optional=True),
-    show_default="where the cluster has a gateway; else istio-eastwest, if peerd runs gateways there; else"
-    " peerd's own",
+    show_default="the namespace of the existing gateway; else istio-eastwest, if peerd runs gateways there;"
+    " else peerd's namespace",
     help="The namespace of the gateway. It is created if it does not exist.",
 )
 @click.option(
@@ -41,9 +41,9 @@ def expose(
     directory: Path | None,
     patience: float,
 ) -> None:
-    """Make the gateway through which other clusters come in.
+    """Create the gateway through which other clusters reach this cluster.
 
-    Run it again to correct a gateway that somebody has changed.
+    Run the command again to correct a gateway that somebody has changed.
     """
     if directory and not generate:
         fail("--dir: is for --generate")

@@ -271,7 +271,7 @@ async def _run(settings: GatewaySettings, *, once: bool) -> int:
 
 
 async def _run_until_end(companion: "Companion") -> int:
-    """Renew the certificate until a signal or until Envoy ends. Return 0 after a signal."""
+    """Renew the certificate until a signal arrives or Envoy exits. Return 0 after a signal."""
     renewal = asyncio.ensure_future(companion.run())
     try:
         code = await companion.envoy_ended()

@@ -23,17 +23,17 @@ Examples:
 @click.option(
     "--mode",
     type=click.Choice(["standalone", "split", "beside"]),
-    show_default="that of the description, or standalone",
-    help="Whether peerd runs alone, or with an istiod, which is then installed too.",
+    show_default="the mode in the description, or standalone",
+    help="Whether peerd runs alone or with an istiod. In modes split and beside, istiod is installed too.",
 )
 @click.option("--generate", is_flag=True, help="Print the commands, and run nothing.")
 def install(
     *, description: IO[bytes], kubeconfig: str, context: str, mode: str | None, generate: bool
 ) -> None:
-    """Install or upgrade the whole mesh of a cluster that a file describes.
+    """Install or upgrade the whole mesh of one cluster from a description file.
 
-    This runs kubectl and helm: with Istio's own charts for its CustomResourceDefinitions, istio-cni and
-    ztunnel, and with those of peerd for itself and the east-west gateway.
+    The command runs kubectl and helm. Istio's own charts install Istio's CustomResourceDefinitions, istio-cni
+    and ztunnel. peerd's charts install peerd and the east-west gateway.
     """
     from peerd.operate.install.description import InvalidDescriptionError, read_description  # imported late
     from peerd.operate.install.script import script

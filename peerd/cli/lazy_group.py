@@ -1,4 +1,4 @@
-"""A group of commands that imports a command only to call it, which keeps `--help` fast."""
+"""A click group that imports a command only when the command is called. This keeps `--help` fast."""
 
 import importlib
 from collections.abc import Mapping
@@ -10,7 +10,8 @@ import click
 class LazyGroup(click.Group):
     """A group that imports its commands on demand. *helps* maps each command to its short help text.
 
-    `proxy-status` runs `proxy_status` in `peerd.cli.proxy_status`, unless *modules* names another module.
+    For example, the command `proxy-status` runs the function `proxy_status` in `peerd.cli.proxy_status`,
+    unless *modules* names another module.
     """
 
     def __init__(

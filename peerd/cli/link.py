@@ -28,29 +28,31 @@ Examples:
 @click.command(epilog=_EXAMPLES)
 @kubeconfig_option
 @contexts_option
-@click.option("--from", "source", metavar="CONTEXT", help="The only cluster that gets a link; with --to.")
-@click.option("--to", "target", metavar="CONTEXT", help="The cluster that it may call.")
+@click.option("--from", "source", metavar="CONTEXT", help="Give only this cluster a link. Needs --to.")
+@click.option("--to", "target", metavar="CONTEXT", help="The cluster that the --from cluster may call.")
 @click.option(
     "--peer",
     "peers",
     multiple=True,
     type=click.File("rb"),
-    help="The card of a cluster that you have no access to; - reads standard input. May be repeated.",
+    help="The card of a cluster that you have no access to. Use - for standard input. May be repeated.",
 )
 @click.option(
     "--namespace",
     default="",
     type=Text(forms.NAMESPACE, optional=True),
-    show_default="where the link is; else the namespace of the peer's gateway, if links are trusted there",
+    show_default="the namespace of the existing link; else the namespace of the peer's gateway, if links are"
+    " trusted there",
     help="The namespace of the links.",
 )
-@click.option("--pin", is_flag=True, help="Accept the peer only while its present CA certifies it.")
+@click.option("--pin", is_flag=True, help="Accept the peer only while it keeps using its current CA.")
 @click.option("--generate", is_flag=True, help="The same as `-o yaml`.")
 @click.option(
     "-o",
     "--output",
     type=click.Choice(["yaml", "values"]),
-    help="Write nothing, and print manifests, or all links of each cluster as values of the chart peering.",
+    help="Print instead of changing the clusters. `yaml` prints manifests. `values` prints all links of each"
+    " cluster as values of the chart peering.",
 )
 @directory_option
 @wait_option("until the clusters are connected")
@@ -70,8 +72,8 @@ def link(
 ) -> None:
     """Let clusters use each other's global services.
 
-    With --contexts every cluster may call every other one. Run it again to repair links, for example after a
-    gateway got another address.
+    With --contexts every cluster may call every other one. Run the command again to repair links, for example
+    after a gateway got another address.
     """
     contexts, pairs = choose_pairs(contexts, source, target, other=peers, option="--peer")
     output = "yaml" if generate else output

@@ -16,7 +16,7 @@ def configure(log_format: str, level: str) -> None:
     """Configure structlog, and the standard library's loggers that our dependencies use.
 
     Args:
-        log_format: `json`, `console`, or `auto` for console on a terminal and json elsewhere.
+        log_format: `json`, `console` or `auto`. `auto` means `console` on a terminal and `json` elsewhere.
         level: `debug`, `info`, `warning` or `error`.
     """
     console = log_format == "console" or (log_format == "auto" and sys.stderr.isatty())
@@ -29,7 +29,7 @@ def configure(log_format: str, level: str) -> None:
     if console:
         renderer = structlog.dev.ConsoleRenderer(colors=sys.stderr.isatty(), exception_formatter=_traceback)
         rendering = [_as_text, renderer]
-    else:  # JSON needs tracebacks as text, and escapes control characters itself
+    else:  # the JSON renderer needs tracebacks as text, and it escapes control characters itself
         rendering = [structlog.processors.format_exc_info, structlog.processors.JSONRenderer()]
     structlog.configure(
         processors=[*shared, *rendering],
@@ -49,7 +49,7 @@ def configure(log_format: str, level: str) -> None:
 
 
 def _as_text(_logger: object, _method: str, event: structlog.typing.EventDict) -> structlog.typing.EventDict:
-    """Escape control characters in strings, which may come from users and callers."""
+    """Escape control characters in strings, because the strings may come from users and callers."""
     return {key: printable(value) if isinstance(value, str) else value for key, value in event.items()}
 
 

@@ -1,4 +1,4 @@
-"""`peerd machine`: machines outside Kubernetes, in the mesh."""
+"""`peerd machine`: connect machines outside Kubernetes to the mesh."""
 
 import re
 from collections.abc import Callable, Coroutine
@@ -25,7 +25,7 @@ Examples:
 
 
 class Ports(click.ParamType[tuple[tuple[str, int, int], ...]]):
-    """Name, number and target of ports, written as `[NAME:]PORT[:TARGET]` with commas between them."""
+    """A comma-separated list of ports. Each port is written as `[NAME:]PORT[:TARGET]`."""
 
     name = "[name:]port[:target],..."
 
@@ -61,7 +61,7 @@ control_plane_option = click.option(
     "--control-plane",
     default="",
     type=Address(target=True, optional=True),
-    show_default="a load balancer of the cluster that leads there",
+    show_default="a load balancer of the cluster that forwards to that port",
     help="Where the machine reaches peerd's port for ztunnels.",
 )
 
@@ -79,7 +79,7 @@ def machine() -> None:
     default="",
     type=Text(forms.NETWORK, optional=True),
     show_default="the cluster's network",
-    help="The machine's network, if it cannot reach the addresses of Pods.",
+    help="The machine's network. Set this if the machine cannot reach the addresses of Pods.",
 )
 @click.option(
     "--service-account",
@@ -87,13 +87,13 @@ def machine() -> None:
     default="",
     type=Text(forms.OBJECT, optional=True),
     show_default="NAME",
-    help="The machine's identity. It is created if it does not exist.",
+    help="The service account that gives the machine its identity. It is created if it does not exist.",
 )
 @click.option(
     "--ports",
     default=(),
     type=Ports(),
-    help="Ports of the machine's service, and where its application listens.",
+    help="The ports of the machine's service. TARGET is the port on which the application listens.",
 )
 @control_plane_option
 @folder_option
@@ -115,7 +115,7 @@ def add(
 ) -> None:
     """Add a machine to the mesh, and write a folder that sets it up.
 
-    Run it again after a change of the machine's address or ports.
+    Run the command again after a change of the machine's address or ports.
     """
     from peerd.operate.machines import work  # imported late: these libraries take half a second to import
     from peerd.operate.machines.objects import Machine, Port
@@ -147,7 +147,7 @@ def renew(
 ) -> None:
     """Write a machine's folder again, with a new token.
 
-    Machines renew their tokens themselves. Use this for a machine that was off for more than a day.
+    Machines renew their tokens themselves. Use this command for a machine that was off for more than a day.
     """
     from peerd.operate.machines import work  # imported late, as above
 

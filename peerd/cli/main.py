@@ -26,7 +26,10 @@ _ALIASES = {"ps": "proxy-status"}
 
 
 class _Commands(LazyGroup):
-    """The commands of peerd. Control characters in click's errors, which repeat arguments, are escaped."""
+    """The commands of peerd.
+
+    Control characters in click's errors are escaped, because those errors quote the user's arguments.
+    """
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         return super().get_command(ctx, _ALIASES.get(cmd_name, cmd_name))

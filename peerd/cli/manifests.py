@@ -28,13 +28,16 @@ def wait_option(what: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
 
 
 def yaml_text(trees: Iterable[Mapping[str, Any]]) -> str:
-    from peerd.model.documents import write_yaml  # imported late: most commands print none
+    from peerd.model.documents import write_yaml  # imported late: most commands print no YAML
 
     return write_yaml(trees)
 
 
 def show_file(file: "File", directory: Path | None = None) -> None:
-    """Print a file after the command that uses it, or write it into *directory* and print the command."""
+    """Print the command that uses *file*, and then the file's content.
+
+    If *directory* is given, write the file there and print only the command.
+    """
     if directory is None:
         say(f"# Cluster {file.cluster}: {file.command} FILE")
         click.echo(yaml_text(file.content), nl=False)

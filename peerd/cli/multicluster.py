@@ -5,7 +5,7 @@ import click
 from peerd.cli.lazy_group import LazyGroup
 
 _HELPS = {
-    "expose": "Make the gateway through which other clusters come in.",
+    "expose": "Create the gateway through which other clusters reach this one.",
     "card": "Print what other clusters need to know to link to this one.",
     "link": "Let clusters use each other's global services.",
     "unlink": "Delete links, after showing which names stop resolving.",
