@@ -36,7 +36,7 @@ class Text(click.ParamType[str]):
 
 
 class Address(click.ParamType[str]):
-    """`host:port` to listen on, or with *target* to connect to."""
+    """A `host:port` to listen on. If *target* is true, it is an address to connect to instead."""
 
     name = "host:port"
 
@@ -55,7 +55,7 @@ class Address(click.ParamType[str]):
 
 
 class IpAddresses(click.ParamType[str]):
-    """One IP address, or up to *most* with commas between them."""
+    """One IP address, or a comma-separated list of up to *most* addresses."""
 
     name = "ip"
 
@@ -91,7 +91,7 @@ class Seconds(click.FloatRange):
 
 
 class Duration(click.ParamType[float]):
-    """A duration of at most a day, as `90`, `90s`, `2m` or `1h`, in seconds."""
+    """A duration of at most a day, such as `90`, `90s`, `2m` or `1h`. It is converted to seconds."""
 
     name = "duration"
 
@@ -104,7 +104,10 @@ class Duration(click.ParamType[float]):
 
 
 class NonEmptyPath(click.Path):
-    """A path. An empty one, as from an unset shell variable, would mean the current directory."""
+    """A path that must not be empty.
+
+    An unset shell variable gives an empty path, which would mean the current directory.
+    """
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         if not str(value):

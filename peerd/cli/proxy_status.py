@@ -35,13 +35,14 @@ FSDS,SGDS,WDS   the client is the control plane of another cluster
     "--all",
     "mesh",
     is_flag=True,
-    help="Also show all clusters of the mesh, as they describe themselves to the first context.",
+    help="Also show all clusters of the mesh, as the cluster of the first context knows them.",
 )
-@click.option("--stale", is_flag=True, help="Show only clients that wait, have failed or are not connected.")
+@click.option("--stale", is_flag=True, help="Show only clients that are stale, failed or not connected.")
 @click.option(
     "--fail-on",
     type=click.Choice(["stale", "error"]),
-    help="Exit with code 1 if a client has failed or is not connected (error), or also if one waits (stale).",
+    help="With `error`, exit with code 1 if a client has failed or is not connected."
+    " With `stale`, also do so if a client has not answered yet.",
 )
 def proxy_status(
     *,

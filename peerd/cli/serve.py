@@ -49,10 +49,12 @@ def serve(config_file: Path | None, **flags: str | None) -> None:
 
 @contextlib.contextmanager
 def _quick_imports() -> Iterator[None]:
-    """Hide rich from structlog, which would spend 40 ms to import it for tracebacks.
+    """Hide the library `rich` from structlog, which would otherwise spend 40 ms importing it.
 
-    Also stop the garbage collector until the first sync is complete (peerd/app/run.py). Until then there is
-    no garbage.
+    structlog uses `rich` for tracebacks.
+
+    This function also stops the garbage collector until the first sync is complete (peerd/app/run.py). Until
+    then there is no garbage.
     """
     gc.disable()
     hidden = "rich" not in sys.modules

@@ -27,6 +27,6 @@ def say_json(value: object) -> None:
 
 
 def fail(message: str) -> NoReturn:
-    """Print one error line and exit with code 2, the code of wrong usage."""
+    """Print one error line and exit with code 2, which means wrong usage."""
     say(f"peerd: error: {message}", error=True)
     sys.exit(2)

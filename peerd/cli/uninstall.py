@@ -36,12 +36,12 @@ _EXAMPLE = """
     show_default=False,
     metavar="NAME",
     type=Text(forms.OBJECT, optional=True),
-    help="The Deployment of peerd. Scale it to 0 first, and wait until its Pods have ended.",
+    help="The Deployment of peerd. The command first scales it to 0 and waits until its Pods have ended.",
 )
 @click.option(
-    "--purge", is_flag=True, help="Also delete the Secret of the self-signed CA, and the root ConfigMaps."
+    "--purge", is_flag=True, help="Also delete the root ConfigMaps and the Secret of the self-signed CA."
 )
-@click.option("--patience", default=60.0, type=Seconds(), help="How long to wait for the end of the Pods.")
+@click.option("--patience", default=60.0, type=Seconds(), help="Seconds to wait for peerd's Pods to end.")
 def uninstall(
     *, kubeconfig: str, context: str, system_namespace: str, deployment: str, purge: bool, patience: float
 ) -> None:

@@ -21,9 +21,9 @@ Examples:
 @click.command(epilog=_EXAMPLES)
 @kubeconfig_option
 @contexts_option
-@click.option("--from", "source", metavar="CONTEXT", help="The only cluster that loses a link; with --to.")
-@click.option("--to", "target", metavar="CONTEXT", help="The cluster that it may not call any more.")
-@click.option("--cluster", "gone", metavar="ID", help="A cluster that all others unlink. It may be gone.")
+@click.option("--from", "source", metavar="CONTEXT", help="Delete a link only in this cluster; needs --to.")
+@click.option("--to", "target", metavar="CONTEXT", help="The cluster that --from may no longer call.")
+@click.option("--cluster", "gone", metavar="ID", help="Delete all links to this cluster; it need not exist.")
 @click.option("--yes", is_flag=True, help="Do not ask.")
 @click.option("--generate", is_flag=True, help="Print what to delete, and delete nothing.")
 @directory_option
@@ -32,7 +32,7 @@ Examples:
     "drain_seconds",
     default="0",
     type=Duration(),
-    help="First send new connections elsewhere for this time, such as 5m.",
+    help="Before deleting a link, send new connections to other clusters for this long, for example 5m.",
 )
 def unlink(
     *,

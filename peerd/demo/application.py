@@ -17,7 +17,8 @@ def write_manifests(
 ) -> None:
     """Write the manifests of *cluster* into *target*, with `${…}` replaced by *ports*.
 
-    *addresses* maps prefixes of Pod addresses to new ones, so that the Pods can be served on this machine.
+    *addresses* maps prefixes of Pod addresses to new prefixes, so that the demo's Pods can listen on this
+    machine.
     """
     _copy(files(__package__) / "manifests" / cluster, target, ports, addresses or {})
 
@@ -35,12 +36,12 @@ def _copy(source: Traversable, target: Path, ports: Mapping[str, int], addresses
 
 
 def replicas(manifests: Path) -> int:
-    """Return how many Pods of the scaled service the manifests have."""
+    """Return the number of Pods of SERVICE in the manifests."""
     return len((manifests / _PODS).read_text("utf-8").split(_SEPARATOR))
 
 
 def scale(manifests: Path, count: int) -> Path:
-    """Keep only the first *count* Pods of the scaled service. Return the edited file."""
+    """Keep only the first *count* Pods of SERVICE. Return the edited file."""
     path = manifests / _PODS
     pods = path.read_text("utf-8").split(_SEPARATOR)
     path.write_text(_SEPARATOR.join(pods[:count]), "utf-8")

@@ -24,14 +24,14 @@ _ZTUNNEL_UIDS = {
     "east": "e0000000-0000-4000-8000-000000000001",
     "west": "a0000000-0000-4000-8000-000000000001",
 }
-"""The same as in manifests/*/ztunnel.yaml."""
+"""These uids must match those in manifests/*/ztunnel.yaml."""
 
 
 class Cluster:
     """One cluster's directory, and its process.
 
     Args:
-        root: a directory of its own, with `manifests` in it.
+        root: the cluster's own directory, which contains `manifests`.
         ports: `xds`, `peer`, `http`, `plaintext`, `gateway`, and the gateway's `health` and `stats`.
         command: the command that runs instead of `peerd serve`.
     """
@@ -58,11 +58,11 @@ class Cluster:
 
     @property
     def pid(self) -> int:
-        """Return the process id, 0 while it is stopped."""
+        """Return the process id, or 0 while the process is stopped."""
         return self._process.pid if self._process is not None else 0
 
     def token(self) -> str:
-        """Return a token of the ztunnel on the first node, bound to its Pod."""
+        """Return a token for the ztunnel on the first node. The token is bound to that ztunnel's Pod."""
         return local_tokens.service_account_token(
             self._issuer,
             "istio-system",
@@ -77,7 +77,7 @@ class Cluster:
         return self.account_token("default")
 
     def account_token(self, account: str) -> str:
-        """Return a token of an account of the system namespace."""
+        """Return a token for the service account *account* in the system namespace."""
         return local_tokens.service_account_token(self._issuer, "istio-system", account, time.time())
 
     def arguments(self) -> list[str]:
@@ -159,7 +159,8 @@ class Cluster:
 
     async def check_certificate(self, roots: bytes) -> None:
         """Connect to the xDS port by TLS with *roots*, so that a wrong CA gives a clear error."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # Python's default is stricter than real clients
+        # Python's default context is stricter than real clients are.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
         context.load_verify_locations(cadata=roots.decode("ascii"))
         try:
@@ -236,9 +237,10 @@ def is_free(port: int) -> bool:
 
 
 def reserve_ports(count: int) -> tuple[socket.socket, list[int]]:
-    """Return *count* ports on which nobody listens, and a socket that keeps other demos away from them.
+    """Return a socket and *count* free ports. While the socket is open, no other demo chooses these ports.
 
-    They are below the ephemeral ports, which the OS could give to another program before the demo uses them.
+    The ports are below the ephemeral range, because the OS could give an ephemeral port to another program
+    before the demo uses it.
     """
     end, chance = first_ephemeral(), SystemRandom()
     while True:

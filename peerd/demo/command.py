@@ -35,14 +35,14 @@ _PORTS_BY_HAND = {"east_peer": 16013, "west_peer": 26013, "east_hbone": 15008, "
 @click.option(
     "--manifests",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Write the manifests of both clusters into this new directory, and end.",
+    help="Write the manifests of both clusters into this new directory, then exit.",
 )
 @click.option(
     "--serve-command",
     metavar="CMD",
     default="",
     show_default=False,
-    help="Start this in place of `peerd serve`; it is given the same flags. For tests that break something.",
+    help="Run this command instead of `peerd serve`, with the same flags. Tests use it to inject faults.",
 )
 @click.option("--patience", default=20.0, type=Seconds(least=0.1), help="Seconds that one step may take.")
 def demo(*, keep: bool, manifests: Path | None, serve_command: str, patience: float) -> None:

@@ -1,7 +1,8 @@
-"""Both ends of a minimal HBONE. They act as ztunnels that call through a gateway (wire-contract §3.4, §3.5).
+"""A minimal HBONE caller and receiver, which act as ztunnels (wire-contract §3.4, §3.5).
 
-The caller opens an outer tunnel to the gateway, and an inner one inside it, each with mutual TLS. The
-receiver is a Pod's ztunnel with the application behind it. The demo and the tests use this.
+The caller opens an outer tunnel to a gateway, and an inner tunnel inside the outer one. Both tunnels use
+mutual TLS. The receiver is a Pod's ztunnel with the application behind it. The demo and the tests use this
+module.
 """
 
 import asyncio
@@ -14,7 +15,9 @@ from peerd.transport.tls import FixedTls, TlsMaterial, client_context, server_co
 
 
 async def tunnel_through(pipe: Pipe, material: TlsMaterial, expected: Collection[str], name: str) -> Http2:
-    """Open mutual TLS and HTTP/2 over *pipe* as the caller. Only the SPIFFE URIs in *expected* may answer.
+    """Open mutual TLS and HTTP/2 over *pipe* as the caller.
+
+    The far end must have one of the SPIFFE URIs in *expected*.
 
     Raises HboneError: TLS fails, or another identity answers.
     """
@@ -41,7 +44,7 @@ class Caller:
     Args:
         gateway: address and port of the gateway's HBONE listener.
         material: the calling workload's certificate.
-        gateway_identity: the SPIFFE URI that must answer there.
+        gateway_identity: the SPIFFE URI that the gateway's certificate must have.
     """
 
     def __init__(
@@ -56,7 +59,10 @@ class Caller:
 
     @property
     def leaving(self) -> bool:
-        """Whether the gateway sent GOAWAY: open tunnels continue, but the next one needs a new connection."""
+        """Whether the gateway sent GOAWAY.
+
+        After GOAWAY, open tunnels continue, but a new tunnel needs a new connection.
+        """
         return self._outer is not None and self._outer.leaving
 
     async def connect(self) -> None:
@@ -67,7 +73,7 @@ class Caller:
     async def request(self, authority: str, identities: Collection[str], payload: bytes) -> bytes:
         """Send *payload* to a service behind the gateway, and return the whole answer.
 
-        *identities* are those of the service, from the control plane.
+        *identities* are the service's identities, as the control plane sent them.
 
         Raises HboneError: the request did not arrive, or another identity answered.
         """
@@ -103,7 +109,7 @@ class Receiver:
 
     Args:
         material: the Pod's certificate.
-        names: authorities that its control plane has sent; others get 404.
+        names: the authorities that the Pod serves; a request for any other authority gets 404.
     """
 
     def __init__(
@@ -128,7 +134,7 @@ class Receiver:
         await self._server.start(*self._address)
 
     async def stop(self) -> None:
-        """Stop listening, and abort all open connections; `cut` counts them."""
+        """Stop listening, and abort all open connections; `cut` counts the aborted connections."""
         self.cut += self._server.open
         await self._server.close()
 

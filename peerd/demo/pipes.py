@@ -1,7 +1,7 @@
 """The parts of HBONE: TLS, HTTP/2 and CONNECT streams, each of them a pipe over another pipe.
 
-A *pipe* is anything with `read`, `write` and `close`. So an inner tunnel has the same parts as the outer one
-that carries it. This uses only h2 and ssl.
+A *pipe* is anything with `read`, `write` and `close`. Because pipes can be stacked, an inner tunnel is built
+from the same parts as the outer tunnel that carries it. This module needs only the libraries h2 and ssl.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ Accept = Callable[["Tunnel"], Coroutine[Any, Any, None]]
 
 
 class DrainingConnection(h2.connection.H2Connection):
-    """An h2 connection whose open streams go on after a GOAWAY without error."""
+    """An h2 connection whose open streams keep working after a graceful GOAWAY."""
 
     def _receive_goaway_frame(self, frame: GoAwayFrame) -> tuple[list[Frame], list[h2.events.Event]]:
         event = h2.events.ConnectionTerminated()
@@ -52,7 +52,7 @@ class Pipe(Protocol):
     """A connection that carries bytes both ways."""
 
     async def read(self) -> bytes:
-        """Return the received data, at least one byte; empty after the far end has closed."""
+        """Return the received data, at least one byte. Return no bytes after the far end has closed."""
 
     async def write(self, data: bytes) -> None:
         """Send the data."""
@@ -151,7 +151,10 @@ class TlsPipe:
 
 
 class Http2:
-    """One end of HTTP/2 over a pipe, whose streams are CONNECT tunnels. Its reader runs as a task."""
+    """One end of an HTTP/2 connection over a pipe.
+
+    Each stream is a CONNECT tunnel. A background task reads from the pipe.
+    """
 
     def __init__(self, pipe: Pipe, *, client: bool, name: str = "") -> None:
         self._pipe = pipe
@@ -166,7 +169,7 @@ class Http2:
         self._runner: asyncio.Task[None] | None = None
 
     async def begin(self, accept: Accept | None = None) -> None:
-        """Start HTTP/2, and read from now on. *accept* handles each tunnel that the far end opens."""
+        """Start HTTP/2 and the task that reads. *accept* handles each tunnel that the far end opens."""
         self._accept = accept
         await self.flush()
         self._runner = asyncio.ensure_future(self._run())
@@ -200,7 +203,7 @@ class Http2:
         return tunnel
 
     async def answer(self, stream: int, status: int) -> None:
-        """Answer a tunnel that the far end opened, with *status*."""
+        """Send *status* as the answer to a CONNECT request of the far end."""
         self._state.send_headers(stream, [(":status", str(status))], end_stream=status != 200)
         await self.flush()
 
@@ -220,7 +223,7 @@ class Http2:
                 await self._room.wait()
 
     async def end_stream(self, stream: int) -> None:
-        """End our direction of a tunnel."""
+        """Close our sending side of a tunnel."""
         with contextlib.suppress(h2.exceptions.ProtocolError, OSError, HboneError):
             self._state.end_stream(stream)
             await self.flush()
@@ -298,7 +301,7 @@ class Tunnel:
         self._status = 0
 
     async def answered(self) -> int:
-        """Wait for the answer, and return its status. Raises HboneError if the tunnel ends without one."""
+        """Wait for the answer, and return its status. Raises HboneError if the tunnel ends first."""
         while not self._status:
             if self._ended is not None:
                 raise HboneError(f"no answer to CONNECT {self.authority}: {self._ended or 'ended'}")
@@ -334,7 +337,7 @@ class Tunnel:
         self._changed.set()
 
     def finish(self, reason: str) -> None:
-        """Receive the end of the tunnel. *reason* is empty if it ended normally."""
+        """Mark the tunnel as ended. *reason* is empty if it ended normally."""
         if self._ended is None:
             self._ended = reason
         self._changed.set()

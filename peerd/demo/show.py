@@ -11,7 +11,7 @@ _INDENT = (0, 0, 0, 4)
 
 
 class Show:
-    """Prints to a console, or plain lines if the output is not a terminal."""
+    """Prints the demo's output: styled text on a terminal, and plain lines otherwise."""
 
     def __init__(self, console: Console) -> None:
         self._console = console

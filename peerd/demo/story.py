@@ -1,4 +1,8 @@
-"""The steps of the demo. Each one waits for something that a client receives, or fails with the reason."""
+"""The steps of the demo.
+
+Each step waits until a client has received certain data. If the data does not arrive, the step fails and says
+why.
+"""
 
 import asyncio
 import contextlib
@@ -19,7 +23,7 @@ from peerd.model.address import NamespacedHostname, NetworkAddress, Service, Tun
 from peerd.model.resource import ADDRESS
 
 RESYNC_BYTES = 1024
-"""The maximum size of the gRPC messages, in bytes, for a reconnect without changes (decision D18)."""
+"""The most bytes of gRPC messages that a reconnect may transfer if nothing has changed (decision D18)."""
 
 _GLOBAL = f"{application.SERVICE}.{application.NAMESPACE}.mesh.internal"
 _NAME = f"{application.NAMESPACE}/{_GLOBAL}"
@@ -48,7 +52,8 @@ class Story:
         self._clients: list[Ztunnel] = []
         self._first_sync = 0
         self._traffic = Traffic()
-        self._port_guard: socket.socket | None = None  # no other demo chooses our ports while it is open
+        # While this socket is open, no other demo chooses our ports.
+        self._port_guard: socket.socket | None = None
 
     @property
     def clusters(self) -> list[Cluster]:
@@ -66,7 +71,7 @@ class Story:
         await self._west_returns(east)
 
     async def close(self, *, keep: bool) -> None:
-        """Stop the clients and, unless *keep*, the processes."""
+        """Stop the clients. Also stop the `peerd serve` processes, unless *keep* is true."""
         for client in self._clients:
             await client.close()
         await self._traffic.close()
@@ -78,7 +83,7 @@ class Story:
             self._port_guard.close()
 
     async def _two_clusters_start(self) -> None:
-        self._show.step("Two clusters start, each one process of its own")
+        self._show.step("Two clusters start, each as one process")
         self._make()
         started = time.monotonic()
         for cluster in self.clusters:
@@ -91,7 +96,7 @@ class Story:
             [
                 (
                     "root",
-                    "one, and an intermediate for each cluster: `peerd certs root`, `peerd certs cluster`",
+                    "one root CA, one intermediate per cluster: `peerd certs root`, `peerd certs cluster`",
                 ),
                 *((cluster.name, _whereabouts(cluster)) for cluster in self.clusters),
             ]
@@ -190,10 +195,10 @@ class Story:
                 ("gateway", f"{gateway.uid} as {gateway.namespace}/{gateway.service_account}"),
             ]
         )
-        self._show.done("with this, ztunnel opens an HBONE tunnel to west's gateway and one inside it")
+        self._show.done("ztunnel can now open two nested HBONE tunnels through west's gateway")
 
     async def _requests_are_answered(self, east: Ztunnel) -> None:
-        self._show.step("A request goes from east to west, and one back, through the other's gateway")
+        self._show.step("Each cluster sends a request through the other cluster's gateway")
         if self._traffic.missing:
             self._show.note(f"left out: {self._traffic.missing}")
             return
@@ -209,7 +214,7 @@ class Story:
             self._show.facts([("answer", answer)])
             if f"hello from {name}" not in answer or f" in {_OTHER[name]}" not in answer:
                 raise DemoError(f"{name}: {service} answered something else: {answer}")
-        self._show.note("each request has its own tunnel to the Pod, which the gateway cannot read")
+        self._show.note("each request has its own tunnel to the Pod; the gateway cannot read that tunnel")
 
     async def _scaling_arrives(self, east: Ztunnel) -> None:
         before = _capacity(east)
@@ -224,7 +229,7 @@ class Story:
         )
         self._show.note(f"edited {path.relative_to(self._root)}")
         self._show.done(f"east's ztunnel received capacity {after}", at - started)
-        self._show.note("this includes 200 ms: a file is read only after it has not changed for that long")
+        self._show.note("this time includes 200 ms in which peerd waits for the file to stop changing")
 
     async def _west_stops(self, east: Ztunnel) -> None:
         self._show.step("West stops")
@@ -240,8 +245,8 @@ class Story:
             self._show.facts([("reason", str(peer["reason"]))])
         fresh = await self._client("east")
         if _held(fresh) != held:
-            raise DemoError(f"east: a new ztunnel gets other data of {_GLOBAL} while west is away")
-        self._show.done(f"east keeps serving: a new ztunnel gets the same data of {_GLOBAL}")
+            raise DemoError(f"east: a new ztunnel gets different data for {_GLOBAL} while west is away")
+        self._show.done(f"east keeps serving: a new ztunnel gets the same data for {_GLOBAL}")
         if _held(east) != held:
             raise DemoError(f"east: {_GLOBAL} changed for its ztunnel while west is away")
 
@@ -260,7 +265,7 @@ class Story:
                 f"east: the resync moved {moved} bytes although nothing had changed; the first sync took "
                 f"{self._first_sync}, and at most {RESYNC_BYTES} are allowed"
             )
-        # By now, any change would have reached the ztunnel.
+        # Wait long enough for any change to reach the ztunnel.
         await asyncio.sleep(0.5)
         pushed = [each for each in east.messages[seen:] if each.type_url == ADDRESS]
         if pushed:
@@ -276,7 +281,7 @@ class Story:
     async def _peer(
         self, name: str, other: str, happened: Callable[[dict[str, Any]], bool], what: str
     ) -> dict[str, Any]:
-        """Wait until *happened* is true for the peer *other* of *name*, and return its debug view."""
+        """Poll cluster *name*'s debug view of its peer *other*. Return the view once *happened* is true."""
         last: dict[str, Any] = {}
         try:
             async with asyncio.timeout(self._patience):
@@ -300,7 +305,7 @@ class Story:
 
     @staticmethod
     async def _all(waits: Any) -> None:
-        """Wait for all, and raise the first error."""
+        """Wait for all *waits* concurrently, and raise the first error that occurs."""
         tasks = [asyncio.ensure_future(wait) for wait in waits]
         try:
             await asyncio.gather(*tasks)
@@ -342,7 +347,7 @@ def _check_service(service: Service) -> None:
 
 
 def _check_remote(remote: list[Workload], client: Ztunnel) -> Workload:
-    """Return the gateway's workload, after checking it for double HBONE (wire-contract §3.4)."""
+    """Check that double HBONE can reach *remote* (wire-contract §3.4). Return the gateway's workload."""
     for each in remote:
         if each.network != "west-net" or each.tunnel_protocol is not TunnelProtocol.HBONE:
             raise DemoError(
@@ -358,7 +363,7 @@ def _check_remote(remote: list[Workload], client: Ztunnel) -> Workload:
             same = isinstance(destination, NamespacedHostname) and workload.hostname == destination.hostname
         if same and (workload.namespace, workload.service_account) == _GATEWAY_IDENTITY:
             return workload
-    raise DemoError(f"east: its ztunnel did not get the identity at the gateway {_place(remote[0])}")
+    raise DemoError(f"east: its ztunnel did not get the identity of the gateway at {_place(remote[0])}")
 
 
 def _place(workload: Workload) -> str:

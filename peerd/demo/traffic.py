@@ -1,7 +1,7 @@
 """Requests through real gateways: each cluster has an Envoy, and Pods that answer.
 
-Each answering Pod has its own loopback address, because HBONE always uses port 15008. On a machine without
-Envoy or without more loopback addresses, the demo skips this step and says so.
+Each answering Pod has its own loopback address, because HBONE always uses port 15008. If Envoy is not
+installed, or if 127.0.0.1 is the only loopback address, the demo skips these requests and says so.
 """
 
 import asyncio
@@ -33,7 +33,8 @@ _HBONE_PORT = 15008
 _GATEWAY = "istio-system/istio-eastwest"
 _STOP_SECONDS = 10.0
 
-# By cluster: the answering service, the prefix of its Pods' addresses in the manifests, the number of Pods.
+# The service that answers in each cluster. The values are its namespace, its name, the prefix of its Pod
+# addresses in the manifests, and its number of Pods.
 _SERVICES = {"west": ("books", "reviews", "10.244.5.1", 4), "east": ("sales", "orders", "10.244.3.1", 2)}
 
 
@@ -58,11 +59,11 @@ class Traffic:
                 with socket.socket() as probe:
                     probe.bind((f"{block}.1", 0))
         except OSError:
-            return "this machine has no loopback addresses but 127.0.0.1, and each Pod needs one"
+            return "each Pod needs its own loopback address, but this machine has only 127.0.0.1"
         return ""
 
     def addresses(self, name: str) -> Mapping[str, str]:
-        """Return the prefix of Pod addresses in the manifests, and its replacement."""
+        """Return a map from the prefix of Pod addresses in the manifests to a loopback prefix."""
         return {} if self.missing else {_SERVICES[name][2]: f"{self._blocks[name]}.1"}
 
     async def start(self, clusters: Mapping[str, Cluster], root: Path, patience: float) -> None:
@@ -74,7 +75,7 @@ class Traffic:
             await self._until_ready(name, cluster, root / name / "gateway.log", patience)
 
     async def request(self, client: Ztunnel, caller: Cluster, service: str, patience: float) -> str:
-        """Return the answer of *service* (`<namespace>/<host>`) to a Pod of *caller*, through two tunnels.
+        """Call *service* (`<namespace>/<host>`) from a Pod of *caller* by double HBONE; return the answer.
 
         Raises DemoError: the client does not know the service, or there was no answer.
         """

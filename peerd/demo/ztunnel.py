@@ -1,4 +1,4 @@
-"""A client that subscribes like ztunnel, and keeps the resources and the time of each message."""
+"""A client that subscribes as ztunnel does. It stores the resources and records when each message came."""
 
 import asyncio
 import contextlib
@@ -19,7 +19,7 @@ from peerd.xds.core.messages import DeltaResponse, Node
 
 
 class Message(NamedTuple):
-    """One response: its time (monotonic), its type, its bytes, and its numbers of resources."""
+    """One response: its time (monotonic), its type, its size, and how many resources it sent and removed."""
 
     at: float
     type_url: str
@@ -29,10 +29,12 @@ class Message(NamedTuple):
 
 
 class Ztunnel:
-    """A client like ztunnel, with TLS, a token and wildcard subscriptions to both types (wire-contract §1.3).
+    """A client that behaves like ztunnel (wire-contract §1.3).
+
+    It connects with TLS and a token, and has wildcard subscriptions to Address and Authorization.
 
     Args:
-        cluster: the cluster id, which ztunnel sends, too.
+        cluster: the cluster id, which the client sends to the server as ztunnel does.
         target: `host:port` of the xDS port.
         roots: PEM of the roots that verify the server.
         token: returns the bearer token; called for each stream.
@@ -69,10 +71,12 @@ class Ztunnel:
         return self._ended
 
     async def connect(self, seconds: float) -> None:
-        """Open the stream, and wait until both types have been accepted, like ztunnel's readiness.
+        """Open the stream, and wait until the client has accepted a response of each type.
 
-        After a stream has ended, this opens the next one, which starts with all resources that the client
-        has.
+        A real ztunnel becomes ready at the same point.
+
+        If an earlier stream has ended, the first requests of the new stream list all resources that the
+        client already has.
         """
         metadata = {"authorization": f"Bearer {self._token()}", "clusterid": self._cluster}
         try:
@@ -94,7 +98,7 @@ class Ztunnel:
     async def until(self, happened: Callable[[], bool], seconds: float, what: str) -> float:
         """Wait until *happened* is true. Return the monotonic time of the message that made it true.
 
-        Raises DemoError: it did not become true in time, or the stream ended.
+        Raises DemoError: *happened* did not become true in time, or the stream ended.
         """
         try:
             async with asyncio.timeout(seconds), self._changed:
@@ -142,7 +146,7 @@ class Ztunnel:
                     self._changed.notify_all()
 
     def _take(self, response: DeltaResponse) -> bytes:
-        """Keep the resources that can be read, and refuse the others by name (wire-contract §1.4)."""
+        """Store the resources that can be decoded, and name the others in a NACK (wire-contract §1.4)."""
         refused: dict[str, str] = {}
         for resource in response.resources:
             try:
@@ -165,7 +169,7 @@ class Ztunnel:
         return self._machine.reject(response, refused) if refused else self._machine.accept(response)
 
     def endpoints(self, service: str) -> list[Workload]:
-        """Return the workloads behind a service's resource name, by uid."""
+        """Return the workloads of the service with the resource name *service*, sorted by uid."""
         return [
             workload
             for _, workload in sorted(self.workloads.items())
@@ -173,7 +177,7 @@ class Ztunnel:
         ]
 
     def remote(self, service: str) -> list[Workload]:
-        """Return the endpoints in another cluster: without an address, reached through a network gateway."""
+        """Return the remote endpoints of *service*: those that have a network gateway and no address."""
         return [
             workload
             for workload in self.endpoints(service)

@@ -1,1 +1,4 @@
-"""Pure functions from objects and imports to workloads, services, policies, exports; a file per kind."""
+"""Pure functions that compute workloads, services, policies and exports from objects and imports.
+
+Each kind has its own file.
+"""

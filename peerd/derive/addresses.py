@@ -16,7 +16,8 @@ _OCTETS = {str(octet): octet for octet in range(256)}
 def parse_address(text: str) -> bytes | None:
     """Return the bytes of an IP address, or None if *text* is invalid.
 
-    `parse_ip` takes four times as long for IPv4, and this runs for each of 50,000 Pods at startup.
+    IPv4 is parsed here because `parse_ip` takes four times as long. Speed matters because startup parses the
+    address of every Pod, and there may be 50,000 Pods.
     """
     parts = text.split(".")
     if len(parts) == 4:
@@ -31,7 +32,7 @@ def parse_address(text: str) -> bytes | None:
 def parse_block(text: str, network: str) -> NetworkAddress | None:
     """Return an address or CIDR block of a ServiceEntry, or None if *text* is invalid.
 
-    Host bits are cleared. A block of one address has no length (wire-contract §4.4).
+    Host bits are cleared. A block of one address is returned without a prefix length (wire-contract §4.4).
     """
     if "/" not in text:
         address = parse_address(text)
@@ -47,9 +48,11 @@ def parse_block(text: str, network: str) -> NetworkAddress | None:
     return NetworkAddress(network, block.network_address.packed, None if single else block.prefixlen)
 
 
-# Pool of global names. It does not overlap istiod's pools, so both can allocate in one cluster.
+# The address pool for global names. It does not overlap istiod's pools, so peerd and istiod can both allocate
+# addresses in one cluster.
 GLOBAL_POOL = "global"
-# Pool of users' ServiceEntries: the same as istiod's, so that addresses stay in the familiar range.
+# The address pool for users' ServiceEntries. It is the same as istiod's pool, so that addresses stay in the
+# range that users know.
 SERVICE_ENTRY_POOL = "service-entry"
 
 
@@ -69,8 +72,9 @@ POOLS = {
 def choose_allocation(host: str, pool: str, taken: Set[bytes]) -> Allocation | None:
     """Choose a free address of each family for a new *host*, or None if the pool is full.
 
-    The hash of the name gives the first candidate, so every replica chooses the same. The writer of
-    allocations (peerd/publish/disk_allocations.py) keeps old addresses and delays reuse of freed ones.
+    The hash of the name gives the first candidate, so every replica chooses the same address. The writer of
+    allocations (peerd/publish/disk_allocations.py) keeps existing allocations, and waits before it reuses a
+    freed address.
 
     Raises:
         KeyError: the pool does not exist.
@@ -78,7 +82,8 @@ def choose_allocation(host: str, pool: str, taken: Set[bytes]) -> Allocation | N
     blocks = POOLS[pool]
     ipv4 = _free_address(host, blocks.ipv4, taken)
     ipv6 = _free_address(host, blocks.ipv6, taken)
-    # With only one IP family, some clients could not resolve the name. A diagnostic is better.
+    # With only one IP family, some clients could not resolve the name. So allocate nothing, which leads to a
+    # diagnostic.
     return None if ipv4 is None or ipv6 is None else Allocation(ipv4, ipv6)
 
 

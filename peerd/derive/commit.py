@@ -17,9 +17,12 @@ from peerd.model.record import Record
 
 
 class Commit(Record, frozen=True):
-    """The changes since the previous commit, as pairs of key and record. The record is None if it is gone."""
+    """The changes since the previous commit, as pairs of key and record.
 
-    # Each commit has the revision of the previous one plus 1.
+    None in place of a record means that the record was removed.
+    """
+
+    # The revision increases by 1 with each commit.
     revision: int
 
     # -- for ztunnels ------------------------------------------------------------------------------------
@@ -35,9 +38,10 @@ class Commit(Record, frozen=True):
     exports: tuple[tuple[str, FederatedService | None], ...] = ()
     # Our endpoints of global services, by uid, for peers on our own network (decision D31).
     flat_exports: tuple[tuple[str, Workload | None], ...] = ()
-    # The same for peers of our own segment. This also includes services of scope `segment`.
+    # Like `flat_exports`, but for peers of our own segment. It also has the endpoints of services with scope
+    # `segment`.
     segment_flat_exports: tuple[tuple[str, Workload | None], ...] = ()
-    # This cluster's description for peers; None if unchanged. The application adds the lineage.
+    # This cluster's description for peers; None if unchanged. The lineage is added later, outside derivation.
     info: PeerInfo | None = None
 
     # -- for this peerd ----------------------------------------------------------------------------------
@@ -46,20 +50,22 @@ class Commit(Record, frozen=True):
     peers: tuple[tuple[str, RemotePeer | None], ...] = ()
     # Host names that need an address: the value is the pool to choose from.
     wanted_hosts: tuple[tuple[str, str | None], ...] = ()
-    # Takeovers to record, by the Service's `<namespace>/<name>`. They come back as `TakeoverChange` (D23).
+    # Takeovers to record, by the Service's `<namespace>/<name>`. Once recorded, a takeover returns to
+    # derivation as a `TakeoverChange` (D23).
     takeovers: tuple[tuple[str, Takeover | None], ...] = ()
-    # Used and spare gateways of peers. The key is the Gateway's namespace, its name, and address with port.
+    # The gateway addresses of peers, both those in use and the spare ones. The key is (namespace of the
+    # Gateway, name of the Gateway, `address:port`).
     ways: tuple[tuple[tuple[str, str, str], NetworkGateway | None], ...] = ()
     # The network of this cluster; always set.
     network: str = ""
 
     # -- for the API server of this cluster --------------------------------------------------------------
 
-    # Problems of objects. A key stays the same as long as the problem does.
+    # Problems of objects. A problem keeps its key for as long as it exists.
     diagnostics: tuple[tuple[str, Diagnostic | None], ...] = ()
     # Objects to create, by `<Kind>/<namespace>/<name>`.
     generated: tuple[tuple[str, Generated | None], ...] = ()
-    # The clusters that serve a global name, by `<namespace>/<host>`: for the status of Services.
+    # The clusters that serve a global name, by `<namespace>/<host>`. The status of Services shows them.
     federation: tuple[tuple[str, FederatedName | None], ...] = ()
 
     # -- for our east-west gateways ----------------------------------------------------------------------

@@ -1,1 +1,1 @@
-"""Global services: what this cluster exports, what it imports, and how requests get there."""
+"""Global services: what this cluster exports and imports, and how requests reach other clusters."""

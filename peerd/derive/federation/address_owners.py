@@ -1,8 +1,8 @@
 """Decides which peer owns the address of a gateway, or of an endpoint on our own network (D15, D31).
 
-Our own objects keep their addresses. If several peers send one address, the peer with the older istio-remote
-Gateway owns it. The reason is that peerd cannot check what peers send, and a later link must not change an
-earlier one.
+A peer never gets an address that one of our own objects has. If several peers send the same address, the peer
+with the oldest istio-remote Gateway owns it. The reason is that peerd cannot check what peers send, so a
+newer link must not be able to take an address from an older link.
 """
 
 from collections.abc import Iterable
@@ -27,7 +27,7 @@ class Claimant(Record, frozen=True, order=True):
 
 
 class Candidate(Record, frozen=True):
-    """A peer's endpoint, which clients receive if the peer owns its address."""
+    """A peer's endpoint. Clients receive it only if that peer owns the endpoint's address."""
 
     workload: Workload
     claimant: Claimant
@@ -59,7 +59,8 @@ class AddressOwners:
         self._slices = engine.index("slice workloads by address", slices, lambda _uid, each: each.addresses)
         self._allocated = allocated
         self._gateways = engine.index("configured gateways by address", gateways.table, _configured)
-        # Sums keep the cost of a change constant, even if thousands of endpoints have one address.
+        # The claims are summed up, so a change has constant cost even if thousands of endpoints share one
+        # address.
         sums = engine.aggregate("sums of claimed addresses", (candidates, gateways.table), _claims)
         claims = engine.index(
             "claims by address",
@@ -73,8 +74,8 @@ class AddressOwners:
     def is_ours(self, ctx: Context, address: NetworkAddress, claimant: Claimant) -> bool:
         """Return whether a workload, node, Service or gateway of this cluster has the address.
 
-        A WorkloadEntry or ServiceEntry can name any address, so it is ignored unless it is older than the
-        *claimant*.
+        A WorkloadEntry or ServiceEntry can name any address, so such an entry counts only if it is older than
+        the *claimant*.
         """
         ip, is_on_our_network = address.address, address.network == self._mesh.of(ctx).network
         entries = (ctx.get(first, address) for first in self._entries)
@@ -88,7 +89,10 @@ class AddressOwners:
         )
 
     def claimants(self, ctx: Context, address: NetworkAddress) -> tuple[Claimant, ...]:
-        """Return the peer that owns the address, and the next claimant, so that both get a diagnostic."""
+        """Return the first two claimants of the address.
+
+        The first claimant owns the address. The second is returned so that both can get a diagnostic.
+        """
         return ctx.get(self._claimants, address) or ()
 
 

@@ -1,8 +1,8 @@
-"""Decides which service owns an alias if several services have it.
+"""Decides which service owns an alias if several services claim the same alias.
 
-Our own services come before those of peers, because peerd cannot check the age that a peer sends. Among
-peers, the one with the older istio-remote Gateway wins. Among services of one cluster, the oldest wins, then
-the first by namespace and name.
+Our own services come before those of peers, because peerd cannot check the creation time that a peer sends.
+Among peers, the peer with the oldest istio-remote Gateway wins. Among services of one cluster, the oldest
+wins. Ties are broken by namespace and name.
 """
 
 import msgspec
@@ -22,7 +22,7 @@ _ClaimKey = tuple[str, str, str]
 
 
 class Claim(Record, frozen=True):
-    """A service of one cluster that has an alias."""
+    """The claim to an alias by one service in one cluster."""
 
     linked: str  # creation time of the link to the cluster; empty for this cluster
     definition: Definition  # of the alias
@@ -39,7 +39,7 @@ class Claim(Record, frozen=True):
 
 
 class AliasOwners:
-    """Finds the service that owns each alias, and how that service's clusters define the alias."""
+    """Finds the service that owns each alias, and the definition of the alias in that service's clusters."""
 
     def __init__(
         self,
@@ -110,7 +110,7 @@ def _owner_definitions(_ctx: Context, alias: str, claims: tuple[Claim, ...]) -> 
 
 
 def _conflicts(_ctx: Context, alias: str, claims: tuple[Claim, ...]) -> dict[str, Diagnostic]:
-    """Warn on each of our Services that loses the alias, or that wins it against a peer's service."""
+    """Return a warning for each of our Services that loses the alias, or wins it against a peer's service."""
     owner = _owner(claims)
     own = [claim.service for claim in claims if not claim.definition.peer]
     messages = {
@@ -121,7 +121,7 @@ def _conflicts(_ctx: Context, alias: str, claims: tuple[Claim, ...]) -> dict[str
         cluster = other.definition.cluster
         text = f"alias {alias} leads to {owner} here, but to {other.service} in cluster {cluster}"
         messages.setdefault(owner, text)
-    fix = "change the Segment's template so that their names differ, by {service} or a label"
+    fix = "add {service} or a label to the Segment's template, so that the services get different aliases"
     diagnostics: dict[str, Diagnostic] = {}
     for service, text in messages.items():
         problem = warning(f"Service/{service}", "metadata.labels", text, fix)

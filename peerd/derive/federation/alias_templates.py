@@ -1,8 +1,9 @@
 """Aliases of global services: host names that a segment's templates make (decisions D23, D25).
 
-A template is text with `{service}`, `{namespace}`, `{labels['k']}` and `{annotations['k']}`. The exporter
-makes the names, because only it knows the Service. An importer accepts a name only if a template of its own
-Segment can make it, so a peer cannot choose any name it likes.
+A template is text with the placeholders `{service}`, `{namespace}`, `{labels['k']}` and `{annotations['k']}`.
+The exporting cluster makes the names, because no other cluster knows the Service. An importing cluster
+accepts a name only if a template of its own Segment can make that name. So a peer cannot choose arbitrary
+names.
 """
 
 import re
@@ -52,7 +53,7 @@ def is_host(text: str) -> bool:
 
 
 def valid_templates(segment: Segment) -> tuple[AliasTemplate, ...]:
-    """Return the templates of a segment that have no error."""
+    """Return the valid templates of a segment."""
     return tuple(
         AliasTemplate(alias.pattern, labels.freeze(alias.selector.match_labels))
         for alias in segment.spec.aliases
@@ -65,8 +66,8 @@ def make_aliases(
 ) -> tuple[str, ...]:
     """Return the aliases of our own Service, sorted.
 
-    A template makes no name if the Service lacks one of its labels or annotations, or if the name is in a
-    *reserved* domain: the cluster's or the segment's.
+    A template makes no name if it needs a label or annotation that the Service lacks. Names in a *reserved*
+    domain are left out. The reserved domains are those of the cluster and of the segment.
     """
     hosts = {
         host
@@ -85,7 +86,7 @@ def accept_aliases(
     *,
     reserved: tuple[str, ...],
 ) -> tuple[str, ...]:
-    """Return the *hosts* of a peer's service that match one of our templates."""
+    """Return those *hosts* of a peer's service that match one of our templates."""
     patterns = [re.compile(_expression(template.pattern, service)) for template in templates]
     return tuple(
         host
@@ -95,7 +96,7 @@ def accept_aliases(
 
 
 def _fill_in(pattern: str, service: TemplateValues) -> str | None:
-    """Return the host name, or None if the Service lacks a label or annotation."""
+    """Return the host name that *pattern* makes, or None if it needs a missing label or annotation."""
     is_complete = True
 
     def value(placeholder: re.Match[str]) -> str:

@@ -1,6 +1,7 @@
 """The names of services with a ServiceExport (KEP-1645): `<name>.<namespace>.svc.clusterset.local`.
 
-Such a name is an alias of the global name. It leads only to clusters that have a ServiceExport.
+Such a name is an alias of the global name. It leads only to clusters that have a ServiceExport for the
+service.
 """
 
 from collections.abc import Iterable
@@ -11,16 +12,19 @@ from peerd.model.federation import FederatedPort
 DOMAIN = "svc.clusterset.local"
 
 TEMPLATE = AliasTemplate(f"{{service}}.{{namespace}}.{DOMAIN}", ())
-"""The alias template for clusterset names. Every cluster has it, whatever its Segment."""
+"""The alias template for clusterset names. It applies in every cluster, regardless of the Segment."""
 
 
 def clusterset_host(name: str, namespace: str) -> str:
-    """Return the name of an exported service."""
+    """Return the clusterset host name of an exported service."""
     return f"{name}.{namespace}.{DOMAIN}"
 
 
 def all_ports(port_lists: Iterable[tuple[FederatedPort, ...]]) -> tuple[FederatedPort, ...]:
-    """Return the ports of all clusters, the oldest first. Each name and each number occurs once."""
+    """Merge the port lists of all clusters, which must be given with the oldest service first.
+
+    A port is left out if an earlier port has the same name or number.
+    """
     ports: list[FederatedPort] = []
     names: set[str] = set()
     numbers: set[int] = set()

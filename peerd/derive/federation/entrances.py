@@ -1,4 +1,4 @@
-"""The addresses of a peer's gateway: from the link, from the peer, and from the link's status."""
+"""The addresses of a peer's gateway: written in the link, announced by the peer or recorded in the status."""
 
 from collections.abc import Callable, Sequence
 from heapq import nsmallest
@@ -30,7 +30,7 @@ def hbone_port(gateway: Gateway) -> int:
 
 
 def sidecar_port(gateway: Gateway) -> int:
-    """Return the Gateway's port that forwards TLS to sidecars, or 0. Istio finds it in the same way."""
+    """Return the Gateway's port that forwards TLS to sidecars, or 0. Istio finds the port in the same way."""
     port = gateway.metadata.labels.get(labels.GATEWAY_PORT, SIDECAR_PORT)
     return next(
         (
@@ -43,7 +43,7 @@ def sidecar_port(gateway: Gateway) -> int:
 
 
 def status_addresses(gateway: Gateway, port: int) -> tuple[DataPlaneAddress, ...]:
-    """Return the addresses in the Gateway's status, with *port*."""
+    """Return the addresses in the Gateway's status, each combined with *port*."""
     return tuple(
         DataPlaneAddress(address.type, address.value, port)
         for address in gateway.status.addresses
@@ -54,9 +54,10 @@ def status_addresses(gateway: Gateway, port: int) -> tuple[DataPlaneAddress, ...
 def select_addresses(addresses: Sequence[_Address], limit: int, home: str = "") -> tuple[_Address, ...]:
     """Return at most *limit* of *addresses*, in their order.
 
-    A cluster may have thousands of nodes, and each service gets an endpoint for each address. The choice
-    depends only on the address and on *home*, so a node that comes or goes does not affect the others.
-    Clusters pass their own id as *home*, so they do not all use the same nodes.
+    The limit is needed because a cluster may have thousands of nodes, and each service gets an endpoint for
+    each address. The rank of an address depends only on that address and on *home*, so adding or removing a
+    node does not change the order of the other nodes. Each cluster passes its own id as *home*, so that
+    different clusters choose different nodes.
     """
     if len(addresses) <= limit:
         return tuple(addresses)
@@ -72,12 +73,16 @@ def xds_port(gateway: Gateway) -> int:
 
 
 class Entrances(Record, frozen=True):
-    """The addresses of a peer's gateway. The flag is true if the peer announced the address."""
+    """The addresses of a peer's gateway.
+
+    In `used` and `spare`, each address has a flag. It is true if the address comes from the peer, not from
+    the link.
+    """
 
     used: tuple[tuple[DataPlaneAddress, bool], ...] = ()
     spare: tuple[tuple[DataPlaneAddress, bool], ...] = ()  # probed as possible replacements
-    announced: tuple[DataPlaneAddress, ...] = ()  # the peer's addresses; they may replace the link's
-    refused: tuple[str, ...] = ()  # addresses that were needed, but cannot belong to the peer
+    announced: tuple[DataPlaneAddress, ...] = ()  # sent by the peer; may replace the link's addresses
+    refused: tuple[str, ...] = ()  # announced addresses that we would use, but that cannot be the peer's
     outdated: OutdatedLink | None = None
     record: GatewayRecord = GatewayRecord()  # for the Gateway's status
 
@@ -92,10 +97,11 @@ def find_entrances(
     beside_istiod: bool = False,
     stale: bool = False,
 ) -> Entrances:
-    """Return the addresses behind an istio-remote Gateway.
+    """Return the addresses of the peer's gateway for an istio-remote Gateway.
 
-    *info* is the peer's description. Only its *usable* hosts are used. *home* is our cluster id. If the peer
-    is *stale*, another replica may have recorded newer addresses in the Gateway's status.
+    *info* is the peer's description. An address in *info* is used only if *usable* returns true for its host.
+    *home* is our cluster id. If the peer is *stale*, another replica may have recorded newer addresses in the
+    Gateway's status.
     """
     port = hbone_port(gateway)
     own = status_addresses(gateway, port) if port else ()
@@ -118,7 +124,7 @@ def find_entrances(
         tuple(address.value for address in selected if address not in announced) if prefers_announced else ()
     )
     follows = bool(announced) and prefers_announced and not beside_istiod
-    # After an edit, the Gateway may no longer lead to the cluster that announced these addresses.
+    # If a user has edited the Gateway, it may no longer lead to the cluster that announced these addresses.
     is_same = cluster == info.cluster if cluster else history.link == dialled
     current = announced if is_same else ()
     link = Link(() if follows else own, dialled, xds_port(gateway))
@@ -151,7 +157,10 @@ def _has_ports(address: DataPlaneAddress) -> bool:
 
 
 def recorded_entrances(gateway: Gateway) -> GatewayRecord:
-    """Return the record in the Gateway's status, if it was written for the Gateway's present addresses."""
+    """Return the GatewayRecord from the Gateway's status.
+
+    The result is empty if the status was written for other addresses than those that the Gateway has now.
+    """
     dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
     addresses = gateway.status.addresses
     if dialled != tuple(address.value for address in addresses if address.type in _ORDINARY):

@@ -1,7 +1,10 @@
-"""Endpoints of peers on our own network: one Workload for each, reached at its own address (decision D31).
+"""Endpoints of peers on our own network (decision D31).
 
-The importer has already refused a peer's self-contradictory data (peerd/peering/core/validation.py). Here, an
-endpoint only serves names that we import from the same peer, and its address must have no other owner.
+Each endpoint becomes one Workload, which clients reach at the endpoint's own address.
+
+The importer has already refused a peer's self-contradictory data (peerd/peering/core/validation.py). This
+file adds two rules. An endpoint serves only names that we import from the endpoint's peer. The endpoint's
+address must have no other owner.
 """
 
 import hashlib
@@ -30,7 +33,8 @@ from peerd.model.record import shared
 class FlatEndpoints:
     """Workloads under their uid, `autogenflat.<cluster>.<namespace>.<name>.<12 hex>`.
 
-    `gateways` are the Workloads of gateways into other networks. Peers send their addresses, too.
+    `gateways` are the Workloads of gateways into other networks. They are derived here because peers can send
+    gateway addresses too, and these need the same check of ownership.
     """
 
     def __init__(
@@ -50,7 +54,7 @@ class FlatEndpoints:
         self._global_services = global_services
         self._gateways = gateways
         self._weights = weights
-        # By the Gateway's key and the exporter's uid.
+        # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
         candidates = engine.derive("endpoints on our network", imported, self._candidate)
         self._owners = AddressOwners(
             engine,
@@ -98,7 +102,8 @@ class FlatEndpoints:
         workload = msgspec.structs.replace(
             workload,
             uid=uid,
-            # ztunnel finds its own Pods by name and node, so these must not look like ours (§3.1).
+            # ztunnel finds its own Pods by name and node, so a peer's endpoint must not have the name and
+            # node of a local Pod (§3.1).
             name=uid,
             node="",
             network_gateway=self._gateways.into(ctx, workload.network),  # like all workloads of this network
@@ -112,7 +117,8 @@ class FlatEndpoints:
     def _import(self, ctx: Context, peer: str, entry: ServicePorts) -> Import | None:
         """Return the import from *peer* for the service that *entry* names.
 
-        A service behind a waypoint is left out: calls must go through the peer's gateway to the waypoint.
+        A service behind a waypoint is left out, because calls must go through the peer's gateway to the
+        waypoint.
         """
         namespace, _, host = entry.service.partition("/")
         imported = ctx.get(self._global_services.imports, (peer, f"{namespace}/{host.partition('.')[0]}"))
@@ -126,7 +132,7 @@ class FlatEndpoints:
         return imported
 
     def _services(self, ctx: Context, imported: Import, entry: ServicePorts) -> list[ServicePorts]:
-        """Return the Services here that lead to the endpoint, with the endpoint's own targets (§3.3)."""
+        """Return the local Services that lead to the endpoint, with the endpoint's target ports (§3.3)."""
         targets = {port.service_port: port.target_port or port.service_port for port in entry.ports}
         services = self._global_services.served_names(ctx, imported)
         key = (imported.origin.peer, imported.service.resource_name)
@@ -150,14 +156,20 @@ class FlatEndpoints:
     def _gateway(
         self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
     ) -> dict[str, Workload]:
-        """Return the Workload of a gateway, unless a peer sent its address and does not own it."""
+        """Return the Workload of a gateway.
+
+        The result is empty if the gateway's address came from a peer that does not own that address.
+        """
         workload = gateway_workload(gateway)
         return {workload.uid: workload} if self._owns_gateway(ctx, gateway, workload) else {}
 
     def _old_gateways(
         self, ctx: Context, _network: str, replaced: tuple[tuple[NetworkGateway, ...], ...]
     ) -> dict[str, Workload]:
-        """Return the Workloads of old gateways that endpoints still name, unless their address is taken."""
+        """Return the Workloads of replaced gateways that some endpoints still refer to.
+
+        A gateway is left out if its address now has another owner.
+        """
         workloads = {}
         for gateway in chain.from_iterable(replaced):
             address = gateway.address.destination
@@ -175,13 +187,13 @@ class FlatEndpoints:
     def _check_gateway(
         self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
     ) -> dict[str, Diagnostic]:
-        """Report a gateway that is not used, because the address from its peer has another owner."""
+        """Report that a gateway is not used because the address that the peer sent has another owner."""
         workload = gateway_workload(gateway)
         if self._owns_gateway(ctx, gateway, workload):
             return {}
         addresses = ", ".join(map(ip_text, workload.addresses))
         text = f"the peer says that its gateway has the address {addresses}, which is taken; it is not used"
-        fix = "write the gateway's address into spec.addresses, or remove the other use of it"
+        fix = "write the gateway's address into spec.addresses, or stop using that address elsewhere"
         where = f"Gateway/{gateway.gateway}"
         return keyed((warning(where, "spec.addresses", text, fix),), f"gateway {addresses}")
 
@@ -195,7 +207,7 @@ class FlatEndpoints:
         )
 
     def _check_addresses(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> dict[str, Diagnostic]:
-        """Report address conflicts: one for each pair of clusters, because there may be thousands."""
+        """Report one address conflict per pair of clusters, because thousands of addresses may conflict."""
         problems: dict[str, Diagnostic] = {}
         where, field = f"Gateway/{own.claimant.gateway}", "spec.addresses"
         fix = "use Pod addresses that do not overlap, or put each cluster in its own network"
@@ -226,9 +238,10 @@ def _is_allowed(workload: Workload, imported: Import) -> bool:
 
 
 def _is_used(workload: Workload, weight: Weight) -> bool:
-    """Return whether clients receive an endpoint of a peer that may be drained.
+    """Return whether clients receive this endpoint, given how far its peer is drained.
 
-    Local endpoints have weight 1, and no weight can be lower. So draining omits some endpoints instead.
+    Local endpoints have weight 1, and no weight can be lower. So instead of lowering weights, draining omits
+    some of the peer's endpoints.
     """
     if weight.share == WHOLE or weight.times > 1:
         return True

@@ -19,7 +19,10 @@ class ExportedName(Record, frozen=True):
 
 
 class FlatExports:
-    """Workloads under their uid: `everybody` for all peers, `segment` for those of our own segment."""
+    """The exported Workloads, by uid.
+
+    The table `everybody` is for all peers. The table `segment` is for peers of our own segment.
+    """
 
     def __init__(
         self,
@@ -32,7 +35,7 @@ class FlatExports:
     ) -> None:
         self._mesh = mesh
         local = f".svc.{domain}"
-        # By the resource name of the global name.
+        # The key is `<namespace>/<global host>`.
         self._names = engine.derive_many("exported names", global_services.scoped, _exported_name)
         # Most workloads serve only local names, and are left out here.
         candidates = engine.filter(
@@ -74,7 +77,7 @@ class FlatExports:
 def _is_candidate(workload: Workload, local: str) -> bool:
     """Return whether a workload has a global name, an address of its own, and HBONE.
 
-    Without HBONE, callers cannot check its identity. The workload need not be ready.
+    Without HBONE, callers cannot check the workload's identity. The workload need not be ready.
     """
     for entry in workload.services:
         if not entry.service.endswith(local):
@@ -83,7 +86,10 @@ def _is_candidate(workload: Workload, local: str) -> bool:
 
 
 def _own_ports(workload: Workload, entry: ServicePorts, name: ExportedName) -> tuple[Port, ...]:
-    """Return the ports of our own Service. The global name's ports may come from peers and are not sent."""
+    """Return the ports of our own Service.
+
+    The ports of the global name are not exported, because they may come from peers.
+    """
     local = (entry.ports for entry in workload.services if entry.service == name.local)
     return next(local, entry.ports)
 

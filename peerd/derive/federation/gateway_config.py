@@ -1,7 +1,7 @@
 """The configuration of this cluster's east-west gateways (decisions D25, D30, D37).
 
-The listeners come from Gateways of class `istio-eastwest`. The callable names and their endpoints come from
-our exports. Nothing else can be reached through a gateway.
+The listeners come from Gateways of class `istio-eastwest`. The names that other clusters can call come from
+our exports, and so do the endpoints of these names. Nothing else can be reached through a gateway.
 """
 
 from collections.abc import Iterable, Mapping
@@ -54,7 +54,8 @@ def is_own(gateway: Gateway) -> bool:
 def exposed_port(gateway: Gateway) -> int | None:
     """Return the port on which other clusters reach our peer port (D37).
 
-    The port is the value of a label. Return 0 if the label is missing, and None if it is invalid.
+    The port is the value of the label `labels.EXPOSE_ISTIOD`. Return 0 if the label is missing, and None if
+    its value is invalid.
     """
     value = gateway.metadata.labels.get(labels.EXPOSE_ISTIOD)
     if value is None:
@@ -65,7 +66,10 @@ def exposed_port(gateway: Gateway) -> int | None:
 
 
 def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
-    """Return the listeners of a Gateway by name, one for each address that a replica may bind."""
+    """Return a Gateway's listeners by name.
+
+    Each port has one listener for every address that a replica of the gateway may bind.
+    """
     addresses = [ANY_IPV4, ANY_IPV6]
     addresses += [
         address.value
@@ -87,10 +91,10 @@ def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
 
 
 class PortEndpoints(Record, frozen=True):
-    """The endpoints of an exported service, and which of them each port leads to.
+    """The endpoints of an exported service, and the endpoints that each port leads to.
 
-    Ports with the same Pods share their endpoints. So if a Pod of a service with 200 ports changes, a gateway
-    gets one message, not 200.
+    Ports that the same Pods serve share one set of endpoints. So if a service has 200 ports and one Pod
+    changes, a gateway gets one message, not 200.
     """
 
     names: tuple[tuple[int, str], ...]  # port, name of its endpoints
@@ -102,8 +106,8 @@ def clusters(
 ) -> dict[str, GatewayCluster]:
     """Return the authorities that callers can use for an exported service: each host with each port.
 
-    The local host is always among them, because any cluster may have taken it over (D25). *names* maps each
-    port to the name of its endpoints.
+    The service's local host name is always included, because any cluster may have taken that name over (D25).
+    *names* maps each port to the name of its endpoints.
     """
     hosts = dict.fromkeys((service.global_host, service.local_host, *aliases))
     authorities = {f"{host}:{port}": name for port, name in names.items() for host in hosts}
@@ -111,7 +115,7 @@ def clusters(
 
 
 def preference(distribution: str) -> tuple[Scope, ...]:
-    """Return the preferences of a traffic distribution among the endpoints of one cluster (D26)."""
+    """Return those preferences of a traffic distribution that can rank endpoints within one cluster (D26)."""
     balancing = global_load_balancing(distribution)
     if balancing is None or balancing.mode is not Mode.FAILOVER:
         return ()
@@ -119,7 +123,10 @@ def preference(distribution: str) -> tuple[Scope, ...]:
 
 
 class GatewayConfig:
-    """Listeners, clusters and endpoints by their names, and our own gateways by `<namespace>/<name>`."""
+    """The tables that configure our own gateways.
+
+    Listeners, clusters and endpoints are keyed by name. Gateways are keyed by `<namespace>/<name>`.
+    """
 
     def __init__(
         self,
@@ -166,7 +173,8 @@ class GatewayConfig:
             ports,
             lambda _ctx, _key, exported: {entry.name: entry for entry in exported.endpoints},
         )
-        # Names change less often than endpoints, and a service may have thousands.
+        # The names have their own table, because they change less often than the endpoints do. This saves
+        # work for a service that has thousands of Envoy clusters.
         self._endpoint_names = engine.derive(
             "names of gateway endpoints", ports, lambda _ctx, _key, exported: exported.names
         )
@@ -216,10 +224,10 @@ class GatewayConfig:
         return PortEndpoints(tuple((number, names[number]) for number in numbers), tuple(endpoints))
 
     def _healthy(self, ctx: Context, service: str, local: str = "") -> list[tuple[tuple[Port, ...], Member]]:
-        """Return the healthy endpoints of a service on our own network, as capacity counts them (D27).
+        """Return a service's healthy endpoints on our own network: those that count towards capacity (D27).
 
-        Each comes with its ports. Peers influence the ports of a global name, so the ports of the *local*
-        name are preferred.
+        Each endpoint is returned with its ports. The ports of the *local* name are preferred, because peers
+        influence the ports of a global name.
         """
         network = self._mesh.of(ctx).network
         return [
@@ -232,10 +240,12 @@ class GatewayConfig:
         ]
 
     def _waypoints(self, ctx: Context, scoped: ScopedService) -> list[Member] | None:
-        """Return the Pods of the service's waypoint, or of both during a canary; None without one (D30).
+        """Return the Pods of the service's waypoint, or None if the service uses no waypoint (D30).
 
-        An empty list means that the service cannot be reached. Its waypoint is missing, so nothing would
-        apply its policies.
+        During a canary, the service has two waypoints, and the Pods of both are returned.
+
+        An empty list means that the waypoint is missing. The service is then unreachable, because nothing
+        would apply its policies.
         """
         service = scoped.info.service
         if not service.weighted_waypoints:
@@ -244,7 +254,7 @@ class GatewayConfig:
             (self._waypoint_pods(ctx, entry.destination), entry.weight)
             for entry in service.weighted_waypoints
         ]
-        # The shares of the waypoints do not depend on the number of their Pods.
+        # Scale the weights, so that a waypoint's share of traffic does not depend on its number of Pods.
         sizes = [max(1, sum(member.weight for member in members)) for members, _ in groups]
         common = sizes[0] * sizes[-1]
         return [
@@ -286,9 +296,9 @@ def _group_ports(
 ) -> list[tuple[list[int], list[Member]]]:
     """Group the port *numbers* by the members that serve them. Return pairs of ports and members.
 
-    Pods of one template share their tuple of ports, so each tuple is read only once.
+    Pods made from the same Pod template share one tuple of ports, so each tuple is read only once.
     """
-    numbers_of: dict[int, frozenset[int]] = {}  # by the id of the tuple; *endpoints* keeps them alive
+    numbers_of: dict[int, frozenset[int]] = {}  # by id() of the tuple; *endpoints* keeps the tuples alive
     by_numbers: dict[frozenset[int], list[Member]] = {}
     for ports, member in endpoints:
         served = numbers_of.get(id(ports))

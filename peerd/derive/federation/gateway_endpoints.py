@@ -14,7 +14,7 @@ _LARGEST_WEIGHT = 65_535  # Envoy limits the sum of a cluster's weights to 32 bi
 
 
 class Member(Record, frozen=True):
-    """A Pod that accepts HBONE for a service or as its waypoint."""
+    """A Pod that accepts HBONE for a service, either as its endpoint or as its waypoint."""
 
     address: bytes
     port: int = HBONE_PORT
@@ -24,7 +24,7 @@ class Member(Record, frozen=True):
 
     @classmethod
     def of(cls, workload: Workload) -> "Member":
-        """Return the member for a workload: its first address, with its capacity as the weight."""
+        """Return a member with the workload's first address. Its weight is the workload's capacity."""
         capacity = 1 if workload.capacity is None else workload.capacity
         locality = workload.locality or shared(Locality())
         return cls(workload.addresses[0], HBONE_PORT, capacity, locality, workload.node)
@@ -37,7 +37,7 @@ class Member(Record, frozen=True):
 def places(members: Sequence[Member], prefers: Sequence[Scope] = ()) -> tuple[GatewayPlace, ...]:
     """Group members by locality. If *prefers* contains NODE, group them by node too.
 
-    If several members have one address, the largest weight is used.
+    If several members have the same address and port, the largest weight is used.
     """
     by_address: dict[tuple[bytes, int], Member] = {}
     for member in members:
@@ -63,14 +63,14 @@ _IS_SHARED: Mapping[Scope, Callable[[GatewayPlace, GatewayLocation], bool]] = {
     Scope.NODE: lambda place, here: place.node == here.node,
 }
 RANKED = tuple(_IS_SHARED)
-"""The properties in which endpoints of one cluster and network may differ."""
+"""The routing preferences that can tell apart the endpoints within one cluster and network."""
 
 
 def ranked(endpoints: GatewayEndpoints, here: GatewayLocation) -> GatewayEndpoints:
     """Set the priorities for a gateway at *here*, like ztunnel's mode FAILOVER (wire-contract §3.3).
 
-    Places that match more preferences rank higher. Counting stops at the first preference that does not
-    match. Priorities start at 0 and have no gaps, because Envoy requires that.
+    Places that match more preferences rank higher. Preferences are checked in order, and those after the
+    first mismatch do not count. Priorities start at 0 and have no gaps, because Envoy requires that.
     """
 
     def count_shared(place: GatewayPlace) -> int:
@@ -91,7 +91,7 @@ def ranked(endpoints: GatewayEndpoints, here: GatewayLocation) -> GatewayEndpoin
 
 
 def _scale(weights: Collection[int]) -> list[int]:
-    """Return weights in the same proportions, from 1 to the largest that Envoy accepts."""
+    """Scale *weights* into the range from 1 to _LARGEST_WEIGHT, and keep their proportions."""
     divisor = gcd(*weights) or 1
     largest = max(weights, default=1) // divisor
     if largest <= _LARGEST_WEIGHT:

@@ -1,8 +1,8 @@
-"""Gateways into other networks, and the identities behind them (wire-contract §4.6).
+"""Gateways into other networks, and their identities (wire-contract §4.6).
 
 They come from Gateways of class `istio-remote`. If such a Gateway has an HBONE listener, its own addresses
-are used as long as they are not outdated (outdated_links.py). Without one, or if NodePort is preferred, the
-peer's announced addresses are used (decision D15).
+are used as long as they are not outdated (outdated_links.py). If the Gateway has no HBONE listener, or if it
+prefers NodePort, the addresses that the peer announces are used (decision D15).
 """
 
 from peerd.derive import labels
@@ -27,7 +27,7 @@ EAST_WEST_CLASSES = frozenset({EAST_WEST_CLASS, "istio-east-west"})
 
 
 def trusted_namespaces(gateway_class: str, settings: Settings) -> tuple[str, ...]:
-    """Return the namespaces in which Gateways of this class have an effect, the system namespace first."""
+    """Return the namespaces in which Gateways of this class have an effect; the system namespace is first."""
     listed = settings.trusted_gateway_namespaces
     if gateway_class in EAST_WEST_CLASSES:
         listed = (*settings.gateway_namespaces, *listed)
@@ -35,7 +35,7 @@ def trusted_namespaces(gateway_class: str, settings: Settings) -> tuple[str, ...
 
 
 def untrusted(gateway: Gateway, settings: Settings) -> Diagnostic | None:
-    """Return the error of a multicluster Gateway that is in an untrusted namespace, or None."""
+    """Return an error if *gateway* is a multicluster Gateway in an untrusted namespace, otherwise None."""
     gateway_class, namespace = gateway.spec.gateway_class_name, gateway.metadata.namespace
     if gateway_class != REMOTE_CLASS and gateway_class not in EAST_WEST_CLASSES:
         return None
@@ -44,19 +44,22 @@ def untrusted(gateway: Gateway, settings: Settings) -> Diagnostic | None:
         return None
     fix = f"move it there, or add {namespace} to --trusted-gateway-namespaces"
     if gateway_class == EAST_WEST_CLASS:
-        fix += " (or to --gateway-namespaces, so that peerd also runs it)"
+        fix += " (or to --gateway-namespaces, so that peerd also runs the gateway)"
     text = f"Gateways of class {gateway_class} have an effect in {', '.join(trusted)} only"
     return error(f"Gateway/{gateway.key}", "metadata.namespace", text, fix)
 
 
 def remote_network(gateway: Gateway, view: PeerView | None) -> str:
-    """Return the network behind a Gateway: its label, else the network that the peer sends (decision D15)."""
+    """Return the network in the Gateway's label. Without that label, use the peer's announcement (D15)."""
     network = gateway.metadata.labels.get(labels.NETWORK, "")
     return network or ("" if view is None or view.info is None else view.info.network)
 
 
 def gateway_service_account(gateway: Gateway) -> str:
-    """Return the gateway's account: its annotation, else the default of its class (wire-contract §4.6)."""
+    """Return the gateway's service account (wire-contract §4.6).
+
+    An annotation of the Gateway can name the account. Otherwise the default for the Gateway's class is used.
+    """
     account = gateway.metadata.annotations.gateway_service_account
     if account:
         return account
@@ -69,8 +72,8 @@ def network_gateways(
 ) -> tuple[NetworkGateway, ...]:
     """Return the gateways into the network of an istio-remote Gateway: one for each valid address, in order.
 
-    The trust domain comes from the annotation (decision D29), else from the mesh. With *spare*, the result
-    includes addresses that are only probed.
+    The trust domain comes from the Gateway's annotation (decision D29). Without that annotation, the mesh's
+    trust domain is used. With *spare*, the result includes addresses that are only probed.
     """
     network = remote_network(gateway, view)
     if not network:
@@ -115,7 +118,8 @@ def network_gateways(
 def gateway_workload(gateway: NetworkGateway) -> Workload:
     """Return the Workload with which ztunnel checks the gateway's certificate (wire-contract §3.4, §4.3).
 
-    ztunnel's metrics name its cluster and workload if a connection fails before it reaches a Pod (§5.9).
+    If a connection fails before it reaches a Pod, ztunnel's metrics show the cluster and the workload name of
+    this Workload (§5.9).
     """
     uid = f"NetworkGateway/{gateway.network}/{gateway.value}/{gateway.address.hbone_mtls_port}"
     destination = gateway.address.destination
@@ -129,14 +133,14 @@ def gateway_workload(gateway: NetworkGateway) -> Workload:
         network=gateway.network,
         trust_domain=gateway.trust_domain,
         service_account=gateway.service_account,
-        workload_name=gateway.service_account,  # gateways are named like their account, also in Istio
+        workload_name=gateway.service_account,  # as in Istio, a gateway has its account's name
         cluster_id=gateway.cluster,
         workload_type=WorkloadType.DEPLOYMENT,  # istiod leaves it unset (golden: networks)
     )
 
 
 class NetworkGateways:
-    """NetworkGateway records under namespace and name of the Gateway and the position of the address."""
+    """NetworkGateway records, keyed by (Gateway namespace, Gateway name, position of the address)."""
 
     def __init__(
         self,
@@ -155,7 +159,8 @@ class NetworkGateways:
         self._own = own
         self._histories = histories
         self._beside_istiod = beside
-        # For Gateways of all multicluster classes, so that no other file repeats the check.
+        # Gateways of all multicluster classes are checked here, so that no other file has to repeat the
+        # check.
         wrong = engine.derive_many("wrong gateways", gateways, self._check)
         self.remote = engine.derive("remote gateways", gateways, self._remote)
         self.entrances = engine.derive(
@@ -163,7 +168,7 @@ class NetworkGateways:
         )
         joined = (views, self.entrances)
         self.table = engine.derive_many("network gateways", self.remote, self._gateways, joined=joined)
-        # Includes unused addresses. The key is the Gateway's namespace and name, and the address.
+        # This table also has unused addresses. The key is (Gateway namespace, Gateway name, address).
         self.probed = engine.derive_many("probed gateways", self.remote, self._probed, joined=joined)
         self.diagnostics = (
             wrong,
@@ -173,7 +178,8 @@ class NetworkGateways:
         self.by_network = engine.index(
             "gateways by network", self.table, lambda _key, gateway: (gateway.network,)
         )
-        # For the endpoints of imports. A large peer's endpoints get a new address in several batches (D3).
+        # Imported endpoints read this view. When a large peer's gateway gets a new address, the peer's
+        # endpoints are updated over several batches (D3).
         self.gradual = engine.gradual("gateways as imports see them", self.by_network, _same_links)
         self._into = engine.memo("gateways of networks", self._find)
 
@@ -182,7 +188,7 @@ class NetworkGateways:
         return ctx.ask(self._into, network)
 
     def _check(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """Report an untrusted Gateway, or one with an invalid weight for draining."""
+        """Report a Gateway that is untrusted or has an invalid draining weight."""
         is_ours = gateway.spec.gateway_class_name in {REMOTE_CLASS, *EAST_WEST_CLASSES}
         if not is_ours or not ctx.ask(self._mesh.selected, gateway.metadata.namespace):
             return {}
@@ -219,7 +225,8 @@ class NetworkGateways:
     ) -> dict[tuple[str, str, int], NetworkGateway]:
         meta = gateway.metadata
         gateways = self._find_gateways(ctx, gateway, spare=False)
-        # The position keeps the order of the addresses: the first one is used (golden README, quirks).
+        # The key includes the position to keep the addresses in order, because only the first address is used
+        # (see the quirks in the README of the golden files).
         return {(meta.namespace, meta.name, position): entry for position, entry in enumerate(gateways)}
 
     def _probed(
@@ -230,9 +237,12 @@ class NetworkGateways:
         return {(meta.namespace, meta.name, address_text(entry)): entry for entry in reversed(gateways)}
 
     def _find(self, ctx: Context, network: str) -> GatewayAddress | None:
-        """Prefer a Gateway labelled with *network*. Otherwise use the oldest whose peer announces *network*.
+        """Prefer a Gateway labelled with *network*.
 
-        A peer that names our own network is ignored: all our own workloads would get its gateway.
+        If there is none, use the oldest Gateway whose peer announces *network*.
+
+        A peer that announces our own network is ignored, because otherwise all our own workloads would get
+        that peer's gateway.
         """
         gateways = ctx.find(self.by_network, network)
         labelled = next((gateway for gateway in gateways if not gateway.network_from_peer), None)
@@ -262,6 +272,6 @@ def _check_entrances(_ctx: Context, key: str, entrances: Entrances) -> dict[str,
     if entrances.refused:
         addresses = ", ".join(entrances.refused)
         text = f"the peer says that its gateway has the address {addresses}, which is taken; it is not used"
-        fix = "write the gateway's address into spec.addresses, or remove the other use of it"
+        fix = "write the gateway's address into spec.addresses, or stop using that address elsewhere"
         problems.update(keyed((warning(where, field, text, fix),), "gateway"))
     return problems

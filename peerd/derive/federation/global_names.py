@@ -33,7 +33,7 @@ _DISTRIBUTIONS = {
 _CLUSTERS_IN_CONFLICT = 5
 """The maximum number of clusters that a conflict message lists."""
 
-# These getters must be fast. One changed definition calls them for thousands of definitions.
+# These getters must be fast: when one definition changes, they are called for thousands of definitions.
 _PORTS, _IDENTITIES = attrgetter("ports"), attrgetter("identities")
 _AGE = attrgetter("created", "cluster", "peer")
 _CLUSTERSET = f".{DOMAIN}"
@@ -50,9 +50,12 @@ def global_load_balancing(distribution: str) -> LoadBalancing | None:
 
 
 def with_service_policy(balancing: LoadBalancing | None, own: LoadBalancing | None) -> LoadBalancing | None:
-    """Apply our Service's traffic settings to *balancing*: they affect all its names in this cluster.
+    """Apply our Service's traffic settings to *balancing*.
 
-    `internalTrafficPolicy: Local` overrides any preference. `publishNotReadyAddresses` combines with any.
+    In this cluster, these settings affect all names of the Service.
+
+    `internalTrafficPolicy: Local` overrides any preference. `publishNotReadyAddresses` can be combined with
+    any preference.
     """
     if own is None:
         return balancing
@@ -64,7 +67,7 @@ def with_service_policy(balancing: LoadBalancing | None, own: LoadBalancing | No
 
 
 class Definition(Record, frozen=True):
-    """How one cluster defines a host name, without the capacity, which changes too often."""
+    """How one cluster defines a host name. Capacity is left out, because it changes too often."""
 
     key: str  # `<namespace>/<host>`, the resource name
     host: str
@@ -75,7 +78,7 @@ class Definition(Record, frozen=True):
     ports: tuple[FederatedPort, ...]
     distribution: str
     scope: FederationScope
-    identities: tuple[str, ...]  # of the peer's endpoints; our own do not go into a Service (§3.6)
+    identities: tuple[str, ...]  # of the peer's endpoints; a Service does not list our identities (§3.6)
     created: str
     source: str = SERVICE  # the kind of our own object
     is_alias: bool = False  # the host is not the service's global name
@@ -110,11 +113,12 @@ class GlobalName(Record, frozen=True):
 def merge(definitions: tuple[Definition, ...]) -> GlobalName:
     """Merge one or more definitions of one host.
 
-    The oldest definition wins a conflict, then the first by cluster name (decision D32). Our own Service
-    reports the conflict, if there is one. Ports are merged only for names that ServiceExports made.
+    If definitions conflict, the oldest wins, and ties are broken by cluster name (decision D32). A conflict
+    is reported on our own Service, if we have one. Ports are merged only for names that ServiceExports made.
     """
     oldest = _oldest(definitions)
-    # Keep the order, which is mostly sorted: sorting a set of 2,000 takes ten times as long.
+    # Use a dict, because it keeps the identities in their nearly sorted order. Sorting a set of 2,000
+    # identities takes ten times as long.
     identities = tuple(sorted(dict.fromkeys(chain.from_iterable(map(_IDENTITIES, definitions)))))
     own = next((each for each in definitions if not each.peer), None)
     port_lists = _without_repeats(definitions, _PORTS)
@@ -186,7 +190,10 @@ def _differing(
     describe: Callable[[Definition], str],
     expected: str,
 ) -> Iterable[tuple[Definition, str]]:
-    """Yield the definitions that differ from *expected*, with their text. Equal neighbours share one text."""
+    """Yield each definition whose description differs from *expected*, together with that description.
+
+    Consecutive definitions with the same value are described only once.
+    """
     last: object = None
     text = expected
     for definition in definitions:
@@ -232,10 +239,13 @@ _EXPORTS_MUST_AGREE: tuple[tuple[str, Callable[[Definition], object], Callable[[
 
 
 def shared_ports(ports: Iterable[Port], common: frozenset[int]) -> tuple[Port, ...]:
-    """Return *ports* for a Service that several clusters serve; *common* are the ports that all have.
+    """Adjust *ports* for a Service that several clusters serve.
 
-    A port that only some clusters have gets no target. ztunnel then uses only endpoints that map the port
-    themselves; with a target, it would use every endpoint (wire-contract §3.3).
+    *common* are the port numbers that every cluster has.
+
+    A port that only some clusters have gets no target port. ztunnel then uses only the endpoints that have
+    their own mapping for that port. With a target port, ztunnel would use every endpoint (wire-contract
+    §3.3).
     """
     return shared(
         tuple(
@@ -246,7 +256,11 @@ def shared_ports(ports: Iterable[Port], common: frozenset[int]) -> tuple[Port, .
 
 
 def target_port(port: FederatedPort, own: ServiceInfo | None) -> int:
-    """Return the target of a port: that of our own Service, else the exporter's, else the port itself."""
+    """Return the target port for *port*.
+
+    Our own Service's target port is preferred, then the exporter's. If there is neither, the port number
+    itself is used.
+    """
     ports = () if own is None else own.service.ports
     default = port.target or port.number
     return next((each.target_port for each in ports if each.service_port == port.number), default)
@@ -255,10 +269,10 @@ def target_port(port: FederatedPort, own: ServiceInfo | None) -> int:
 def global_service(
     name: GlobalName, distribution: str, allocation: Allocation, network: str, own: ServiceInfo | None
 ) -> Service:
-    """Return the Service of a global name; *own* is our Service behind it.
+    """Return the Service of a global name; *own* is our local Service behind that name.
 
-    Its addresses are on our own network. The waypoint of *own* serves the global name too, and may fail over
-    to remote endpoints (decision D30).
+    The addresses of the returned Service are on our own network. The waypoint of *own* serves the global name
+    too, and may fail over to remote endpoints (decision D30).
     """
     addresses = (allocation.ipv4, allocation.ipv6)
     service = None if own is None else own.service

@@ -1,7 +1,7 @@
 """Global names in this cluster: which clusters define them, and the Services that clients receive.
 
 Local endpoints list the global names of their Services, so this part of the graph is derived before
-workloads. It has no capacities: see summaries.py and remote_endpoints.py.
+workloads. Capacities are not computed here, but in summaries.py and remote_endpoints.py.
 """
 
 import msgspec
@@ -52,7 +52,7 @@ class Membership(Record, frozen=True):
 class GlobalServices:
     """Global names with their Services, and the local names that are taken over.
 
-    Tables have the key `<namespace>/<host>`, unless a comment names another one.
+    Tables are keyed by `<namespace>/<host>`, unless a comment names a different key.
     """
 
     def __init__(
@@ -93,8 +93,9 @@ class GlobalServices:
             hostnames=hostnames,
         )
         self.scoped = scoped.table  # by `<namespace>/<name>` of the service
-        # Finds the Service of a waypoint that is bound by IP address. ServiceEntries are left out, because
-        # their authors can claim any address. Kubernetes allocates the addresses of Services.
+        # This index finds the Service of a waypoint that is given by its IP address. ServiceEntries are left
+        # out, because their authors can claim any address. The addresses of Services can be trusted, because
+        # Kubernetes allocates them.
         self.by_address = engine.index(
             "Services by address",
             hostnames.table,
@@ -110,7 +111,8 @@ class GlobalServices:
             imports=imports,
         )
         self.imports = accepted.table  # by the key of the Gateway and `<namespace>/<name>` of the service
-        # Most changes of a peer concern only the number of its endpoints, or its age.
+        # This view hides the most frequent changes of an import, such as its number of endpoints or whether
+        # its peer is stale.
         described = engine.view("descriptions of imports", self.imports, same_description)
         self._takeovers = Takeovers(
             engine,
@@ -134,11 +136,12 @@ class GlobalServices:
             ),
             lambda _key, definition: (definition.key,),
         )
-        # These include local names that are taken over.
+        # `names` also includes local names that are taken over.
         self.names = engine.derive("global names", self.definitions, lambda _ctx, _key, group: merge(group))
         self.wire = engine.derive("global services", self.names, self._service, joined=(hostnames.table,))
         self.local_wire = engine.derive("local services", hostnames.table, self._local)
-        # Thousands of remote endpoints read the ports, which do not change with the identities.
+        # Thousands of remote endpoints depend on the ports. The ports have their own tables, so that these
+        # endpoints are not derived again when only the identities change.
         self.ports = engine.derive("ports of global services", self.wire, _ports)
         self.local_ports = engine.derive("ports of local services", self.local_wire, _ports)
         self._memberships = engine.derive_many("global names of services", self.scoped, self._membership)
@@ -180,7 +183,7 @@ class GlobalServices:
         return scoped.info if name.host in {scoped.definition.host, *scoped.aliases} else None
 
     def distribution(self, ctx: Context, name: GlobalName) -> str:
-        """Return the traffic distribution of *name*: the defined one, else the default (decision D26)."""
+        """Return the traffic distribution that *name* defines, or the default if it defines none (D26)."""
         default = "PreferNetwork"
         if name.host == self.local_host(name.name, name.namespace):
             policy = self._takeovers.policy(ctx, f"{name.namespace}/{name.name}")
@@ -190,7 +193,7 @@ class GlobalServices:
         return name.distribution if is_distribution(name.distribution) else default
 
     def served_names(self, ctx: Context, imported: Import) -> list[ServicePorts]:
-        """Return the Services of an import's global name and aliases, with all ports that they have.
+        """Return the Services for an import's global name and for its aliases, each with all its ports.
 
         Names that belong to a user's ServiceEntry are left out.
         """
@@ -204,7 +207,7 @@ class GlobalServices:
         return [] if ports is None else [ports]
 
     def owned_aliases(self, ctx: Context, service: str, aliases: tuple[str, ...]) -> tuple[str, ...]:
-        """Return the resource names of those *aliases* that *service*, `<namespace>/<name>`, owns."""
+        """Return the resource names of those *aliases* that belong to *service* (`<namespace>/<name>`)."""
         return self._aliases.owned(ctx, service, aliases) if aliases else ()
 
     def expand(self, ctx: Context, services: tuple[ServicePorts, ...]) -> tuple[ServicePorts, ...]:
@@ -219,7 +222,10 @@ class GlobalServices:
         return tuple(sorted((*services, *added), key=lambda entry: entry.service))
 
     def _is_defined_here(self, ctx: Context) -> bool:
-        """Return whether an object of this cluster has the name. Then the object stays as it is."""
+        """Return whether an object of this cluster already has the host name.
+
+        A global name does not replace such an object.
+        """
         return ctx.same(self._hostnames.table) is not None
 
     def _service(self, ctx: Context, _key: str, name: GlobalName) -> WireService | None:
@@ -244,14 +250,14 @@ class GlobalServices:
         return {name.host: GLOBAL_POOL}
 
     def _is_service_entry(self, ctx: Context, name: GlobalName) -> bool:
-        """Return whether *name* is both an alias that only peers define and a local ServiceEntry's host.
+        """Return whether *name* is a local ServiceEntry's host and also an alias that only peers define.
 
         An alias that already has an address stays in use: a later ServiceEntry cannot take it over.
         """
         return name.is_alias and not name.own and bool(ctx.find(self._hostnames.by_host, name.host))
 
     def _local(self, ctx: Context, key: str, info: ServiceInfo) -> WireService:
-        """Return a local Service. If its name is taken over, it has the peers' identities too (§3.4)."""
+        """Return a local Service. If its name is taken over, the peers' identities are added (§3.4)."""
         name = ctx.get(self.names, key)
         service = info.service
         if info.source != SERVICE:
@@ -272,8 +278,8 @@ class GlobalServices:
     def _of_other_namespace(self, ctx: Context, service: WireService) -> WireService | None:
         """Return a global service with the same host as a ServiceEntry, but in another namespace.
 
-        Only one Service of a host is canonical (§4.4). A ServiceEntry must not receive requests that are
-        meant for another service.
+        If several Services have the same host, only one of them is canonical (§4.4). A ServiceEntry must not
+        receive requests that are meant for another service.
         """
         if not service.canonical:
             return None
@@ -296,7 +302,7 @@ class GlobalServices:
             text += " outside its own namespace, callers reach that service, not this ServiceEntry"
             fix = "use a host name of your own"
         elif owner := self._aliases.owner(ctx, host):
-            text = f"is also an alias of service {owner} in another cluster; here, this ServiceEntry keeps it"
+            text = f"is also an alias of service {owner} in another cluster; here, this ServiceEntry wins"
             fix = "use a host name that no template of the Segment makes"
         else:
             return {}
@@ -327,7 +333,7 @@ def _own_definition(_ctx: Context, key: str, scoped: ScopedService) -> dict[tupl
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
-    """Report the conflicts of a name. Its aliases would have the same conflicts."""
+    """Report the conflicts of a name. Aliases are skipped, because they would repeat the same conflicts."""
     if name.is_alias:
         return {}
     return keyed(name.diagnostics, f"conflict {name.host}")

@@ -1,7 +1,8 @@
 """Which services of peers this cluster imports (decision D23).
 
 The importer has already refused a peer's self-contradictory data (peerd/peering/core/validation.py). This
-file applies the rules of our own cluster: its istio-remote Gateway, its system namespace, its segment.
+file applies our own cluster's rules, which depend on the peer's istio-remote Gateway, our system namespace
+and our segment.
 """
 
 import msgspec
@@ -26,7 +27,10 @@ from peerd.model.record import Record, shared
 
 
 class Link(Record, frozen=True, order=True):
-    """An istio-remote Gateway whose peer is connected. If a cluster has several, the first is used."""
+    """An istio-remote Gateway whose peer is connected.
+
+    If several links lead to one cluster, the link that sorts first is used.
+    """
 
     stale: bool
     created: str
@@ -36,7 +40,7 @@ class Link(Record, frozen=True, order=True):
 
 
 class Links:
-    """Finds several links to one cluster, of which only the first is used."""
+    """Finds links that lead to the same cluster. Only the first of such links is used."""
 
     def __init__(self, engine: Engine, *, gateways: NetworkGateways, views: Input[str, PeerView]) -> None:
         self._views = views
@@ -46,7 +50,7 @@ class Links:
         self.diagnostics = engine.derive_many("duplicate links", self._table, self._diagnostics)
 
     def preferred(self, ctx: Context, gateway: str) -> tuple[str, ...]:
-        """Return the Gateways that lead to the same cluster as *gateway* and come before it."""
+        """Return the Gateways that lead to the same cluster as *gateway* and are preferred to it."""
         return ctx.ask(self._preferred, gateway)
 
     def _link(self, ctx: Context, key: str, gateway: Gateway) -> Link | None:
@@ -95,7 +99,7 @@ class Origin(Record, frozen=True):
     may_take_over: bool  # the Gateway allows takeovers
     # The peer says that it is on our network, and its endpoints are reached one by one (decision D31).
     flat: bool
-    # Its global names are in our segment's domain, so one name means one service in both clusters.
+    # The peer's global names are in our segment's domain, so one name means one service in both clusters.
     same_names: bool
     locality: Locality  # of the Gateway
     sidecar_port: int = 0  # where the peer's gateways pass TLS on to its sidecars
@@ -105,7 +109,7 @@ class Import(Record, frozen=True):
     """A service of a peer that this cluster imports."""
 
     origin: Origin
-    key: str  # the resource name of its global name, `<namespace>/<host>`: made once for many look-ups
+    key: str  # `<namespace>/<global host>`; stored because many look-ups need it
     service: FederatedService
     aliases: tuple[str, ...] = ()  # the aliases that our own templates can make
 
@@ -113,7 +117,7 @@ class Import(Record, frozen=True):
 class Source(Record, frozen=True):
     """The peer behind a Gateway, and the services that the Gateway allows."""
 
-    preferred: tuple[str, ...]  # other Gateways that lead to the same cluster and come first
+    preferred: tuple[str, ...]  # Gateways to the same cluster that are preferred to this Gateway
     domain: str  # of the peer's global names
     same_segment: bool
     namespaces: frozenset[str]  # the allowed ones; empty: all
@@ -121,7 +125,7 @@ class Source(Record, frozen=True):
 
 
 class Imports:
-    """Import records under the Gateway's key and the service's `<namespace>/<name>`."""
+    """The table of imports, keyed by the Gateway's key and the service's `<namespace>/<name>`."""
 
     def __init__(
         self,
@@ -200,7 +204,7 @@ def source_of(
         stale=view.freshness is Freshness.STALE,
         share=remaining_share(gateway, info),
         may_take_over=annotations.peer_takeover == "true",
-        # Two networks without names may be different ones.
+        # If neither network has a name, we cannot assume that they are the same network.
         flat=info.network == own_network != "",
         same_names=info.segment_domain == segment.domain,
         locality=shared(Locality(region, zone, subzone)),
@@ -218,9 +222,9 @@ def source_of(
 def accept(source: Source, service: FederatedService, system_namespace: str) -> Import | None:
     """Return the import of *service*, or None if it is refused.
 
-    Names must be in the peer's domain, and identities in its trust domain. The namespace must be allowed by
-    the Gateway's annotation, and must not be the system namespace. A service of scope `segment` must come
-    from our own segment.
+    The service's names must be in the peer's domain, and its identities must be in the peer's trust domain.
+    The namespace must be allowed by the Gateway's annotation, and must not be the system namespace. A service
+    of scope `segment` must come from our own segment.
     """
     prefix = f"{service.name}.{service.namespace}"
     if (
@@ -238,7 +242,10 @@ def accept(source: Source, service: FederatedService, system_namespace: str) -> 
 
 
 def _same_permissions(old: Source, new: Source) -> bool:
-    """Return whether only weight and locality differ. Such a change may take several batches."""
+    """Return whether two sources differ only in weight and locality.
+
+    Such a change may be applied to the imports over several batches.
+    """
     origin = msgspec.structs.replace(
         old.origin, stale=new.origin.stale, share=new.origin.share, locality=new.origin.locality
     )

@@ -12,12 +12,13 @@ from peerd.limits import STATUS_NAMES
 from peerd.model.address import Workload
 from peerd.model.federation import FederatedName
 
-# The service (resource name), the owner of its Pods, such as a Deployment, and whether they have sidecars.
+# The key has three parts: the service's resource name, the owner of its Pods (such as a Deployment), and
+# whether the Pods have sidecars.
 _OwnerKey = tuple[str, str, bool]
 
 
 def _unreachable_owners(_uid: str, workload: Workload) -> Iterable[tuple[_OwnerKey, int]]:
-    """Count the workload's owner in each service for which the workload accepts no calls from a gateway."""
+    """Count the workload's owner once for each service in which gateways cannot reach the workload."""
     owner = workload.workload_name or workload.name
     return [
         ((entry.service, owner, workload.sidecar), 1)
@@ -47,7 +48,7 @@ class NameStatus:
     def _status(self, ctx: Context, _key: str, definitions: tuple[Definition, ...]) -> FederatedName:
         first = definitions[0]
         service = f"{first.namespace}/{first.name}"
-        # Only a Service has such a status, not a ServiceEntry.
+        # peerd shows the serving clusters only in the status of a Service, not in that of a ServiceEntry.
         own = any(not each.peer and each.source == SERVICE for each in definitions)
         clusters = sorted({each.cluster for each in definitions if each.peer})
         scoped = ctx.get(self._global_services.scoped, service) if own else None

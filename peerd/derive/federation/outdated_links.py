@@ -1,8 +1,9 @@
 """Find outdated addresses in links, and their replacements (decision D46).
 
 A link is a copy of the addresses and ports of the peer's gateway. The user may have a good reason to write
-different addresses, such as a private link, a NAT or a host name. So an address is outdated only if the peer
-has stopped announcing it, or if it fails while an announced address answers.
+other addresses than the peer announces, for example to use a private connection, a NAT or a host name. So an
+address is outdated only if the peer has stopped announcing it, or if it fails while an announced address
+answers.
 """
 
 from collections.abc import Iterable, Sequence
@@ -16,7 +17,7 @@ _NAMED = 3  # the most addresses that a message lists
 
 
 class Link(Record, frozen=True):
-    """The addresses of the peer's gateway in an istio-remote Gateway."""
+    """The addresses that an istio-remote Gateway gives for the peer's gateway."""
 
     data: tuple[DataPlaneAddress, ...]  # for HBONE; empty if the announced addresses are used anyway
     addresses: tuple[str, ...]
@@ -41,13 +42,14 @@ def find_outdated(
 ) -> OutdatedLink | None:
     """Return the outdated parts of a *link*, or None.
 
-    *usable* are the addresses of *info* that may be used here. Beside istiod, which reads only the Gateway,
-    nothing is replaced.
+    *usable* are the addresses of *info* that may be used here. In the mode `beside`, no address is replaced,
+    because istiod reads only the Gateway.
     """
     if not usable:
         return None
     announced = announced_places(info)
-    # If there are many nodes, only some are announced, and not always the same ones.
+    # A peer with many nodes announces only some of them, and the choice can change. So its earlier
+    # announcements are ignored.
     previous = history.previous if len(info.addresses) < TOLD_NODES.value else ()
     answering = [each for each in usable if host_port(each.value, each.port) in history.data.answering]
     written = {host_port(each.value, each.port): each for each in link.data}
@@ -81,7 +83,10 @@ def find_outdated(
 def _gone(
     places: Iterable[HostPort], announced: frozenset[HostPort], previous: Sequence[HostPort]
 ) -> frozenset[HostPort]:
-    """Return the outdated *places*: the peer has stopped announcing the place itself, or its host."""
+    """Return the outdated *places*, which are pairs of host and port.
+
+    A place is outdated if the peer has stopped announcing either that pair or the host.
+    """
     hosts, previous_hosts = {host for host, _ in announced}, {host for host, _ in previous}
     return frozenset(
         place
@@ -92,7 +97,7 @@ def _gone(
 
 
 def _names(old: Sequence[HostPort], new: Sequence[DataPlaneAddress], *, control: bool) -> tuple[str, str]:
-    """Return old and new addresses as text, with ports if only a port has changed."""
+    """Return the old and the new addresses as text. Ports are included if only a port has changed."""
     places = [host_port(each.value, each.control_port if control else each.port) for each in new]
     if {host for host, _ in old} <= {host for host, _ in places}:
         return _text(map(host_port_text, old)), _text(map(host_port_text, places))

@@ -1,9 +1,9 @@
-"""Machines in other networks, which reach global names through gateways alone (docs/machines.md).
+"""Machines in other networks, which can reach global names only through gateways (docs/machines.md).
 
-A ztunnel resolves a name only if its Service has an address on the caller's network. It reaches endpoints of
-another network only through their gateway, and accepts only the identities that the Service lists
-(wire-contract §3.2, §3.4). So if WorkloadEntries are in other networks, peerd sends such addresses, gateways
-and identities for our own endpoints, too.
+A ztunnel resolves a name only if the name's Service has an address on the caller's network. A ztunnel reaches
+endpoints of another network only through their gateway. It also accepts only the identities that the Service
+lists (wire-contract §3.2, §3.4). So if there are WorkloadEntries in other networks, peerd adds three things:
+Service addresses on those networks, our own gateway, and the identities of our own endpoints.
 """
 
 import msgspec
@@ -49,7 +49,7 @@ class Outside:
         self._networks = engine.derive(
             "networks of machines", all_machines, lambda _ctx, _key, names: _networks(names)
         )
-        self._networks.common = True  # every global service looks at it
+        self._networks.common = True  # every global service reads this table
         self._entrances = engine.derive("own entrance for machines", info, self._own_entrance)
         self.gateways = engine.derive_many(
             "own gateways for machines", self._entrances, lambda _ctx, _key, entrance: entrance.workloads
@@ -68,7 +68,9 @@ class Outside:
         services: Collection[str, Service],
         exports: Collection[str, FederatedService],
     ) -> Collection[str, Service]:
-        """Return global *services* as machines need them, or nothing if there are no such machines.
+        """Return the global *services*, extended for machines in other networks.
+
+        The result is empty if there are no such machines.
 
         *exports* have the identities of our endpoints.
         """
@@ -95,7 +97,7 @@ class Outside:
         return engine.derive("global services for machines", services, extend)
 
     def _network(self, ctx: Context, _key: str, entry: WorkloadEntry) -> str | None:
-        """Return the network of a machine, if it differs from ours and its Namespace may have machines."""
+        """Return a machine's network, if it is not our network and the Namespace allows machines."""
         network, meta = entry.spec.network, entry.metadata
         if not network or meta.annotations.redirection != "enabled" or network == self._mesh.of(ctx).network:
             return None

@@ -1,6 +1,7 @@
 """This cluster's description for its peers: PeerInfo (decisions D15, D17).
 
-The addresses are those of our own east-west gateways. The application adds the lineage, which no object has.
+PeerInfo lists the addresses of our own east-west gateways. The lineage is added later, outside derivation,
+because it does not come from any object that derivation reads.
 """
 
 import msgspec
@@ -42,7 +43,7 @@ class OwnPeerInfo:
         self._segments = segments
         own = engine.derive("east-west gateways", gateways, self._own_gateway)
         self._gateways = engine.index("all east-west gateways", own, lambda _key, _gateway: (ONLY,))
-        # Only Services of gateways, so that a thousand other Services cost nothing here.
+        # Only the Services of gateways are indexed, so that other Services cause no work here.
         self._services = engine.index("services of gateways", services, _gateway_of)
         self._nodes = engine.index("all node addresses", node_addresses, lambda _key, _address: (ONLY,))
         self.draining = engine.derive("draining of this cluster", mesh.facts, self._draining)
@@ -63,7 +64,7 @@ class OwnPeerInfo:
         return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
 
     def _draining(self, ctx: Context, _key: str, _mesh: object) -> int:
-        """Return the percentage of this cluster's traffic that is drained, as set on any of its gateways."""
+        """Return the percentage by which this cluster is drained: the highest value set on its gateways."""
         return max(map(draining_weight, ctx.find(self._gateways, ONLY)), default=0)
 
     def _sidecar_port(self, ctx: Context, _key: str, _mesh: object) -> int:
@@ -82,7 +83,10 @@ class OwnPeerInfo:
         return {port.port: port.node_port for service in services for port in service.spec.ports}
 
     def _check_network(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """Report a gateway whose network label is not the cluster's network: the most common mistake."""
+        """Report a gateway whose network label differs from the cluster's network.
+
+        This is the most common configuration mistake.
+        """
         label, network = gateway.metadata.labels.get(labels.NETWORK, ""), self._mesh.of(ctx).network
         if not label or label == network:
             return {}
@@ -96,7 +100,10 @@ class OwnPeerInfo:
         return keyed((problem,), "own gateway")
 
     def _check_port(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """Report a gateway that lacks the sidecar port of another gateway: peers use that port on both."""
+        """Report a gateway that has no sidecar port although another gateway has one.
+
+        Peers use that port on all our gateways.
+        """
         announced = ctx.get(self.sidecar_port, ONLY)
         if not announced or self._sidecar_port_of(ctx, gateway):
             return {}
@@ -109,7 +116,7 @@ class OwnPeerInfo:
         return keyed((problem,), "port for sidecars")
 
     def _addresses(self, ctx: Context, gateway: Gateway) -> tuple[DataPlaneAddress, ...]:
-        """Return the load balancer's addresses or, with annotation NodePort, those of the nodes."""
+        """Return the load balancer's addresses, or the nodes' addresses if an annotation selects NodePort."""
         port, control_port = hbone_port(gateway) or HBONE_PORT, exposed_port(gateway) or 0
         if gateway.metadata.annotations.data_plane.lower() != "nodeport":
             return tuple(

@@ -18,7 +18,7 @@ from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
 
 EXPIRE_AFTER = 86_400
-"""Seconds of silence after which a peer expires, by default."""
+"""By default, a peer expires after this many seconds of silence."""
 
 _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86_400}
 _DURATION = re.compile(r"(\d{1,9})([smhd]?)", re.ASCII)
@@ -26,7 +26,10 @@ _SHA256 = re.compile(r"[0-9a-f]{64}")
 
 
 def parse_expiry(text: str) -> int | None:
-    """Return the seconds of `90`, `90s`, `10m`, `24h` or `7d`; the default if empty; None if invalid."""
+    """Convert a duration such as `90`, `90s`, `10m`, `24h` or `7d` to seconds.
+
+    Return the default if *text* is empty, and None if it is invalid.
+    """
     if not text:
         return EXPIRE_AFTER
     match = _DURATION.fullmatch(text)
@@ -55,7 +58,7 @@ def check(gateway: Gateway) -> tuple[Diagnostic, ...]:
     expiry = gateway.metadata.annotations.peer_expiry
     if parse_expiry(expiry) is None:
         field = "metadata.annotations[peering.peerd.io/expire-after]"
-        fix = "write seconds or 90s, 10m, 24h; 0 means never. Until then, it is 24h"
+        fix = "write seconds or 90s, 10m, 24h; 0 means never. Until this is corrected, 24h is used"
         problems.append(error(where, field, f"{expiry!r} is not a duration", fix))
     issuer = _issuer(gateway)
     if issuer and not _SHA256.fullmatch(issuer):
@@ -76,9 +79,10 @@ def remote_peer(
 ) -> RemotePeer | None:
     """Return the peer behind an istio-remote Gateway, or None if its configuration is invalid.
 
-    *trust_domain* is the mesh's, for Gateways that name none. *domains* are the allowed domains of the peer's
-    segment. *entrances* are the addresses of its gateway. By default, the peer's control plane must have the
-    service account from our settings and the same system namespace as ours (D14).
+    *trust_domain* is the mesh's trust domain, which is used if the Gateway names none. *domains* are the
+    domains that the peer's segment may have. *entrances* are the addresses of the peer's gateway. By default,
+    the peer's control plane must have the service account from our settings and the same system namespace as
+    ours (D14).
     """
     addresses, port, issuer = _addresses(gateway), xds_port(gateway), _issuer(gateway)
     if not addresses or not 0 < port < 65536 or (issuer and not _SHA256.fullmatch(issuer)):
@@ -111,14 +115,17 @@ def remote_peer(
 
 
 def _announced(entrances: Entrances, addresses: tuple[str, ...], port: int) -> tuple[HostPort, ...]:
-    """Return the control plane addresses that the peer announces, except addresses in the Gateway."""
+    """Return the control plane addresses that the peer announces, except those already in the Gateway."""
     written = {host_port(address, port) for address in addresses}
     places = (host_port(each.value, each.control_port or port) for each in entrances.announced)
     return tuple(place for place in places if place not in written)
 
 
 def is_automatic(gateway: Gateway) -> bool:
-    """Return whether peerd made the link itself. The command `link` gives a user's link the same name."""
+    """Return whether peerd made the link itself.
+
+    The name alone does not show this, because `peerd multicluster link` gives the same name to a user's link.
+    """
     meta = gateway.metadata
     generated = meta.labels.get(GENERATED_LABEL) == GENERATED_VALUE
     return generated and meta.name.startswith(LINK_PREFIX)

@@ -34,7 +34,10 @@ from peerd.model.record import shared
 
 
 def split(capacity: int, gateways: int) -> tuple[int, ...]:
-    """Split *capacity* over gateways. The first ones get the remainder, and each gets at least 1 (D27)."""
+    """Split *capacity* evenly over gateways (D27).
+
+    The remainder goes to the first gateways. Each gateway gets at least 1.
+    """
     share, rest = divmod(capacity, gateways)
     return tuple(max(1, share + (position < rest)) for position in range(gateways))
 
@@ -42,7 +45,8 @@ def split(capacity: int, gateways: int) -> tuple[int, ...]:
 def merge_places(capacities: tuple[Capacity, ...], limit: int) -> tuple[Capacity, ...]:
     """Return at most *limit* capacities. While there are too many, merge subzones, then zones, then regions.
 
-    Each place becomes an endpoint for each gateway. A cluster with a hundred racks keeps its whole capacity.
+    The limit is needed because each locality becomes one endpoint per gateway. Localities are merged instead
+    of dropped, so that a cluster with a hundred racks keeps its whole capacity.
     """
     for parts in (2, 1, 0):
         if len(capacities) <= limit:
@@ -65,8 +69,8 @@ def remote_workloads(
 ) -> dict[str, Workload]:
     """Return the Workloads of an import by uid: one for each network, locality and gateway.
 
-    *services* are the Services here that lead to the import, with the peer's ports. Without a gateway there
-    is no Workload. For a peer on *own_network*, the cluster name is added to the network name, because
+    *services* are this cluster's Services that lead to the import, with the peer's ports. Without a gateway
+    there is no Workload. For a peer on *own_network*, the cluster name is added to the network name, because
     ztunnel uses gateways only for other networks.
     """
     by_address = {gateway.address: gateway for gateway in gateways}
@@ -101,7 +105,7 @@ def remote_workloads(
 
 @lru_cache(maxsize=1 << 12)
 def remote_ports(theirs: tuple[FederatedPort, ...], ports: tuple[Port, ...]) -> tuple[Port, ...]:
-    """Return those *ports* of a Service that the peer has, each with a target other than 0 (§3.3)."""
+    """Return those *ports* of a Service that the peer also has, each with a non-zero target port (§3.3)."""
     targets = {port.number: port.target or port.number for port in theirs}
     return tuple(
         Port(port.service_port, port.target_port or targets[port.service_port])
@@ -118,14 +122,14 @@ def fill_locality(locality: Locality, gateway: Locality) -> Locality:
 
 
 def remote_uid(imported: Import, text: str) -> str:
-    """Return the uid of one Workload of an import. *text* distinguishes it from others."""
+    """Return the uid of one Workload of an import. *text* tells the Workloads of that import apart."""
     digest = f"{xxhash.xxh32_intdigest(text.encode()):08x}"
     return f"autogen.{imported.origin.cluster}.{imported.service.namespace}.{imported.service.name}.{digest}"
 
 
 @lru_cache(maxsize=1 << 14)
 def _text(network: str, locality: Locality, gateway: GatewayAddress) -> str:
-    """Return the text shared by all services of a cluster in one place."""
+    """Return the text that is hashed into a uid. Many services share this text."""
     match gateway.destination:
         case NetworkAddress(_, address):
             place = ip_text(address)
@@ -161,12 +165,15 @@ class RemoteEndpoints:
         self.wire = engine.derive_many(
             "remote workloads", imports, self._workloads, joined=(global_services.taken_over,)
         )
-        # All services of a peer have the same problems.
+        # Problems are checked per peer, because all services of a peer have the same problems.
         origins = engine.aggregate("origins of imports", (imports,), _origin)
         self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)
 
     def entrances(self, ctx: Context, peer: str, network: str) -> tuple[NetworkGateway, ...]:
-        """Return the peer's gateways into *network*, else those of any cluster in that network."""
+        """Return the peer's gateways into *network*.
+
+        If the peer has none, return the gateways of any cluster in that network.
+        """
         gateways = ctx.find(self._gateways.gradual, network)
         if self._beside_istiod:
             return gateways[:1]  # istiod uses one gateway for a network
@@ -186,7 +193,7 @@ class RemoteEndpoints:
             for gateway in self.entrances(ctx, imported.origin.peer, network)
         ]
         # On our own network, only a service behind a waypoint is reached through the peer's gateway (D31).
-        # Istiod cannot do that.
+        # Istiod cannot use a gateway within one network.
         if imported.origin.flat and imported.service.waypoint and not self._beside_istiod:
             on_own = ctx.find(self._gateways.gradual, own)
             gateways += [gateway for gateway in on_own if str(gateway.gateway) == imported.origin.peer]
@@ -201,7 +208,7 @@ class RemoteEndpoints:
         )
 
     def _check_origin(self, ctx: Context, origin: _Origin, _total: Total) -> dict[str, Diagnostic]:
-        """Report on a peer's Gateway why none of its endpoints can be used."""
+        """Report why none of a peer's endpoints can be used. The warning appears on the peer's Gateway."""
         peer, cluster, trust_domain, networks = origin
         mesh, where = self._mesh.of(ctx), f"Gateway/{peer}"
         problems: list[Diagnostic] = []
@@ -224,7 +231,7 @@ class RemoteEndpoints:
                         "metadata.labels[topology.istio.io/network]",
                         f"neither this cluster nor {cluster} names its network, so it is unknown whether"
                         " its Pods can be reached, and they are not used",
-                        "label the system namespace of both; use the same name if Pods reach each other",
+                        "label both system namespaces with a network, the same one if Pods reach each other",
                     )
                 )
             elif network != mesh.network and not self.entrances(ctx, peer, network):

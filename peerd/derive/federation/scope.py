@@ -1,4 +1,4 @@
-"""How far a service is visible, by the labels of the Service and its Namespace (decisions D25, D26)."""
+"""How far a service is visible, according to the labels of the Service and its Namespace (D25, D26)."""
 
 from collections.abc import Iterable, Mapping
 
@@ -19,8 +19,8 @@ class Reach(Record, frozen=True):
 
     scope: FederationScope | None = None  # None: not exported
     takeover: bool = False  # in this cluster, the local name also reaches other clusters
-    # A mesh rule (`istio.io/global=true`) decided this, not a label of `solo.io/`. A name that is taken over
-    # then keeps istiod's traffic distribution (decision D26).
+    # True if the reach comes from a mesh rule (`istio.io/global=true`), not from a `solo.io/` label. In that
+    # case, a name that is taken over keeps istiod's traffic distribution (decision D26).
     by_rule: bool = False
     opted_out: bool = False  # no takeover, even if a peer's Gateway allows it
 
@@ -33,7 +33,7 @@ def read_reach(
 ) -> Reach:
     """Return the reach of a Service from its labels, those of its Namespace, and the mesh's *rules*.
 
-    The Service's labels win over the Namespace's, and both over *rules*. Unknown values are ignored;
+    The Service's labels win over the Namespace's, and both win over *rules*. Unknown values are ignored;
     `check_labels` reports them.
     """
     takeover = service.get(TAKEOVER, namespace.get(TAKEOVER)) == "true"
@@ -46,7 +46,7 @@ def read_reach(
             return Reach(FederationScope.GLOBAL, takeover=True)
         case "segment":
             return Reach(FederationScope.SEGMENT, takeover)
-    # As in istiod, one GLOBAL rule is enough: a LOCAL rule does not override it.
+    # As in istiod, one matching GLOBAL rule is enough: a LOCAL rule does not override it.
     if any(
         rule.scope == "GLOBAL"
         and rule.namespace_selector.matches(namespace)
@@ -58,7 +58,10 @@ def read_reach(
 
 
 def exported_labels(service: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the labels of a Service with a ServiceExport, which means the same as the label `global`."""
+    """Return the effective labels of a Service that has a ServiceExport.
+
+    A ServiceExport counts as the scope label `global`, unless the Service has a valid scope label of its own.
+    """
     return service if service.get(SCOPE) in _SCOPES else {**service, SCOPE: "global"}
 
 

@@ -1,7 +1,7 @@
 """Local Services and ServiceEntries whose labels concern other clusters (decisions D25, D26).
 
-For a ServiceEntry, only its own labels are used. A Namespace's labels are for its Services, because most
-ServiceEntries name hosts outside the cluster.
+For a ServiceEntry, only its own labels are used. A Namespace's labels apply only to its Services, because
+most ServiceEntries name hosts outside the cluster.
 """
 
 from collections.abc import Iterable
@@ -40,13 +40,18 @@ class ScopedService(Record, frozen=True):
     reach: Reach
     definition: Definition | None  # of its global name; None: not exported
     waypoint: str = ""  # `<namespace>/<name>`
-    requests_takeover: bool = False  # by its own labels; Namespace labels outlive the Service
+    # True if the Service's own labels request a takeover. The Namespace's labels do not count, because they
+    # remain after the Service is deleted.
+    requests_takeover: bool = False
     aliases: tuple[str, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
 
 
 class ScopedServices:
-    """ScopedService records under `<namespace>/<name>`. A Service wins over a ServiceEntry of its name."""
+    """ScopedService records under `<namespace>/<name>`.
+
+    If a Service and a ServiceEntry have the same name, the Service wins.
+    """
 
     def __init__(
         self,
@@ -94,7 +99,7 @@ class ScopedServices:
         if reach.scope is None and not reach.takeover:
             return {}
         text = "an ExternalName has no endpoints, so it cannot be global"
-        fix = f"label a ServiceEntry of that host {SCOPE}=global, or this Service {SCOPE}=cluster"
+        fix = f"set {SCOPE}=global on a ServiceEntry for that host, or {SCOPE}=cluster on this Service"
         return keyed((error(name_of("Service", service), "spec.type", text, fix),), "scope")
 
     def _service(self, ctx: Context, _key: str, info: ServiceInfo) -> ScopedService | None:
@@ -136,12 +141,13 @@ class ScopedServices:
                 or ("" if namespace is None else namespace.traffic_distribution)
             )
             if distribution and not is_distribution(distribution):
-                if distribution == service.spec.traffic_distribution:  # `find_typos` reports annotations
+                if distribution == service.spec.traffic_distribution:  # `find_typos` checks annotations
                     text = f"unknown {distribution!r}; the global name uses PreferNetwork"
                     fix = f"write one of {', '.join(DISTRIBUTIONS)}"
                     diagnostics.append(warning(where, "spec.trafficDistribution", text, fix))
                 distribution = ""
-            # The labels of solo.io imply PreferNetwork, also for a local name; a mesh rule does not (D26).
+            # With a solo.io label, the default is PreferNetwork, even for a local name. With a mesh rule,
+            # there is no such default (D26).
             distribution = distribution or ("" if reach.by_rule else "PreferNetwork")
             definition = self._definition(
                 ctx, meta, reach.scope, ports=ports, distribution=distribution, source=SERVICE
@@ -172,7 +178,7 @@ class ScopedServices:
         infos = ctx.find(self._hostnames.by_object, (SERVICE_ENTRY, key))
         if not infos:
             return None
-        # All its hosts have the same endpoints.
+        # One host is enough, because all hosts of a ServiceEntry have the same endpoints.
         info = min(infos, key=lambda each: each.service.hostname)
         scope = read_reach(meta.labels, {}).scope
         diagnostics = list(check_labels(where, meta.labels))
@@ -180,7 +186,7 @@ class ScopedServices:
         ports = _federated_ports(info, tcp_ports)
         definition = None
         if scope is not None and resolution_of(entry) == "NONE":
-            fix = "name endpoints, or select workloads, with resolution STATIC"
+            fix = "use resolution STATIC, and either list endpoints or select workloads"
             diagnostics.append(error(where, "spec.resolution", "NONE has no endpoints to share", fix))
         elif scope is not None and meta.namespace == self._settings.system_namespace:
             diagnostics.append(_in_system_namespace(where, "ServiceEntries"))
@@ -268,7 +274,7 @@ def _check_workload_entry(_ctx: Context, _key: str, entry: WorkloadEntry) -> dic
 
 
 def _federated_ports(info: ServiceInfo, ports: Iterable[tuple[int, str]]) -> tuple[FederatedPort, ...]:
-    """Return the *ports* (number and name) that are served, each number once."""
+    """Return those *ports* (pairs of number and name) that the service serves, without duplicate numbers."""
     served = {port.service_port: port for port in info.service.ports}
     by_number: dict[int, FederatedPort] = {}
     for number, name in ports:
@@ -281,7 +287,10 @@ def _federated_ports(info: ServiceInfo, ports: Iterable[tuple[int, str]]) -> tup
 
 
 def _waypoint_name(info: ServiceInfo) -> str:
-    """Return `<namespace>/<name>` of the waypoint's Service, with its IP if it is bound by address."""
+    """Return `<namespace>/<name>` of the waypoint's Service.
+
+    If the waypoint is given by its IP address, that address takes the place of the name.
+    """
     waypoint = info.service.waypoint
     if waypoint is None:
         return ""

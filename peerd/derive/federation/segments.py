@@ -59,9 +59,9 @@ class Segments:
     def peer_domains(self, ctx: Context, listed: str) -> frozenset[str]:
         """Return the domains in which a peer may name its services.
 
-        These are the default domain, those of the Segments in our system namespace, and those *listed* on the
-        peer's Gateway, separated by commas. A name in another domain could belong to this cluster or to a
-        public site.
+        A peer may use the default domain, the domains of the Segments in our system namespace, and the
+        domains in *listed*. *listed* is a comma-separated list from the peer's Gateway. Other domains are
+        refused, because a name in them could belong to this cluster or to a public site.
         """
         return ctx.ask(self._peer_domains, listed)
 
@@ -75,7 +75,7 @@ class Segments:
         )
 
     def _own(self, ctx: Context) -> tuple[str, SegmentObject | None]:
-        """Return the name of the cluster's segment and its object, if it exists."""
+        """Return the name of the cluster's segment, and the Segment object (None if it does not exist)."""
         system = ctx.get(self._namespaces, self._system)
         name = "" if system is None else system.labels.get(MEMBERSHIP, "")
         return name, ctx.get(self._segments, f"{self._system}/{name}") if name else None
@@ -91,7 +91,7 @@ class Segments:
         return () if segment is None else valid_templates(segment)
 
     def _check_membership(self, ctx: Context, _key: str, _mesh: MeshFacts) -> dict[str, Diagnostic]:
-        """Report on the system namespace that its segment is missing or has no valid domain."""
+        """Report an error on the system namespace if its Segment is missing or has no valid domain."""
         name, segment = self._own(ctx)
         problem = "" if segment is None else check_domain(segment.spec.domain, self._cluster_domain)
         if not name or (segment is not None and not problem):

@@ -1,6 +1,7 @@
 """The clusters that serve each global name now. This is computed only on request, not at each change.
 
-`name_status.py` derives a Service's status. Unlike this data, the status must not change with the Pods.
+`name_status.py` derives a Service's status. That status is derived separately because it must stay the same
+when Pods come and go, while the data here changes.
 """
 
 from collections.abc import Iterator
@@ -14,10 +15,10 @@ from peerd.model.federation import FederatedService, ServedName, ServingCluster
 
 
 class ServedNames:
-    """Reads the derived tables. It may be used from another thread.
+    """Reads the derived tables. It may be used from threads other than the one that derives them.
 
-    While a batch is being derived, an answer may show part of it. `healthy` is None if the number is not
-    derived yet.
+    While a batch is being derived, an answer may show only some changes of that batch. `healthy` is None if
+    the number of healthy endpoints is not derived yet.
     """
 
     def __init__(
@@ -39,7 +40,7 @@ class ServedNames:
         return sorted(list(self._names))  # noqa: C414 (derivation may add a name while a thread sorts)
 
     def get(self, key: str) -> ServedName | None:
-        """Return the clusters that serve a name, this one first; None for an unknown name."""
+        """Return the clusters that serve a name, with our own cluster first; None for an unknown name."""
         name, definitions = self._names.get(key), self._definitions.get(key, ())
         if name is None:
             return None

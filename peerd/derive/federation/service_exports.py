@@ -1,6 +1,7 @@
 """Problems of ServiceExports (KEP-1645). What they export is decided in scoped_services.py.
 
-The first word of a key says which condition shows the problem (peerd/publish/service_conditions.py).
+The first word of a problem's key says which status condition shows the problem
+(peerd/publish/service_conditions.py).
 """
 
 from collections.abc import Iterable
@@ -23,7 +24,7 @@ MISSING, TYPE, FAILED = "missing", "type", "failed"
 
 
 class ServiceExports:
-    """Checks ServiceExports against the Services of their names."""
+    """Checks each ServiceExport against the Service with the same name."""
 
     def __init__(
         self,
@@ -54,13 +55,13 @@ class ServiceExports:
             return keyed((error(where, field, text, fix),), TYPE)
         if scoped is None or scoped.definition is None:
             return keyed((error(where, field, *self._reason(service)),), FAILED)
-        # The Service has the same warning about its other ports.
+        # Repeat the Service's warning about its non-TCP ports on the ServiceExport.
         ports = (each for each in scoped.diagnostics if each.field == "spec.ports")
         moved = (msgspec.structs.replace(each, object=where) for each in ports)
         return keyed((*moved, *_without_effect(where, export, service)))
 
     def _reason(self, service: Service) -> tuple[str, str]:
-        """Return why a Service stays in this cluster, and how to change that."""
+        """Return why a Service is not exported, and how to change that."""
         if service.metadata.labels.get(SCOPE) == "cluster":
             return f"the Service has the label {SCOPE}=cluster, which wins", "remove the label"
         if service.metadata.namespace == self._system_namespace:
@@ -73,7 +74,7 @@ def _without_effect(where: str, export: ServiceExport, service: Service) -> Iter
         text = (
             "the Service is headless, but its global name resolves to one address, not to the Pods' addresses"
         )
-        fix = "call the name, and any Pod answers; to reach a certain one, give it a Service of its own"
+        fix = "a call to the global name reaches any Pod; to reach a specific Pod, give it its own Service"
         yield warning(where, "metadata.name", text, fix)
     if service.spec.session_affinity == "ClientIP":
         text = "the mesh does not keep a client at one endpoint"
@@ -87,7 +88,7 @@ def _without_effect(where: str, export: ServiceExport, service: Service) -> Iter
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
-    """Report on our ServiceExport how the exporting clusters differ."""
+    """Report conflicts between the exporting clusters as warnings on our ServiceExport."""
     if not name.host.endswith(f".{DOMAIN}"):
         return {}
     where = f"ServiceExport/{name.namespace}/{name.name}"

@@ -1,4 +1,6 @@
-"""Gateway routes to Pods with a sidecar, chosen by the SNI of Istio's older mutual TLS.
+"""The routes from our gateway to Pods with a sidecar.
+
+Sidecars use Istio's older mutual TLS, and the gateway chooses a route by the SNI.
 
 The gateway does not terminate this TLS. The caller's Envoy writes port and host into the SNI.
 """
@@ -14,7 +16,10 @@ from peerd.model.gateway_config import SIDECAR_CLUSTERS, GatewayCluster, Gateway
 
 
 def cluster_name(host: str, port: int) -> str:
-    """Return the cluster name for calls to a host. It contains their SNI, with an empty subset."""
+    """Return the name of the Envoy cluster for calls to a host.
+
+    The name contains the SNI of these calls, in which the subset is empty.
+    """
     return f"{SIDECAR_CLUSTERS}outbound_.{port}_._.{host}"
 
 
@@ -24,7 +29,10 @@ def has_only_sidecar(workload: Workload) -> bool:
 
 
 class SidecarEndpoints:
-    """Clusters by SNI, and endpoints by their names, of exports that offer Pods with a sidecar."""
+    """Envoy clusters and endpoints for the exports that offer Pods with a sidecar.
+
+    Clusters are keyed by SNI, and endpoints are keyed by name.
+    """
 
     def __init__(
         self,

@@ -1,6 +1,7 @@
-"""Summaries of our global services, for peers, and reasons why peers cannot reach their endpoints.
+"""The summaries of our global services that peers receive, and warnings about unreachable endpoints.
 
-Capacities and identities are sums over local workloads, so one changed Pod changes only sums (decision D3).
+Capacities and identities are sums over local workloads, so a changed Pod only updates these sums, and no
+other Pod is read again (decision D3).
 """
 
 from collections import Counter
@@ -22,7 +23,7 @@ from peerd.model.record import Record
 
 # Service, network, locality, and whether these endpoints accept calls from a gateway themselves.
 _CapacityKey = tuple[str, str, Locality, bool]
-# Service, namespace and service account of its endpoints, and whether these have only a sidecar.
+# The service, the endpoints' namespace, their service account, and whether they have only a sidecar.
 _AccountKey = tuple[str, str, str, bool]
 
 _NOWHERE = Locality()
@@ -51,7 +52,10 @@ def _capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, 
 
 
 def _accounts_of(_uid: str, workload: Workload) -> Iterable[tuple[_AccountKey, int]]:
-    """Return a workload's account for each service, ready or not: it may answer at any moment (D27)."""
+    """Return a workload's service account, once for each of its services.
+
+    A workload that is not ready counts too, because it may start to answer at any moment (D27).
+    """
     account = workload.service_account or "default"
     if has_ztunnel(workload):
         return [((entry.service, workload.namespace, account, False), 1) for entry in workload.services]
@@ -68,7 +72,10 @@ def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, 
 
 
 def _unreachable_for(_uid: str, workload: Workload) -> Iterable[str]:
-    """Return the services for which the workload accepts no calls from a gateway. It needs a waypoint."""
+    """Return the services for which the workload accepts no calls from a gateway.
+
+    For these services, other clusters can reach the workload only through a waypoint.
+    """
     return [entry.service for entry in workload.services if not takes_names(workload, entry)]
 
 
@@ -145,7 +152,8 @@ class Summaries:
     def capacity(self, ctx: Context, scoped: ScopedService) -> tuple[Capacity, ...]:
         """Return the healthy endpoints that other clusters can reach, by network and locality.
 
-        A waypoint with a healthy Pod reaches endpoints of every kind.
+        If the service has a waypoint with a healthy Pod, all its endpoints count, because a waypoint can
+        reach endpoints without a ztunnel too.
         """
         direct = ctx.find(self._capacity, (scoped.info.key, True))
         if not _waypoints(scoped):
@@ -158,7 +166,7 @@ class Summaries:
         return tuple(sorted(Capacity(*place, healthy) for place, healthy in sums.items()))
 
     def count_endpoints(self, ctx: Context, service: str) -> int:
-        """Return how many healthy endpoints of any kind a local Service has, given by its resource name."""
+        """Count the healthy endpoints of any kind of a local Service. *service* is its resource name."""
         return sum(
             each.healthy for direct in (True, False) for each in ctx.find(self._capacity, (service, direct))
         )
@@ -166,7 +174,7 @@ class Summaries:
     def sidecars(self, ctx: Context, scoped: ScopedService) -> tuple[Capacity, ...]:
         """Return the healthy endpoints with a sidecar that sidecars of other clusters can reach.
 
-        Callers must not bypass a waypoint, so a service behind one has none.
+        Callers must not bypass a waypoint, so the result is empty for a service that has a waypoint.
         """
         if _waypoints(scoped) or not ctx.get(self._sidecar_port, ONLY):
             return ()
@@ -175,7 +183,8 @@ class Summaries:
     def _has_working_waypoint(self, ctx: Context, scoped: ScopedService) -> bool:
         """Return whether a waypoint accepts calls from other clusters and has a healthy Pod.
 
-        A waypoint at an address without a Service is taken as healthy, because nothing is known of it.
+        If no Service has the waypoint's address, nothing is known about the waypoint, so it counts as
+        healthy.
         """
         if not self._waypoints_know_names:
             return False
@@ -248,7 +257,7 @@ class Summaries:
 
 
 def _waypoints(scoped: ScopedService) -> tuple[GatewayAddress, ...]:
-    """Return the waypoint of a service; during a canary both."""
+    """Return the waypoint of a service, or both of its waypoints during a canary."""
     service = scoped.info.service
     weighted = tuple(entry.destination for entry in service.weighted_waypoints)
     return weighted or (() if service.waypoint is None else (service.waypoint,))

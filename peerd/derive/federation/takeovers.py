@@ -1,7 +1,8 @@
 """Takeovers: local names that also reach other clusters (decision D23).
 
-Our own Service, its Namespace or a mesh rule can request a takeover. A peer can too, if its Gateway allows
-that. The request of a Service is recorded, because it outlives the Service while peers still have the name.
+Our own Service, its Namespace or a mesh rule can request a takeover. A peer can request one too, if our
+Gateway for that peer allows it. The request of a Service is recorded, because the takeover must continue
+after the Service is deleted, for as long as peers have the name.
 """
 
 import msgspec
@@ -34,7 +35,7 @@ _NO_TAKEOVER = TakeoverPolicy(requested=False)
 
 
 class Takeovers:
-    """The definitions of local names that are taken over, under the keys of the imports."""
+    """The definitions of local names that are taken over, keyed like the table of imports."""
 
     def __init__(
         self,
@@ -71,7 +72,10 @@ class Takeovers:
         return decided or _NO_TAKEOVER
 
     def to_record(self, engine: Engine, names: Collection[str, GlobalName]) -> Collection[str, Takeover]:
-        """Return the takeovers to record; *names* includes a local name while a peer has it."""
+        """Return the takeovers to record.
+
+        *names* includes a local name that is taken over for as long as a peer serves that name.
+        """
         return engine.derive_many("takeovers to record", names, self._to_record)
 
     def local_host(self, name: str, namespace: str) -> str:
@@ -79,14 +83,14 @@ class Takeovers:
         return hostname(name, namespace, self._settings.domain)
 
     def _of_service(self, ctx: Context, _key: str, own: ServiceInfo) -> dict[str, TakeoverPolicy]:
-        """Return the policy for a local name that an object of this cluster has."""
+        """Return the policy for the local name of a Service or ServiceEntry in this cluster."""
         namespace, host = own.service.namespace, own.service.hostname
         name = host.removesuffix(f".{namespace}.svc.{self._settings.domain}")
         if name == host:
             return {}
         service = f"{namespace}/{name}"
-        # The host of a user's ServiceEntry is never taken over. Beside istiod, neither is the name of a
-        # Service, because istiod gives a Service no identities (D25).
+        # The host of a user's ServiceEntry is never taken over. Beside istiod, the name of a Service is not
+        # taken over either, because istiod gives a Service no identities (D25).
         if own.source != SERVICE or self._beside_istiod:
             return {service: shared(TakeoverPolicy(requested=False, peers_may_request=False))}
         scoped = ctx.get(self._scoped, service)
@@ -106,7 +110,7 @@ class Takeovers:
         return None if policy == _NO_TAKEOVER else shared(policy)
 
     def _to_record(self, ctx: Context, _key: str, name: GlobalName) -> dict[str, Takeover]:
-        """Record the request of a Service, and keep the record until no peer has the name."""
+        """Record a Service's request for a takeover, and keep the record until no peer has the name."""
         local_host = self.local_host(name.name, name.namespace)
         # Beside istiod, a Service's name is taken over only when the Service is gone.
         if not name.peers or not (self._beside_istiod or name.host == local_host):

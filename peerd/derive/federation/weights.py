@@ -1,4 +1,4 @@
-"""The weights of a peer's endpoints, which are lower if it is stale or drained (decisions D21, D47)."""
+"""The weights of a peer's endpoints, which are lower if the peer is stale or drained (decisions D21, D47)."""
 
 from collections.abc import Callable, Iterable
 
@@ -19,14 +19,17 @@ from peerd.model.record import Record
 
 STALE_DIVISOR = 10
 FINER = 100
-"""The factor for all remote weights of a name while one of its clusters is partly drained.
+"""While a cluster that serves a name is partly drained, all remote weights of the name get this factor.
 
-A quarter of one endpoint is then still a whole number.
+With this factor, even a quarter of one endpoint's weight is a whole number.
 """
 
 
 def reduce_stale(capacity: int) -> int:
-    """Return the capacity of a stale peer while other clusters are fresh: a tenth, but at least 1 (D21)."""
+    """Return a tenth of *capacity*, but at least 1 (D21).
+
+    A stale peer gets this lower capacity while other clusters are fresh.
+    """
     return max(1, capacity // STALE_DIVISOR) if capacity else 0
 
 
@@ -48,7 +51,7 @@ class Weight(Record, frozen=True):
 class RemoteCapacity:
     """The total capacity of all imports of a name, by the resource name of the global name.
 
-    *offered* returns the endpoints of an import that its callers can choose from.
+    For an imported service, *offered* returns the endpoints that callers can choose from.
     """
 
     def __init__(
@@ -74,7 +77,8 @@ class RemoteCapacity:
                 yield imported.key, capacity(imported) * (WHOLE - imported.origin.share)
 
         self.fresh = engine.aggregate(f"fresh remote {name}", (imports,), fresh)
-        # Stale peers depend only on whether any fresh capacity exists, not on each change of the sum.
+        # The weight of a stale peer depends only on whether any fresh capacity exists. So this view hides all
+        # other changes of the sum.
         self.any_fresh = engine.view(
             f"any fresh remote {name}", self.fresh, lambda old, new: bool(old.amount) == bool(new.amount)
         )
@@ -101,12 +105,16 @@ class Weights:
         imports = global_services.imports
         self._remote = RemoteCapacity(engine, imports, lambda service: service.capacity)
         drained = engine.aggregate("drained capacity", (imports,), _drained)
-        # The exports as peers receive them. They differ only while this cluster is drained.
+        # The exports as peers receive them. They differ from `exports.table` only while this cluster is
+        # drained.
         self.offers = engine.derive("offers", exports.table, self._offer)
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 
     def of(self, ctx: Context, imported: Import, sidecars: RemoteCapacity | None = None) -> Weight:
-        """Return the weight of an import's endpoints; with *sidecars*, of those that have a sidecar."""
+        """Return the weight of an import's endpoints.
+
+        If *sidecars* is given, the weight is for the endpoints that have a sidecar.
+        """
         remote = sidecars or self._remote
         stale, share = imported.origin.stale, imported.origin.share
         elsewhere = (stale or not share) and self._is_served_elsewhere(ctx, imported, remote)
@@ -125,7 +133,7 @@ class Weights:
     def _offer(self, ctx: Context, _key: str, service: FederatedService) -> FederatedService:
         """Set the share that an export offers to peers of version 0.1.0. These peers do not support draining.
 
-        If only this cluster serves the name, these peers keep using it.
+        If no other cluster serves the name, these peers keep sending their traffic to this cluster.
         """
         share = 100 - (ctx.get(self._own_draining, ONLY) or 0)
         if not share:
@@ -143,7 +151,11 @@ class Weights:
         return fresh is not None and fresh.amount > 0
 
     def _serves(self, ctx: Context, service: str, key: str, *, to_all: bool = True) -> bool:
-        """Return whether this cluster can serve a global name to all callers (*to_all*), or to sidecars."""
+        """Return whether this cluster can serve a global name.
+
+        If *to_all* is true, the cluster must be able to serve all callers. Otherwise only callers with a
+        sidecar matter.
+        """
         scoped = ctx.get(self._global_services.scoped, service)
         if scoped is None or scoped.definition is None or scoped.definition.key != key:
             return False
@@ -152,7 +164,7 @@ class Weights:
         return bool(self._exports.capacity(ctx, scoped))
 
     def _local_capacity(self, ctx: Context, imported: Import) -> int:
-        """Return the number of this cluster's endpoints that callers may choose, each with the weight 1."""
+        """Return the number of local endpoints that callers may choose. Each of them has the weight 1."""
         service = imported.service
         scoped = ctx.get(self._global_services.scoped, service.resource_name)
         host = self._global_services.local_host(service.name, service.namespace)
@@ -160,7 +172,7 @@ class Weights:
         return self._exports.count_endpoints(ctx, key)
 
     def _check(self, ctx: Context, place: tuple[str, str], total: Total) -> dict[str, Diagnostic]:
-        """Report on our Service that draining has no effect, because all its clusters are drained."""
+        """Warn on our Service if draining has no effect because all clusters that serve it are drained."""
         service, key = place
         if not total.amount or self._is_fresh(ctx, key):
             return {}
@@ -180,8 +192,9 @@ class Weights:
 def _of_all_requests(share: int, untouched: int, taken: int) -> int:
     """Return the endpoint weight that gives a cluster *share* of its usual requests.
 
-    The *taken* traffic (in parts of WHOLE) goes to the *untouched* endpoints, which get more than usual.
-    Without untouched endpoints, drained clusters share all requests.
+    *untouched* is the number of endpoints in clusters that are not drained. *taken* is the capacity that
+    draining takes away, in parts of WHOLE. That traffic goes to the untouched endpoints, so they get more
+    requests than usual. Without untouched endpoints, the drained clusters share all requests.
     """
     return max(1, share * untouched * WHOLE // (untouched * WHOLE + taken)) if untouched else share
 

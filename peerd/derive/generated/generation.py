@@ -26,8 +26,8 @@ from peerd.model.mesh import Settings
 class Generation:
     """Tables of Generated records under `<Kind>/<namespace>/<name>`.
 
-    Without an istiod, there are no WorkloadEntries. ServiceEntries record addresses and takeovers, and
-    policies can refer to them.
+    If the cluster has no istiod, peerd generates no WorkloadEntries. It still generates ServiceEntries,
+    because they record addresses and takeovers, and because policies can refer to them.
     """
 
     def __init__(
@@ -74,7 +74,7 @@ class Generation:
         self.diagnostics: list[Collection[str, Diagnostic]] = []
         if generate.for_istiod:
             endpoints = [remote.wire, flat]
-            if generate is Generate.SPLIT:  # otherwise ztunnels would get them, too
+            if generate is Generate.SPLIT:  # in other modes, ztunnels would get these endpoints too
                 sidecars = RemoteSidecars(
                     engine, mesh=mesh, global_services=global_services, remote=remote, weights=weights
                 )

@@ -30,12 +30,13 @@ def istiod_flags(
 ) -> IstiodFlags:
     """Return whether every istiod of our revision reads generated entries correctly.
 
-    *multi_network* is the value that istiod's multi-network flag must have. The value is true if istiod
-    serves only Envoys, so that they know host names and gateways. It is false if istiod serves ztunnels,
-    because with the flag they would get no other networks.
+    *multi_network* is the value that istiod's multi-network flag must have. The flag must be true if istiod
+    serves only Envoys, because the Envoys need it to learn host names and gateways. The flag must be false if
+    istiod serves ztunnels, because otherwise the ztunnels would get no endpoints of other networks.
 
-    During a rollout, old Pods may have other flags. A safe earlier result (*before*) stays safe if the new
-    Pods are correct. Without any istiod, the earlier result is kept, because no program reads the entries.
+    During a rollout, old Pods may have other flags. *before* is the previous result. If it was safe and the
+    new Pods have the correct flags, the result stays safe. If there is no istiod, the previous result is
+    kept, because no program reads the generated entries.
     """
     istiods = sorted(
         (deployment for deployment in deployments if _is_istiod(deployment, revision)),

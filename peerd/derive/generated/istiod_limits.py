@@ -40,10 +40,10 @@ def check_takeover(_ctx: Context, key: str, scoped: ScopedService) -> dict[str, 
 
 
 class PolicyTargets:
-    """Reports policies of waypoints that do not apply to calls from other clusters.
+    """Reports each waypoint policy that does not apply to calls from other clusters.
 
-    A policy whose target is a Service applies to its local name only. Other clusters call the global name,
-    and that is a ServiceEntry for istiod and its waypoints.
+    A policy whose target is a Service applies only to the Service's local name. Other clusters call the
+    global name, which istiod and its waypoints see as a ServiceEntry.
     """
 
     def __init__(
@@ -77,7 +77,10 @@ class PolicyTargets:
 
 
 class SidecarCallers:
-    """Reports namespaces with sidecars, which cannot call other clusters, while there are imports."""
+    """Reports namespaces that have sidecars, if this cluster imports any service.
+
+    The reason is that sidecars cannot call ambient Pods in other clusters.
+    """
 
     def __init__(
         self,
@@ -100,7 +103,7 @@ class SidecarCallers:
             return {}
         text = "its Pods with a sidecar reach global names in this cluster only"
         if ctx.get(self._has_sidecars, ONLY):
-            text += ", and in other clusters Pods with a sidecar"
+            text += "; as an exception, they reach Pods of other clusters that have a sidecar"
         fix = "move Pods that call other clusters to ambient, or let them use an ingress gateway"
         return keyed((warning(f"Namespace/{namespace}", "metadata.labels[istio-injection]", text, fix),))
 

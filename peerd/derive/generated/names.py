@@ -1,18 +1,24 @@
 """Names of generated objects, and the private labels that connect them (decisions D27, D36).
 
-A name consists of readable parts if an API server accepts that. Otherwise, or if two things could get the
-same name, the forbidden characters are replaced and a hash of the exact parts is added.
+A name normally consists of readable parts. If the API server would refuse such a name, or if two objects
+could get the same name, forbidden characters are replaced and a hash of the original parts is added.
 """
 
 import hashlib
 import re
 
 LOCAL = "svc"
-"""The role of a separate ServiceEntry for a local host name that only some peers may serve (D23)."""
+"""The *role* in the name of a ServiceEntry for a local host name.
+
+A local host name gets a separate ServiceEntry if only some peers may serve the name (D23).
+"""
 
 ENTRY_LABEL = "peering.peerd.io/entry"
 LOCAL_ENTRY_LABEL = "peering.peerd.io/entry-local"
-"""ServiceEntries select their WorkloadEntries by these private labels if no other selector may match them."""
+"""Private labels by which a ServiceEntry selects its WorkloadEntries.
+
+They are used to keep all other selectors from matching these WorkloadEntries.
+"""
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LONGEST_NAME = 253
@@ -20,9 +26,12 @@ _LONGEST_VALUE = 63
 
 
 def service_entry_name(namespace: str, name: str, role: str = "") -> str:
-    """Return `autogen.<ns>.<svc>`, or `autogen.<role>.<ns>.<svc>`. A role is LOCAL or another host or domain.
+    """Return `autogen.<ns>.<svc>`, or `autogen.<role>.<ns>.<svc>`.
 
-    Plain names have two or three parts after the prefix, names with a hash have four, so they never collide.
+    *role* tells the entries of one service apart. It is LOCAL, an alias, or the domain of another segment.
+
+    After the prefix, a plain name has two or three parts and a name with a hash has four. So the two kinds of
+    name never collide.
     """
     parts = [part for part in (role, namespace, name) if part]
     if all(map(_LABEL.fullmatch, parts)):
@@ -35,9 +44,11 @@ def service_entry_name(namespace: str, name: str, role: str = "") -> str:
 
 
 def workload_entry_name(uid: str, cluster: str, namespace: str, name: str) -> str:
-    """Return the name for a remote Workload: its uid, if peerd generated it and it is a valid name.
+    """Return the name of the WorkloadEntry for a remote Workload.
 
-    Endpoints on our own network are `autogenflat.<cluster>.<ns>.<pod>.<12 hex>`.
+    The name is the Workload's uid, if peerd generated that uid and the uid is a valid object name.
+
+    Endpoints on our own network are named `autogenflat.<cluster>.<ns>.<pod>.<12 hex>`.
     """
     plain = uid
     if not uid.startswith("autogen"):
@@ -50,7 +61,7 @@ def workload_entry_name(uid: str, cluster: str, namespace: str, name: str) -> st
 
 
 def label_value(name: str) -> str:
-    """Return the name of a generated object as a label value. A long one is cut and ends in its hash."""
+    """Return the name of a generated object as a label value. A long name is cut, and its hash is added."""
     if len(name) <= _LONGEST_VALUE:
         return name
     return f"{name[:40].rstrip('.-')}.{_digest(name)}"
@@ -59,7 +70,8 @@ def label_value(name: str) -> str:
 def alias_label(alias: str) -> str:
     """Return the private label for an alias with a ServiceEntry of its own.
 
-    An endpoint can have several aliases and ENTRY_LABEL at once.
+    Each alias has its own label key, because one endpoint may need the labels of several aliases as well as
+    ENTRY_LABEL.
     """
     return f"{ENTRY_LABEL}-{_digest(alias)}"
 

@@ -1,14 +1,16 @@
 """Choose the namespace and the selector of generated objects (D38, D41; docs/beside-istiod.md).
 
 A ServiceEntry selects only Pods of its own namespace. So an entry with local endpoints gets the namespace and
-the selector of its Service. Its WorkloadEntries get labels that match this selector. If that is unsafe or
-there is nothing to select, the entry selects its WorkloadEntries by a private label instead.
+the selector of its Service. The entry's WorkloadEntries get labels that match this selector. If using the
+Service's selector is unsafe, or if there are no local endpoints to select, the entry selects its
+WorkloadEntries by a private label instead.
 
 Several Services may select the same Pods, such as a headless Service beside an ordinary one. If the same
-clusters serve both with the same accounts, the WorkloadEntries of one are the endpoints of both.
+clusters serve both Services with the same service accounts, only one Service gets WorkloadEntries, and these
+are the endpoints of both.
 
-A user's global ServiceEntry gets no WorkloadEntries. They would also become endpoints of the ServiceEntry's
-own hosts, which do not list the peers' identities.
+peerd generates no WorkloadEntries for a user's global ServiceEntry. The reason is that they would also become
+endpoints of the hosts in the user's ServiceEntry, and these hosts do not list the peers' identities.
 """
 
 from peerd.derive import labels
@@ -31,7 +33,9 @@ class Place(Record, frozen=True):
 
     namespace: str
     selector: labels.Labels = ()  # of the ServiceEntry; empty: it uses a private label
-    problem: str = ""  # why local endpoints are missing (remote ones if `has_workload_entries` is false)
+    # Why local endpoints are missing. If `has_workload_entries` is false, this says why remote endpoints are
+    # missing.
+    problem: str = ""
     has_workload_entries: bool = True
 
 
@@ -46,11 +50,15 @@ class _Selection(Record, frozen=True):
 
     @property
     def rank(self) -> tuple[int, str, str]:
-        """The smallest rank wins among overlapping selectors: the widest one, then the oldest Service."""
+        """If selectors overlap, the smallest rank wins.
+
+        The selector with the fewest labels ranks first. Among equally long selectors, the oldest Service
+        ranks first.
+        """
         return (len(self.selector), self.created or "~", self.key)
 
     def wins_over(self, other: "_Selection") -> bool:
-        """Return whether this selector ranks before *other* and also matches its WorkloadEntries."""
+        """Return whether this selector ranks before *other* and matches the WorkloadEntries of *other*."""
         return self.rank < other.rank and labels.contains(dict(other.selector), self.selector)
 
 
@@ -84,7 +92,10 @@ class Placement:
         self._place = engine.memo("places of generated objects", self._find)
 
     def of(self, ctx: Context, service: str, *, own: bool) -> Place:
-        """Return the place for `<namespace>/<name>`; *own*: our own Service is behind the name."""
+        """Return the place for *service* (`<namespace>/<name>`).
+
+        *own* is true if our own Service is behind the global name.
+        """
         return ctx.ask(self._place, (service, own))
 
     def _istiod_flags(self, ctx: Context) -> IstiodFlags:
@@ -130,7 +141,7 @@ class Placement:
         return Place(namespace, scoped.info.selector, problem, has_workload_entries=False)
 
     def _user_entry(self, ctx: Context, own: _Selection) -> str:
-        """Return a user's ServiceEntry of the namespace that would also select our WorkloadEntries."""
+        """Name a user's ServiceEntry in the same namespace that would also select our WorkloadEntries."""
         infos = self._hostnames.selecting.find(ctx, own.namespace, dict(own.selector))
         return min(
             (f"ServiceEntry {info.object}" for info in infos if info.source == SERVICE_ENTRY), default=""
