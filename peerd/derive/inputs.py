@@ -69,7 +69,8 @@ class Inputs:
     def __init__(self, engine: Engine, settings: Settings) -> None:
         self._settings = settings
         self._shapes: dict[PodShape, PodShape] = {}
-        # Recent shapes and their source parts, by `id` of the labels object, which Pods share.
+        # Recently used shapes, each with the Pod fields that it was made from. The key is the `id` of the
+        # labels object, because similar Pods share that object.
         self._by_parts: dict[int, tuple[PodShape, tuple[object, ...]]] = {}
         self._mesh_configs: dict[str, ParsedMesh] = {}
         self.config_maps: Input[str, ParsedMesh] = engine.input("mesh config maps")
@@ -167,7 +168,10 @@ class Inputs:
                 yield self.problems, f"{kind}/{name}", _typos(kind, obj)
 
     def _allocation(self, host: str, allocation: Allocation | None) -> Iterator[_Put]:
-        """Yield an allocation and the owner of each address. If hosts share one, the first by name wins."""
+        """Yield an allocation and the owner of each of its addresses.
+
+        If several hosts share an address, the first host in alphabetical order owns it.
+        """
         before, now = (_addresses(each) for each in (self.allocations.values.get(host), allocation))
         yield self.allocations, host, allocation
         for address in [each for each in before if each not in now]:
@@ -192,7 +196,7 @@ class Inputs:
             return known[0]
         shape = pod_shape(pod)
         if len(self._shapes) >= POD_SHAPES.value:
-            self._shapes.clear()  # Pods keep their shapes; only the sharing starts again
+            self._shapes.clear()  # existing Pods keep their shapes; only the cache starts again
         shape = self._shapes.setdefault(shape, shape)
         if len(self._by_parts) >= _RECENT_PODS:
             self._by_parts.clear()
@@ -200,7 +204,7 @@ class Inputs:
         return shape
 
     def _mesh_config(self, name: str, obj: KubeObject | None) -> ParsedMesh | None:
-        """Parse a mesh ConfigMap; an unreadable one keeps the last good configuration."""
+        """Parse a mesh ConfigMap. If it cannot be read, keep the last good configuration."""
         if not isinstance(obj, ConfigMap):
             self._mesh_configs.pop(name, None)
             return None

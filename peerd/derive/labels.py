@@ -64,7 +64,7 @@ def _first(labels: Mapping[str, str], names: Sequence[str]) -> str | None:
 
 
 def speaks_hbone_itself(labels: Mapping[str, str]) -> bool:
-    """Whether the tunnel label lists `http`: sidecars, gateways, waypoints (wire-contract §4.2)."""
+    """Whether the tunnel label lists `http`, as on sidecars, gateways and waypoints (wire-contract §4.2)."""
     return "http" in labels.get(TUNNEL, "").split(",")
 
 
@@ -76,7 +76,7 @@ def has_sidecar(labels: Mapping[str, str]) -> bool:
 def in_revision(labels: Mapping[str, str], revision: str) -> bool:
     """Whether `istio.io/rev` is missing or equals our *revision* (wire-contract §4.1).
 
-    If we have no revision, every object is used, as by an istiod without one.
+    If we have no revision, every object is used. An istiod without a revision does the same.
     """
     return not revision or labels.get(REVISION, revision) == revision
 
@@ -100,8 +100,9 @@ Selection = tuple[str, Labels]
 class SelectorIndex(Generic[V]):
     """Finds the records (Services, policies) that select the labels of a workload.
 
-    It never compares a workload with all selectors, because a namespace may have thousands of both. Selectors
-    use few different sets of keys. If the workload has all keys of a set, one look-up with its values finds
+    The index never compares a workload with all selectors, because a namespace may have thousands of
+    workloads and selectors. Instead it relies on the fact that selectors use few different sets of label
+    keys. If the workload has all keys of a set, one look-up with the workload's values for these keys finds
     the matching selectors.
     """
 
@@ -124,7 +125,8 @@ class SelectorIndex(Generic[V]):
         used = engine.derive(
             f"{name}: used keys", engine.aggregate(f"{name}: keys", sources, key_sets), _used_keys
         )
-        # Grouped by the last key of the set, so that only sets with a key of the workload are tried.
+        # The sets of keys are grouped by their last key, so `find` tries a set only if the workload has that
+        # label.
         self._key_sets = engine.index(
             f"{name}: keys by the last", used, lambda key, keys: ((key[0], keys[-1] if keys else ""),)
         )

@@ -13,26 +13,29 @@ def name_of(kind: str, obj: KubeObject) -> str:
 
 
 def error(obj: str, field: str, message: str, fix: str) -> Diagnostic:
-    """Return a problem of *field* that keeps something from being served."""
+    """Return an error about *field*: a mistake that stops peerd from serving something."""
     return Diagnostic(obj, field, message, fix)
 
 
 def warning(obj: str, field: str, message: str, fix: str) -> Diagnostic:
-    """Return a problem of *field* that probably has an effect the owner did not intend."""
+    """Return a warning about *field*: its value probably has an effect that the owner did not intend."""
     return Diagnostic(obj, field, message, fix, Severity.WARNING)
 
 
 def keyed(diagnostics: Iterable[Diagnostic], topic: str = "") -> dict[str, Diagnostic]:
-    """Return diagnostics by object and field, a key that stays the same as long as the problem does.
+    """Return diagnostics keyed by object and field, so that a problem keeps its key while it lasts.
 
-    *topic* separates the diagnostics of several collections about one field.
+    *topic* keeps the keys distinct if several collections report on the same field.
     """
     prefix = f"{topic} " if topic else ""
     return {f"{prefix}{diagnostic.object}: {diagnostic.field}": diagnostic for diagnostic in diagnostics}
 
 
 def has_valid_name(kind: str, key: ObjectKey) -> bool:
-    """Whether name and namespace are complete, without slashes: resource names join them by slashes."""
+    """Whether the object has a name and, if its kind needs one, a namespace.
+
+    Neither may contain a slash, because a slash separates the two in resource names.
+    """
     if not key.name or "/" in key.name or "/" in key.namespace:
         return False
     return bool(key.namespace) or kind not in KINDS_BY_NAME or not KINDS_BY_NAME[kind].namespaced
@@ -46,7 +49,10 @@ def invalid_name(kind: str, key: ObjectKey) -> Diagnostic:
 
 
 def fault(table: str, key: object, problem: Exception) -> Diagnostic:
-    """Return the problem of an object whose derivation raised an exception. Others are still served."""
+    """Return the problem of an object whose derivation raised an exception.
+
+    Other objects are still served.
+    """
     return error(
         f"{table}/{key}",
         "(whole object)",

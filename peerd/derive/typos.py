@@ -46,10 +46,10 @@ _KNOWN = (
     *_ANNOTATIONS,
     *_VALUES,
 )
-# Names of other projects that resemble one of ours.
+# Labels that belong to other projects but resemble a label that peerd reads.
 _FOREIGN = {"gateway.networking.k8s.io/gateway-class-name"}
 
-# Names at least this similar are taken for a typing error.
+# An unknown name counts as a typing error if it is at least this similar to a known name.
 _SIMILARITY = 0.92
 
 

@@ -213,7 +213,8 @@ class World:
             claims=claims,
         )
 
-        # Local workloads by uid, one collection for each kind. Global services count them, too.
+        # Local workloads by uid, one collection for each kind. They are also counted as endpoints of global
+        # services.
         self.local_workloads: tuple[Collection[str, Workload], ...] = (
             pods.wire,
             workloads.wire,
@@ -272,7 +273,7 @@ class World:
             remote.wire,
             flat.wire,
         ]
-        # Beside istiod, istiod allocates the addresses (decision D28).
+        # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
         allocating = () if beside else (names.wanted, entries.wanted)
         wanted = engine.union("wanted hosts", *allocating)
         diagnostics: list[Collection[str, Diagnostic]] = [
@@ -375,7 +376,10 @@ class World:
         self.engine.submit(self.inputs.puts(tuple(changes)))
 
     def work(self, should_yield: Callable[[], bool] = lambda: False) -> bool:
-        """Derive until the batch is done (True), or *should_yield* returns true (False; call again)."""
+        """Derive the batch, and return True when it is done.
+
+        If *should_yield* returns true first, return False. The caller must then call `work` again.
+        """
         return self.engine.work(should_yield)
 
     def commit(self) -> Commit:
@@ -395,7 +399,10 @@ class World:
         return Commit(revision=revision, info=info, network=facts.network, **changes)
 
     def _faults(self) -> Iterator[tuple[str, Diagnostic | None]]:
-        """Yield new and solved faults: exceptions in derivation, which are bugs of peerd."""
+        """Yield the faults that appeared or disappeared.
+
+        A fault is an exception in derivation, and so a bug in peerd.
+        """
         faults = self.engine.faults
         for name in [name for name in self._reported if name not in faults]:
             del self._reported[name]

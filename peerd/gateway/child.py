@@ -1,8 +1,9 @@
 """Run a program that ends with the process that started it, even if that process is killed.
 
 Started as a script: `python child.py PARENT-PID PROGRAM [ARGUMENT...]`. On Linux, the script asks the kernel
-for a SIGTERM when the parent dies, and then calls exec, which keeps this request. The parent has threads, so
-it cannot make the request between fork and exec.
+to send it SIGTERM when the parent dies. Then it starts the program with exec, and the request stays in force.
+The script is needed because the parent has threads, and so cannot safely make the request between fork and
+exec.
 """
 
 import ctypes
@@ -23,7 +24,7 @@ def _main(parent: int, program: str, arguments: Sequence[str]) -> None:
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_SET_PARENT_DEATH_SIGNAL, signal.SIGTERM)
         if os.getppid() != parent:
-            sys.exit(0)  # the parent died before this request
+            sys.exit(0)  # the parent died before the call of prctl
     os.execv(program, [program, *arguments])  # noqa: S606 (a shell is not wanted here)
 
 

@@ -11,13 +11,14 @@ from peerd.transport.address import join_address, split_address
 class GatewaySettings(Record, frozen=True):
     """Settings of one `peerd gateway`. Addresses are `host:port`.
 
-    `namespace` and `name` are those of the Gateway, `pod` and `ip` those of the replica (with both IP
-    families, separated by a comma). `xds` is peerd's gateway port, and `control_plane` the identity that
-    answers there. `peers` is peerd's peer port, to which port 15012 leads. `ca` answers CreateCertificate.
-    `roots_file` verifies `ca`, and is trusted for `trust_domain`; `other_roots` (files) and `other_pem` (PEM)
-    are for other trust domains. `bind` is the address for the gateway's ports. If it is empty, they listen on
-    all addresses of the IP families in `ip`. If `health` and `stats` are empty, the usual ports are used
-    there. `directory` holds Envoy's files.
+    `namespace` and `name` identify the Gateway. `pod` and `ip` identify the replica. If the replica has both
+    IP families, `ip` has two addresses, separated by a comma. `xds` is peerd's gateway port, and
+    `control_plane` is the identity that peerd must have on that port. `peers` is peerd's peer port, to which
+    the gateway forwards its port 15012. `ca` answers CreateCertificate. The roots in `roots_file` verify the
+    server at `ca`, and also the callers from `trust_domain`. `other_roots` (files) and `other_pem` (PEM) have
+    the roots of other trust domains. `bind` is the address for the gateway's ports. If `bind` is empty, the
+    gateway listens on all addresses of the IP families in `ip`. If `health` or `stats` is empty, that
+    listener uses its default port on all these addresses. `directory` holds Envoy's files.
     """
 
     namespace: str
@@ -48,7 +49,7 @@ class GatewaySettings(Record, frozen=True):
 
     @property
     def own_bind(self) -> str:
-        """Return `bind`, or the address that means all IP families of the replica."""
+        """Return `bind`. If it is empty, return the wildcard address for the replica's IP families."""
         return self.bind or self._any
 
     def listening(self, address: str, usual_port: int) -> str:

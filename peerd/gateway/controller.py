@@ -1,7 +1,8 @@
 """Runs this cluster's east-west gateways, which have class `istio-eastwest` (decisions D33, D39).
 
-Nothing watches their Deployments and parameters; these few objects are read every few seconds. An unused
-object is deleted only if peerd made it, and only after the source knows all Gateways.
+peerd does not watch the gateways' Deployments and parameters. There are few of these objects, so it reads
+them every few seconds. An unused object is deleted only if peerd made it, and only after the source of
+Kubernetes objects has reported all Gateways.
 """
 
 import asyncio
@@ -106,7 +107,7 @@ class GatewayController:
             try:
                 await self._bring_in(namespace)
             except ApiError as error:
-                self._trouble(namespace, error)  # continue: a Role may be missing in one namespace only
+                self._trouble(namespace, error)  # go on, because a Role may be missing only here
             except ApiUnreachableError as error:
                 self._trouble(namespace, error)
                 return
@@ -137,14 +138,17 @@ class GatewayController:
             unclear = unclear or bool(facts.problem)
             self._tell(key, facts)
         if unclear:
-            return  # an earlier process may have made objects for this faulty Gateway: keep them
+            return  # delete nothing: an earlier process may have made objects for a faulty Gateway
         # Delete the objects that an earlier process made for Gateways that are gone.
         for ref in self._writer.unrequested():
             if ref.resource in RESOURCES and ref.namespace == namespace and not ref.subresource:
                 self._writer.ensure(ref, None, order=RESOURCES.index(ref.resource))
 
     def _miss(self, namespace: str, objects: Mapping[Resource, Sequence[Mapping[str, Any]]]) -> None:
-        """Tell the writer which objects of a namespace are missing from *objects*: a user deleted them."""
+        """Tell the writer about the objects that a user deleted in *namespace*.
+
+        These are the wanted objects that are missing from *objects*.
+        """
         names = {
             (resource, tree["metadata"]["name"]) for resource, trees in objects.items() for tree in trees
         }
@@ -171,7 +175,8 @@ class GatewayController:
     async def _one(self, key: ObjectKey, gateway: Gateway, other: str, left: int) -> GatewayFacts:
         """Write the objects of a Gateway, and return the facts for its status.
 
-        *other* is an older Gateway that has the same account, or empty. *left* is as in `workloads`.
+        *other* is the name of an older Gateway with the same service account, or empty. *left* is the number
+        of replicas that an autoscaler has set; see `workloads`.
         """
         problem = ""
         try:
@@ -199,10 +204,10 @@ class GatewayController:
         self._wanted[key] = frozenset(manifests)
 
     async def _parameters(self, gateway: Gateway) -> dict[str, Any]:
-        """Return the parameters in the Gateway's ConfigMap; empty if it names none.
+        """Return the parameters in the Gateway's ConfigMap; empty if the Gateway names no ConfigMap.
 
         Raises:
-            ParameterError: it names another kind of object, or the parameters cannot be used.
+            ParameterError: the Gateway names another kind of object, or the parameters cannot be used.
             ApiError, ApiUnreachableError: the ConfigMap could not be read.
         """
         reference = gateway.spec.infrastructure.parameters_ref
@@ -227,7 +232,7 @@ class GatewayController:
 
 
 def _replicas_left(name: str, objects: Mapping[Resource, Sequence[Mapping[str, Any]]]) -> int:
-    """Return the replica count that an autoscaler last set for Deployment *name*; 0 if it never had one."""
+    """Return the replica count that an autoscaler last set for Deployment *name*; 0 if none ever did."""
     deployment = next((each for each in objects[DEPLOYMENT] if each["metadata"]["name"] == name), None)
     if deployment is None:
         return 0
@@ -241,5 +246,6 @@ def _check_account(gateway: Gateway, other: str) -> None:
     if other:
         raise ParameterError(
             f"account {gateway_service_account(gateway)} also belongs to Gateway {other}, so each could pass"
-            " for the other; give it its own by annotation gateway.istio.io/service-account"
+            " for the other; give this Gateway its own account with the annotation"
+            " gateway.istio.io/service-account"
         )

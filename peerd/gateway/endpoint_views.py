@@ -54,13 +54,15 @@ class GatewayPlaces:
 class GatewayViews:
     """The endpoints in the order of their distance, for each place where gateways run.
 
-    Only services with a preference need this. The view of a place is built on first request, and then cached.
+    Only services that prefer nearby endpoints need this order. The view of a place is built on first request,
+    and then cached.
     """
 
     def __init__(self, places: GatewayPlaces) -> None:
         self._places = places
         self._endpoints: dict[str, GatewayEndpoints] = {}
-        # Streams keep their views alive. The view of a place without gateways is freed.
+        # Only the xDS streams hold strong references to views. So a view is freed when no gateway runs in its
+        # place any more.
         self._views: WeakValueDictionary[GatewayLocation, _View] = WeakValueDictionary()
 
     def __len__(self) -> int:

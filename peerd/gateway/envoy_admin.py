@@ -18,7 +18,7 @@ class AdminError(Exception):
 async def ask(directory: Path, method: str, path: str) -> str:
     """Send a request, and return the body of Envoy's answer.
 
-    Raises AdminError: there is no answer within seconds, or its status is not 200.
+    Raises AdminError: Envoy does not answer within a few seconds, or the HTTP status is not 200.
     """
     import aiohttp  # imported late: only the shutdown of a gateway needs it
     from yarl import URL
@@ -66,5 +66,5 @@ async def active(directory: Path) -> int:
 
 
 async def end(directory: Path) -> None:
-    """Tell Envoy to exit. Raises AdminError if it does not answer."""
+    """Tell Envoy to exit. Raises AdminError if Envoy does not answer."""
     await ask(directory, "POST", "/quitquitquit")

@@ -35,7 +35,7 @@ _ADS = {"ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s"}
 
 
 def bootstrap(settings: GatewaySettings) -> str:
-    """Return the bootstrap as JSON. Its paths are relative to Envoy's working directory."""
+    """Return the bootstrap as JSON. File paths in it are relative to Envoy's working directory."""
     locality = settings.locality
     tree = {
         "admin": {"address": {"pipe": {"path": f"./{ADMIN_SOCKET}", "mode": 0o600}}},
@@ -75,9 +75,9 @@ def bootstrap(settings: GatewaySettings) -> str:
         },
         "layered_runtime": {"layers": [{"name": "limits", "static_layer": _reset_limit()}]},
         "overload_manager": {"resource_monitors": [_connection_limit()]},
-        # There may be thousands of clusters, but few are used. So Envoy keeps only tunnel statistics, and
-        # only for used clusters. It collects them on request. With 20,000 clusters, collecting them every 5 s
-        # would delay the configuration by half a second.
+        # There may be thousands of clusters, but few are used. So Envoy keeps only statistics about tunnels,
+        # and only for the clusters that are used. Envoy collects the statistics only on request, because with
+        # 20,000 clusters, collecting them every 5 s would delay the configuration by half a second.
         "deferred_stat_options": {"enable_deferred_creation_stats": True},
         "stats_flush_on_admin": True,
         "stats_config": {"stats_matcher": {"exclusion_list": {"patterns": _USELESS}}},
@@ -86,7 +86,7 @@ def bootstrap(settings: GatewaySettings) -> str:
 
 
 def _xds_cluster(settings: GatewaySettings) -> dict[str, Any]:
-    """Return the cluster for peerd, whose certificate must have the control plane's identity."""
+    """Return the Envoy cluster for peerd's xDS. The server must have the control plane's identity."""
     source = {"resource_api_version": "V3"}
     tls = {
         "@type": f"{_TYPES}extensions.transport_sockets.tls.v3.UpstreamTlsContext",
@@ -159,7 +159,10 @@ def _connection_limit() -> dict[str, Any]:
 
 
 def _health_listener(settings: GatewaySettings) -> dict[str, Any]:
-    """Return the health listener. It reports ready from the first complete configuration until the drain."""
+    """Return the health listener.
+
+    It reports ready once Envoy has a complete configuration, and until the drain begins.
+    """
     check = {
         "name": "envoy.filters.http.health_check",
         "typed_config": {

@@ -1,7 +1,8 @@
 """The names that can be called through a gateway, and their endpoints, as Envoy's messages.
 
-A cluster has the name of its authority, `<host>:<port>`. The one CONNECT route selects the cluster by this
-header, so a new service needs a cluster and its endpoints, but no new route.
+Each Envoy cluster is named after the authority that callers request, `<host>:<port>`. A single CONNECT route
+selects the cluster by the `:authority` header, so a new service needs a cluster and its endpoints, but no new
+route.
 """
 
 import ipaddress
@@ -23,7 +24,8 @@ _TUNNELS = UInt32Value(value=GATEWAY_TUNNELS.value)
 _COMMON = pb.Cluster(
     type=pb.Cluster.EDS,
     eds_cluster_config=pb.Cluster.EdsClusterConfig(eds_config=ADS),
-    # A Pod of this cluster answers within milliseconds, and a retry must come before the caller gives up.
+    # The timeout is short, because a local Pod answers within milliseconds, and a retry must start before the
+    # caller gives up.
     connect_timeout=Duration(seconds=2),
     lb_policy=pb.Cluster.ROUND_ROBIN,
     circuit_breakers=pb.CircuitBreakers(
@@ -45,7 +47,8 @@ _COMMON = pb.Cluster(
         base_ejection_time=Duration(seconds=10),
         max_ejection_percent=UInt32Value(value=50),
     ),
-    # A node that has vanished sends nothing. TCP keepalive detects that after 30 s and three probes of 5 s.
+    # A node that has vanished sends nothing. TCP keepalive detects this after 30 s of silence and three
+    # unanswered probes, 5 s apart.
     upstream_connection_options=pb.UpstreamConnectionOptions(
         tcp_keepalive=pb.TcpKeepalive(
             keepalive_time=UInt32Value(value=30),
@@ -62,10 +65,10 @@ _ENDPOINT_TYPE = any_header(ENDPOINT)
 
 
 def encode_cluster(cluster: GatewayCluster) -> Resource:
-    """Return the cluster as a resource with the name of its authority."""
+    """Return the cluster as a resource, which is named after the cluster's authority."""
     own = pb.Cluster(
         name=cluster.authority,
-        # Otherwise Envoy uses the text before the first dot as the cluster's name in statistics.
+        # Without this field, Envoy uses the text before the first dot as the cluster's name in statistics.
         alt_stat_name=cluster.authority.translate(_STATISTICS),
         eds_cluster_config=pb.Cluster.EdsClusterConfig(service_name=cluster.endpoints),
     )
@@ -75,7 +78,10 @@ def encode_cluster(cluster: GatewayCluster) -> Resource:
 
 
 def encode_endpoints(endpoints: GatewayEndpoints) -> Resource:
-    """Return the endpoints as a resource. Envoy waits for this resource, even if it has no endpoints."""
+    """Return the endpoints as a resource.
+
+    Envoy waits for this resource, so it is needed even if there are no endpoints.
+    """
     merged: dict[tuple[int, Locality], list[GatewayEndpoint]] = {}
     for place in endpoints.places:
         merged.setdefault((place.priority, place.locality), []).extend(place.endpoints)
@@ -91,9 +97,10 @@ def encode_endpoints(endpoints: GatewayEndpoints) -> Resource:
 def _unseen(endpoints: GatewayEndpoints) -> bytes:
     """Return data that is not in the message, but must still affect the message's version.
 
-    Envoy gets the endpoints again if the version is new. It needs them again after a change of host or port,
-    because that creates a new cluster. Their order is not in the message either: it depends on the gateway's
-    place, and is computed when they are sent.
+    Envoy gets the endpoints again if the version is new. The data includes hosts and ports, because a new
+    host or port creates a new cluster, for which Envoy needs the endpoints again. The data also includes what
+    determines the order of the endpoints. That order depends on the gateway's place, so it is computed only
+    when the endpoints are sent.
     """
     parts = [f"{scope:d}".encode() for scope in endpoints.prefers]
     parts += [host.encode() for host in endpoints.hosts]

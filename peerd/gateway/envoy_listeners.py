@@ -1,8 +1,9 @@
 """Listeners and the one route of an east-west gateway, as Envoy's messages (docs/gateway.md).
 
-The listener `hbone` terminates TLS 1.3 of callers from the trust domains in the gateway's trust file. It
-accepts only HTTP/2 CONNECT with a valid authority, and sends it to the cluster of that name. Certificates and
-roots are files beside Envoy, never part of a message (decision D37).
+The listener `hbone` terminates TLS 1.3. Callers must belong to a trust domain in the gateway's trust file.
+The listener accepts only HTTP/2 CONNECT requests with a valid authority. It sends each request to the cluster
+that the authority names. Certificates and roots are files beside Envoy, and are never sent over xDS (decision
+D37).
 """
 
 from collections.abc import Iterable, Mapping
@@ -23,7 +24,10 @@ from peerd.xds.core.protobuf import any_header, frame, version_of
 
 ROUTE_NAME = "hbone"
 PEERS_CLUSTER = "peerd-peers"
-"""The cluster of peerd's peer port, from the gateway's own bootstrap. No authority can have this name."""
+"""The Envoy cluster for peerd's peer port, defined in the gateway's bootstrap.
+
+This name is not a valid authority, so no CONNECT request can select the cluster.
+"""
 
 IDENTITY_FILE = "sds/identity.yaml"
 TRUST_FILE = "sds/trust.yaml"
@@ -33,7 +37,10 @@ IDENTITY_SECRET = "identity"  # noqa: S105 (a name)
 TRUST_SECRET = "trust"  # noqa: S105 (a name)
 
 AUTHORITY = "[a-z0-9][a-z0-9.-]*[.][a-z][a-z0-9-]*:[1-9][0-9]*"
-"""Matches `host:port`. The host has several lower-case labels and no trailing dot. It is not an IP."""
+"""Matches `host:port`.
+
+The host has several lower-case labels and no trailing dot. The host cannot be an IP address.
+"""
 
 # Names of routes. They appear in the access log and say what happened to a request.
 EXPORTED, MALFORMED, NOT_CONNECT, REVOKED = "exported", "malformed-authority", "not-connect", "revoked"
@@ -76,7 +83,7 @@ _TLS_LOG: Mapping[str, str] = {
     "route": "tls",
     "reason": "%DOWNSTREAM_TRANSPORT_FAILURE_REASON%",
 }
-# Matches refused TLS handshakes, but not broken connections: if a caller hangs up, nothing was refused.
+# Matches refused TLS handshakes, but not broken connections: a caller that hangs up was not refused.
 _REFUSED = (
     "connection.transport_failure_reason != ''"
     " && (!connection.transport_failure_reason.contains('system_library')"
@@ -157,7 +164,7 @@ def encode_route(revoked: Iterable[str] = ()) -> Resource:
                     upgrade_type="CONNECT", connect_config=pb.RouteAction.UpgradeConfig.ConnectConfig()
                 )
             ],
-            # If there was no connection, nothing was sent yet, and another Pod can get the request.
+            # If Envoy could not connect to a Pod, it has sent nothing yet, so it can safely try another Pod.
             retry_policy=pb.RetryPolicy(
                 retry_on="connect-failure",
                 num_retries=UInt32Value(value=3),
@@ -218,7 +225,7 @@ def _hbone_chain() -> pb.FilterChain:
             max_outbound_control_frames=_number(limits.GATEWAY_CONTROL_FRAMES),
             max_consecutive_inbound_frames_with_empty_payload=_number(limits.GATEWAY_EMPTY_FRAMES),
             max_inbound_priority_frames_per_stream=_number(limits.GATEWAY_PRIORITY_FRAMES),
-            # This finds callers that vanished behind a firewall, and ends their tunnels.
+            # Keepalive pings detect callers that vanished behind a firewall. Envoy then ends their tunnels.
             connection_keepalive=pb.KeepaliveSettings(
                 interval=Duration(seconds=30), timeout=Duration(seconds=10)
             ),
@@ -244,7 +251,8 @@ def _hbone_chain() -> pb.FilterChain:
             validation_context_sds_secret_config=_secret(TRUST_SECRET, TRUST_FILE),
         ),
         require_client_certificate=BoolValue(value=True),
-        # With a resumed session, a caller would not be verified again after a rotation (D42).
+        # TLS session resumption is off, because a caller that resumes a session would not be verified again
+        # after the roots are rotated (D42).
         disable_stateless_session_resumption=True,
         disable_stateful_session_resumption=True,
     )
@@ -284,7 +292,7 @@ def _peers_chain() -> pb.FilterChain:
 def _sidecar_chain() -> pb.FilterChain:
     """Return the chain that passes Istio's mutual TLS on to the sidecar that the SNI names.
 
-    Other TLS is refused: a sidecar might pass it on to its application.
+    Other TLS connections are refused, because a sidecar might pass them on to its application.
     """
     sni = pb.InlineString(inline_string=f"{SIDECAR_CLUSTERS}%REQUESTED_SERVER_NAME%")
     choose = pb.SetFilterState.FilterStateValue(
@@ -315,7 +323,10 @@ _CHAINS = {
 
 
 def _log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
-    """Write one JSON object per line to standard output. JSON keeps a caller's text inside its field."""
+    """Write one JSON object per line to standard output.
+
+    JSON escapes the text that a caller sends, so that text cannot forge other fields.
+    """
     json = Struct()
     json.update(fields)
     log = pb.StdoutAccessLog(log_format=pb.SubstitutionFormatString(json_format=json, omit_empty_values=True))

@@ -46,7 +46,10 @@ def identity_secret(identity: Identity) -> str:
 
 
 def trust_secret(roots_by_trust_domain: Mapping[str, str]) -> str:
-    """Return the trust domains that the gateway accepts, each with its own roots only."""
+    """Return the secret that lists the accepted trust domains.
+
+    Only a domain's own roots verify its callers.
+    """
     validator = {
         "@type": f"{_TLS}.SPIFFECertValidatorConfig",
         "trust_domains": [
@@ -71,7 +74,7 @@ def write_secrets(settings: GatewaySettings, identity: Identity) -> bool:
     own = merged(identity.roots, _roots(settings.roots_file))
     others = {name: _read(f"of trust domain {name}", text) for name, text in settings.other_pem}
     others |= {name: _roots(path) for name, path in settings.other_roots}
-    # These verify peerd's own certificate.
+    # Envoy verifies peerd's certificate with these roots.
     roots = _secret(ROOTS_SECRET, "validation_context", {"trusted_ca": {"inline_string": own}})
     changed = [
         write(directory, ROOTS_FILE, roots),
@@ -107,7 +110,7 @@ def read_secret(settings: GatewaySettings) -> tuple[str, str, str] | None:
 
 
 def merged(*texts: str) -> str:
-    """Return every certificate of the texts, each only once."""
+    """Return all certificates in the PEM *texts*, without duplicates."""
     certificates = dict.fromkeys(
         certificate for text in texts for certificate in pem.read_certificates(text.encode())
     )

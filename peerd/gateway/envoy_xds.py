@@ -16,15 +16,15 @@ from peerd.xds.core.rules import TypeRules, View
 
 
 def gateway_of(node: Node) -> str:
-    """Return `<namespace>/<name>` of the Gateway that a node claims to belong to."""
+    """Return `<namespace>/<name>` of the Gateway that an xDS node claims to belong to."""
     return f"{node.text('NAMESPACE')}/{node.text(GATEWAY_NAME)}"
 
 
 def gateway_rules(view: Callable[[Node], View | None] | None = None) -> dict[str, TypeRules]:
     """Return how Envoy's types are served.
 
-    Clusters and the route are the same for all gateways. Endpoints are requested by name, and *view* puts
-    them in the order for one gateway. Each gateway gets its own listeners.
+    Clusters and the route are the same for all gateways. Endpoints are requested by name, and *view* orders
+    them by their distance from the gateway that asks. Each gateway gets its own listeners.
     """
     return {
         CLUSTER: TypeRules(),
@@ -42,8 +42,8 @@ def check_gateway(node: Node | None, caller: Caller, own: Mapping[str, OwnGatewa
 
     *own* holds our Gateways by `<namespace>/<name>`.
 
-    Raises StreamClosed: INVALID_ARGUMENT if the node is missing or malformed, PERMISSION_DENIED if its
-    Gateway is not the caller's.
+    Raises StreamClosed. The status is INVALID_ARGUMENT if *node* is missing or malformed. It is
+    PERMISSION_DENIED if *node* names a Gateway that is not the caller's.
     """
     check_node(node, caller)
     if node is None:
@@ -54,8 +54,8 @@ def check_gateway(node: Node | None, caller: Caller, own: Mapping[str, OwnGatewa
         known = ", ".join(sorted(own)) or "none"
         raise StreamClosed(
             StatusCode.PERMISSION_DENIED,
-            f"there is no Gateway {key} of class istio-eastwest (there is: {known}); start the gateway with"
-            " --gateway NAMESPACE/NAME",
+            f"there is no Gateway {key} of class istio-eastwest (known Gateways: {known}); start the gateway"
+            " with --gateway NAMESPACE/NAME",
         )
     if identity is None or identity.service_account != gateway.service_account:
         raise StreamClosed(
@@ -81,7 +81,7 @@ class Gateways:
         self._active = active
         self._trust_domain = trust_domain
         self._own: dict[str, OwnGateway] = {}
-        self._refused: tuple[str, ...] | None = None  # the serial numbers in the present route
+        self._refused: tuple[str, ...] | None = None  # the serial numbers that the current route refuses
         self.revocations = revocations
         self.places = GatewayPlaces()
         self._views = GatewayViews(self.places)
@@ -100,7 +100,7 @@ class Gateways:
         """Yield the changes of one commit, encoded."""
         if not self._active:
             return
-        from peerd.gateway import envoy_clusters, envoy_listeners  # only where there are gateways
+        from peerd.gateway import envoy_clusters, envoy_listeners  # imported late: for gateways only
 
         if self._refused != self.revocations.serials:
             self._refused = self.revocations.serials

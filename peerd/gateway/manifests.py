@@ -1,9 +1,10 @@
 """The objects that run a Gateway of class `istio-eastwest`, for server-side apply (decision D39).
 
 The objects are a Deployment (an unmodified Envoy and its companion), a Service, a ServiceAccount and a
-PodDisruptionBudget. The parameters may add a HorizontalPodAutoscaler. All of them, and the Pods, carry the
-labels and annotations of `spec.infrastructure`. The parameters are a ConfigMap that the Gateway names in its
-`parametersRef`: each key is an object whose fields are merged into ours.
+PodDisruptionBudget. The parameters may add a HorizontalPodAutoscaler. All these objects and the Pods carry
+the labels and annotations of `spec.infrastructure`. The parameters are a ConfigMap that the Gateway names in
+its `parametersRef`. Each key of the ConfigMap names one of these objects, and its value has fields that are
+merged into that object.
 """
 
 import json
@@ -31,7 +32,7 @@ RESOURCES = (
     resources.DISRUPTION_BUDGET,
     resources.AUTOSCALER,
 )
-"""In the order in which they are written."""
+"""The kinds of object that run a gateway, in the order in which they are written."""
 
 PARAMETERS = {
     "deployment": resources.DEPLOYMENT,
@@ -61,9 +62,9 @@ _SERVICE_TYPES = {"loadbalancer": "LoadBalancer", "nodeport": "NodePort", "clust
 class Installation(Record, frozen=True):
     """The common settings of all gateways of a cluster.
 
-    `image` has `peerd gateway`, and `envoy_image` an unmodified Envoy. `host` is peerd's own Service.
-    `ca_host` is the Service of the CA: istiod, if there is one (decision D34). Gateways run in
-    `system_namespace` and `namespaces`. With `any_parameter`, their parameters may set every field.
+    `image` contains the command `peerd gateway`. `envoy_image` contains an unmodified Envoy. `host` is
+    peerd's own Service. `ca_host` is the Service of the CA: istiod, if there is one (decision D34). Gateways
+    run in `system_namespace` and `namespaces`. With `any_parameter`, their parameters may set every field.
     """
 
     image: str
@@ -92,14 +93,14 @@ def workloads(
 ) -> dict[Ref, dict[str, Any]]:
     """Return every object of one Gateway, in the order of RESOURCES.
 
-    *left* is the number of replicas that an autoscaler has set, or 0. When the autoscaler is turned off, this
-    number stays until the parameters name another one.
+    *left* is the number of replicas that an autoscaler has set, or 0. When the autoscaler is turned off, the
+    Deployment keeps this number until the parameters set a different number.
 
     *other_roots* maps other accepted trust domains to their roots (PEM). The roots are part of the
     Deployment, so when they change, Kubernetes replaces the replicas one by one.
 
-    Raises ParameterError: the name is not valid for a Service or account, a key is unknown or not an object,
-    or the roots are too large.
+    Raises ParameterError if the name of the Service or of the service account would be invalid. It is also
+    raised for an unknown parameter, for a parameter that is not a map, and for roots that are too large.
     """
     _check(gateway)
     for key, value in parameters.items():
@@ -130,7 +131,7 @@ def workloads(
         bodies[resources.DEPLOYMENT] = merge(bodies[resources.DEPLOYMENT], kept)
     budget = bodies[resources.DISRUPTION_BUDGET].get("spec")
     if isinstance(budget, dict) and budget.get("minAvailable") is not None:
-        budget.pop("maxUnavailable", None)  # only one of the two is allowed
+        budget.pop("maxUnavailable", None)  # Kubernetes does not allow it together with minAvailable
     objects = {}
     names = {resources.SERVICE_ACCOUNT: gateway_service_account(gateway)}
     for resource, tree in bodies.items():
@@ -142,7 +143,10 @@ def workloads(
 
 
 def merge(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
-    """Merge *over* into *base*: maps by key, lists of named objects by name. Other values are replaced."""
+    """Merge *over* into *base*.
+
+    Maps are merged by key, and lists of named objects are merged by name. Other values are replaced.
+    """
     merged = dict(base)
     for key, value in over.items():
         before = merged.get(key)
@@ -168,7 +172,8 @@ def _check(gateway: Gateway) -> None:
     meta, account = gateway.metadata, gateway_service_account(gateway)
     if not _NAME.fullmatch(meta.name):
         raise ParameterError(
-            f"metadata.name: {meta.name!r} cannot name a Service; use up to 63 of a-z, 0-9, -, first a letter"
+            f"metadata.name: {meta.name!r} cannot name a Service; use up to 63 lower-case letters, digits"
+            " and hyphens, starting with a letter"
         )
     if not _ACCOUNT.fullmatch(account):
         raise ParameterError(
@@ -218,7 +223,10 @@ def _metadata(gateway: Gateway, name: str) -> dict[str, Any]:
 
 
 def _ports(gateway: Gateway) -> dict[str, int]:
-    """Return the listeners' ports by name. A Gateway without an HBONE listener forwards only peers."""
+    """Return the listeners' ports by name.
+
+    A Gateway without an HBONE listener forwards only the connections of peers.
+    """
     ports = {
         "hbone": hbone_port(gateway),
         "peers": exposed_port(gateway) or 0,
@@ -242,7 +250,10 @@ def _service(gateway: Gateway) -> dict[str, Any]:
 
 
 def _trust(installation: Installation, other_roots: Mapping[str, bytes]) -> list[dict[str, str]]:
-    """Return the companion's variable with the roots of other trust domains; nothing if there are none."""
+    """Return the environment variable that gives the companion the roots of other trust domains.
+
+    The list is empty if there are no such roots.
+    """
     roots = {name: pem.decode("ascii") for name, pem in sorted(other_roots.items())}
     roots.pop(installation.trust_domain, None)
     text = json.dumps(roots)
@@ -290,7 +301,7 @@ def _deployment(
             "periodSeconds": 2,
             "failureThreshold": 1,
         },
-        # The companion drains Envoy, and then ends it.
+        # This sleep gives the companion time to drain Envoy and then end it.
         "lifecycle": {"preStop": {"sleep": {"seconds": _DRAIN_SECONDS + 5}}},
         "volumeMounts": mounts[:1],
         "securityContext": _CONTAINED,
@@ -337,7 +348,8 @@ def _deployment(
     }
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
     deployment = {"selector": {"matchLabels": selector}, "strategy": strategy, "template": template}
-    # The autoscaler sets the replicas; the writer keeps a running Deployment's number (managed_object.py).
+    # With an autoscaler, `replicas` is left out, because the autoscaler sets it. The writer then keeps the
+    # replica count of a running Deployment (managed_object.py).
     return {"spec": deployment if scaled else {"replicas": _REPLICAS, **deployment}}
 
 

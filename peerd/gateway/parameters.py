@@ -1,7 +1,8 @@
 """The parameters of a gateway: which fields of its objects a ConfigMap may change.
 
-peerd may run Pods and read Secrets, but a user who writes this ConfigMap might lack these rights. So peerd
-accepts only fields that give the user no more rights. `--gateway-parameters=any` accepts all fields.
+peerd has the right to run Pods and read Secrets, but a user who writes this ConfigMap might lack these
+rights. So peerd accepts only fields that give the user no additional rights. `--gateway-parameters=any`
+accepts all fields.
 """
 
 import difflib
@@ -14,10 +15,13 @@ import yaml
 from peerd.gateway.manifests import PARAMETERS, ParameterError
 from peerd.limits import GATEWAY_PARAMETER_BYTES, hit
 
-_DEPTH = 50  # levels of maps and lists; objects of an API server have about fifteen
+_DEPTH = 50  # the maximum nesting of maps and lists; Kubernetes objects have about fifteen levels
 
 Allowed = bool | Mapping[str, Any] | Callable[[Any], bool]
-"""True allows any value. A map lists the allowed fields (also for list items). A function tests the value."""
+"""True allows any value.
+
+A map lists the allowed fields of an object, or of each object in a list. A function tests the value.
+"""
 
 
 def _not_root(value: Any) -> bool:
@@ -95,17 +99,18 @@ ALLOWED: Mapping[str, Allowed] = {
 }
 """The allowed fields, by key of the ConfigMap.
 
-No field may affect more than the gateway. This excludes other images, commands, volumes and accounts. It also
-excludes privileges, the node's network, and the addresses and Pods of other workloads.
+No field may affect more than the gateway. So a ConfigMap cannot choose other images, commands, volumes or
+service accounts. It cannot grant privileges or access to the node's network. It also cannot claim the
+addresses or Pods of other workloads.
 """
 
 
 def read(data: Mapping[str, str], *, any_field: bool = False) -> dict[str, Any]:
     """Return the parameters in the ConfigMap's *data*, by key. With *any_field*, every field is allowed.
 
-    This takes up to a tenth of a second: call it outside of the event loop.
+    This takes up to a tenth of a second, so call it outside of the event loop.
 
-    Raises ParameterError: the data is too large, not YAML, or has a field that is not allowed.
+    Raises ParameterError: the data is too large, is not YAML, or has a field that is not allowed.
     """
     size = sum(len(text.encode("utf-8", "replace")) for text in data.values())
     if size > GATEWAY_PARAMETER_BYTES.value:
@@ -122,7 +127,7 @@ def read(data: Mapping[str, str], *, any_field: bool = False) -> dict[str, Any]:
 
 
 def _tree(key: str, text: str) -> Any:
-    """Parse one YAML document, and return its value as in JSON."""
+    """Parse one YAML document, and return its value using only JSON's types."""
     try:
         _check_size(key, yaml.parse(text, Loader=yaml.CSafeLoader))
         tree = yaml.load(text, Loader=yaml.CSafeLoader) or {}
@@ -135,7 +140,7 @@ def _tree(key: str, text: str) -> Any:
 
 
 def _check_size(key: str, events: Iterable[yaml.Event]) -> None:
-    """Refuse a short YAML text that would expand to a huge value, before it is parsed."""
+    """Refuse YAML aliases and deep nesting, with which a short text could expand to a huge value."""
     depth = 0
     for event in events:
         if isinstance(event, yaml.AliasEvent):

@@ -1,7 +1,8 @@
 """Check whether the gateways of peers answer, by a TLS handshake with each HBONE address (decision D33).
 
-This checks the path to the gateway, and that the gateway has the identity that our ztunnels require. It does
-not check what is behind the gateway. Every replica sends probes, because its ztunnels use the result (D46).
+A probe checks that the gateway can be reached and has the identity that our ztunnels require. It does not
+check what is behind the gateway. Every peerd replica sends its own probes, because it needs the results for
+the ztunnels that it serves (D46).
 """
 
 import asyncio
@@ -26,7 +27,7 @@ from peerd.transport.tls import TlsError, TlsSource, peer_certificate
 log = structlog.get_logger("peerd.probe")
 
 INTERVAL = 30.0
-_FAILURES = 2  # in a row, before a gateway is unreachable: one packet may be lost
+_FAILURES = 2  # failures in a row before a gateway counts as unreachable; one may be just a lost packet
 _AT_ONCE = 16
 _LOOK = 1.0
 _TRUSTED_AGAIN = 5  # successes in a row, before ztunnels return to an address that has failed
@@ -38,7 +39,7 @@ _Way = tuple[str, str, str]
 
 
 class ProbeError(Exception):
-    """There was no answer, or the server cannot be trusted. The text has the reason."""
+    """There was no answer, or the server cannot be trusted. The error message gives the reason."""
 
 
 def tls_probe(source: TlsSource) -> Probe:
@@ -67,7 +68,7 @@ class _State:
         self.successes = 0  # in a row
         self.answered_at = 0.0
         self.failing_since = 0.0
-        self.replaced = False  # it did not answer while another address of the same gateway did
+        self.replaced = False  # this address failed while another address of the same gateway answered
         self.failure = ""
 
     def answered(self, now: float) -> None:
@@ -85,7 +86,8 @@ class _State:
         if not self.reached or self.failures >= _FAILURES:
             self.reached, self.failure = False, failure
         if self.failures > 1:
-            # Count only answers since the first failure: there are none if the whole gateway was down.
+            # Another address counts only if it has answered since this address first failed. If the whole
+            # gateway was down, no address has.
             self.replaced |= any(each.reached and each.answered_at > self.failing_since for each in others)
             return
         self.failing_since = now
@@ -98,7 +100,7 @@ class GatewayProbes:
     """Probes all gateways of peers. Call `run` in a task.
 
     Args:
-        resolve_announced: resolves an address that a peer announced, and refuses those of our own cluster.
+        resolve_announced: resolves a peer's announced address, and refuses addresses of our own cluster.
         changed: called with the key of an istio-remote Gateway when its `facts` or `answers` have changed.
     """
 
@@ -160,7 +162,10 @@ class GatewayProbes:
         return PathFacts(Path.UNREACHABLE, problems)
 
     def answers(self, key: ObjectKey) -> Answers | None:
-        """Return which addresses ztunnels can use, including spare ones, or None if that is unknown now."""
+        """Return which addresses ztunnels can use, or None if that is unknown now.
+
+        The result includes spare addresses, which are probed as possible replacements.
+        """
         states = self._states_of(key)
         reached = [each for each in states if each.reached]
         if not reached or any(not each.reached and not each.replaced for each in states):

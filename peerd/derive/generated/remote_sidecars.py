@@ -1,8 +1,8 @@
 """Endpoints with a sidecar in other clusters, for the Envoys of an istiod (`--mode=split`).
 
-Istiod sees each as a sidecar at the address of the peer's gateway. Its sidecars and ingress gateways send
-Istio's older mutual TLS there, and the gateway passes it on by its SNI. A waypoint would send plain text, so
-a name with a waypoint in this cluster has no such endpoints.
+Istiod sees each such endpoint as a sidecar at the address of the peer's gateway. Local sidecars and ingress
+gateways connect to that address with Istio's older mutual TLS. The peer's gateway forwards each connection by
+its SNI. A waypoint would send plain text, so a name with a waypoint in this cluster has no such endpoints.
 """
 
 from collections.abc import Iterable
@@ -27,7 +27,7 @@ from peerd.model.diagnostic import Diagnostic
 
 
 class RemoteSidecars:
-    """Workloads under their uid. No ztunnel gets them."""
+    """The Workloads of remote sidecars, by uid. No ztunnel gets them."""
 
     def __init__(
         self,
@@ -49,7 +49,10 @@ class RemoteSidecars:
         self.diagnostics = engine.derive_many("remote sidecars without an address", peers, self._check)
 
     def _addresses(self, ctx: Context, peer: str, network: str) -> list[bytes]:
-        """Return the IP addresses of the peer's gateways. Istiod ignores an endpoint with a host name."""
+        """Return the IP addresses of the peer's gateways.
+
+        Host names are left out, because istiod ignores an endpoint whose address is a host name.
+        """
         places = [gateway.address.destination for gateway in self._remote.entrances(ctx, peer, network)]
         return list(dict.fromkeys(place.address for place in places if isinstance(place, NetworkAddress)))
 

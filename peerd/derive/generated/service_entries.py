@@ -1,7 +1,7 @@
 """ServiceEntries of global names (decisions D25, D26, D28, D38; docs/beside-istiod.md).
 
 One ServiceEntry has all host names of a service that lead to the same endpoints. A local host name that only
-some peers may serve (D23), and a name of another segment, get ServiceEntries of their own.
+some peers may serve gets a separate ServiceEntry (D23). So does a name of another segment.
 """
 
 import msgspec
@@ -73,7 +73,9 @@ class _Host(Record, frozen=True):
     """A host name that needs a ServiceEntry."""
 
     service: str  # `<namespace>/<name>`
-    role: str  # empty: the global name in our own domain; LOCAL; another segment's domain; or an alias
+    # Tells the hosts of one service apart. It is empty for the global name in our own domain. Otherwise it is
+    # LOCAL, an alias, or the domain of another segment.
+    role: str
     name: GlobalName
     is_alias: bool = False
 
@@ -84,8 +86,8 @@ class _Group(Record, frozen=True):
     entries: tuple[GeneratedServiceEntry, ...]
     targets: tuple[tuple[str, Target], ...]  # by the resource name of each host
     place: Place
-    source: str  # the kind of our own object behind it, or empty
-    separate: tuple[str, ...] = ()  # our hosts that not all clusters have
+    source: str  # the kind of the local object that defines the service, or empty
+    separate: tuple[str, ...] = ()  # host names that this cluster has, but some other clusters lack
 
 
 class GeneratedServices:
@@ -123,7 +125,7 @@ class GeneratedServices:
 
     def _host(self, ctx: Context, _key: str, name: GlobalName) -> _Host | None:
         if ctx.same(self._hostnames.table) is not None:
-            return None  # an object of this cluster has the name
+            return None  # an object of this cluster already defines this host name
         service, prefix = f"{name.namespace}/{name.name}", f"{name.name}.{name.namespace}."
         if name.host == hostname(name.name, name.namespace, self._settings.domain):
             return _Host(service, LOCAL, name)
@@ -148,8 +150,8 @@ class GeneratedServices:
             own = self._global_services.own_service(ctx, host.name)
             if own is not None and host is not main:
                 separate.append(host.name.host)
-            # With the Service's selector, a second entry would get all endpoints, even of clusters that do
-            # not have its host.
+            # Only the main entry uses the Service's selector. With that selector, a second entry would also
+            # get the endpoints of clusters that do not have the second entry's host.
             place = self._placement.of(ctx, service, own=own is not None and host is main)
             served = (host, *(joined if host is main else ()))
             entry = self._entry(ctx, host, own, place, served)
@@ -203,7 +205,10 @@ class GeneratedServices:
         )
 
     def _distribution(self, ctx: Context, name: GlobalName, own: ServiceInfo | None) -> str:
-        """Return the value of the annotation. It is always set, or the Namespace's value would apply."""
+        """Return the value of the traffic-distribution annotation.
+
+        Every entry gets this annotation, because otherwise the Namespace's value would apply.
+        """
         if own is not None and own.service.load_balancing == LOCAL_NODE:
             return "PreferSameNode"
         return _DISTRIBUTIONS.get(self._global_services.distribution(ctx, name).lower(), "PreferClose")
@@ -227,7 +232,10 @@ class GeneratedServices:
         return labels.freeze(bound), {CANARY_WEIGHT: weight} if weight else {}
 
     def _diagnostics(self, ctx: Context, service: str, group: _Group) -> dict[str, Diagnostic]:
-        """Report where istiod behaves differently from peerd. Use our own Service for that, if it exists."""
+        """Report where istiod behaves differently from peerd.
+
+        The problems are reported on our own Service, if there is one.
+        """
         if not self._settings.generate.for_istiod:
             return {}
         entry = group.entries[0]
@@ -239,7 +247,7 @@ class GeneratedServices:
             return keyed(problems, "generated")
         if group.place.problem:
             text = f"its global name has no endpoints of this cluster: {group.place.problem}"
-            fix = "correct that; the endpoints of other clusters are not affected"
+            fix = "remove this cause; the endpoints of other clusters are not affected"
             if not group.place.has_workload_entries:
                 text = f"its global name has no endpoints of other clusters: {group.place.problem}"
                 fix = (
@@ -266,12 +274,17 @@ class GeneratedServices:
         return keyed(problems, "generated")
 
     def _check_visibility(self, ctx: Context, where: str, entry: GeneratedServiceEntry) -> list[Diagnostic]:
-        """Report that istiod hides the name from other namespaces. No field of the entry can change that."""
+        """Warn if istiod hides the entry's host from other namespaces.
+
+        No field of the entry can change that.
+        """
         visibility = self._mesh.visibility(ctx, entry.namespace)
         if visibility not in {"NAMESPACE", "NONE"}:
             return []
         callers = "nobody" if visibility == "NONE" else f"only namespace {entry.namespace}"
-        text = f"{callers} can call {entry.hosts[0]}: istiod's mesh configuration has {visibility} there"
+        text = (
+            f"{callers} can call {entry.hosts[0]}: istiod's mesh configuration sets visibility {visibility}"
+        )
         fix = f"add a policy that makes ServiceEntries of namespace {entry.namespace} PUBLIC"
         return [warning(where, "MeshConfig.serviceEntryVisibility", text, fix)]
 
@@ -298,11 +311,13 @@ def _split_if_refused(
 
 
 def entry_ports(name: GlobalName, own: ServiceInfo | None) -> tuple[GeneratedPort, ...]:
-    """Return the ports for a ServiceEntry: those that all clusters have, else those of the oldest definition.
+    """Return the ports for a ServiceEntry: the ports that all clusters have.
 
-    Istiod maps a port to the Pod's container port of the same name, else to the target. So a port gets the
-    name of the Service's named target, or the name that a user's ServiceEntry has for it. Other ports get a
-    name that is too long for a container port, so it never matches.
+    If the clusters have no port in common, return the ports of the service's oldest definition.
+
+    Istiod maps a port to the Pod's container port of the same name. If there is none, istiod uses the target
+    port. So if a Service's `targetPort` is a name, the generated port gets that name. A port of a user's
+    ServiceEntry keeps its name. Other ports get a name that is too long to match any container port.
     """
     ports = [port for port in name.ports if port.number in name.common_ports] or name.ports
     names = {}
@@ -314,7 +329,7 @@ def entry_ports(name: GlobalName, own: ServiceInfo | None) -> tuple[GeneratedPor
         port_name, target_name = names.get(port.number, ("", ""))
         target = target_port(port, own)
         if own is not None and own.source == SERVICE_ENTRY:
-            chosen = port_name  # so the port is mapped as for the entry's own hosts
+            chosen = port_name  # so that istiod maps the port as in the user's ServiceEntry
         else:
             chosen = target_name
             target = 0 if target_name else target

@@ -42,7 +42,7 @@ class ServiceImports:
             return {}
         addresses = () if name.headless else self._addresses(ctx)
         if not addresses and not name.headless:
-            return {}  # its address is not recorded yet, or an object of this cluster has the host
+            return {}  # the name has no address yet, or a local object already defines this host
         own = self._global_services.own_service(ctx, name)
         service_import = GeneratedServiceImport(
             namespace=name.namespace,
@@ -60,7 +60,7 @@ class ServiceImports:
         return {f"ServiceImport/{name.namespace}/{name.name}": service_import}
 
     def _addresses(self, ctx: Context) -> tuple[str, ...]:
-        """Return only the name's address in the IP family that all Pods have.
+        """Return the address of the global name, but only in the IP family that all Pods have.
 
         A gateway spreads requests over all addresses, and requests to an unsupported family would fail.
         """

@@ -1,7 +1,8 @@
 """WorkloadEntries of remote endpoints (decisions D27, D38; docs/beside-istiod.md).
 
-There is one for each remote Workload, so istiod's ztunnels get the endpoints that ours would get. Behind a
-gateway it has no address, and the capacity is its weight. On our own network it stands for one Pod.
+There is one WorkloadEntry for each remote Workload, so ztunnels get the same endpoints from istiod as they
+would from peerd. An entry for endpoints behind a gateway has no address, and its weight is the Workload's
+capacity. An entry on our own network stands for one Pod.
 """
 
 from peerd.derive import labels
@@ -14,11 +15,11 @@ from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.record import Record
 
-# The service decides about the waypoint (decision D30): a Namespace's label must not add one.
+# Only the service chooses the waypoint (decision D30), so a Namespace's label must not add a waypoint.
 _NO_WAYPOINT = (labels.USE_WAYPOINT, "none")
-# An endpoint behind a gateway needs no address. But istiod sends such endpoints to Envoys without a gateway
-# until it has resolved the gateway's host name. Envoy refuses all endpoints of a response if one has no
-# address. So we use this address, to which connections fail at once.
+# An endpoint behind a gateway needs no address. But until istiod has resolved the gateway's host name, it
+# sends such endpoints to Envoys without the gateway's address. Envoy refuses all endpoints of a response if
+# one endpoint has no address. So we use this address, to which connections fail at once.
 _UNUSABLE_ADDRESS = "255.255.255.255"
 
 
@@ -28,7 +29,8 @@ class _Origin(Record, frozen=True):
     cluster: str
     key: str  # the resource name of the global name
     gateway: str
-    account: str  # if all endpoints have one account in the service's own namespace; else empty
+    # The service account that all endpoints share, if it is in the service's own namespace. Otherwise empty.
+    account: str
 
 
 class GeneratedWorkloads:
@@ -43,7 +45,7 @@ class GeneratedWorkloads:
         workloads: Collection[str, Workload],
     ) -> None:
         self._services = services
-        # By the cluster and the resource name of the global name.
+        # The key has two parts: the cluster, and the global service's resource name.
         self._origins = engine.index(
             "origins of remote endpoints",
             engine.derive("origins of imports", imports, _origin),
@@ -53,13 +55,14 @@ class GeneratedWorkloads:
 
     def _entry(self, ctx: Context, uid: str, workload: Workload) -> dict[str, GeneratedWorkloadEntry]:
         if workload.status is not WorkloadStatus.HEALTHY:
-            return {}  # a WorkloadEntry has no field for health, so istiod would send requests there
+            return {}  # a WorkloadEntry has no field for health, so this endpoint would get requests
         targets = [
             (target, {port.service_port: port.target_port for port in entry.ports})
             for entry in workload.services
             if (target := ctx.get(self._services.targets, entry.service)) is not None
         ]
-        # A WorkloadEntry serves all ports of a ServiceEntry that selects it. So it must have all of them.
+        # A WorkloadEntry serves all ports of a ServiceEntry that selects it. So a ServiceEntry is skipped if
+        # the workload lacks one of its ports.
         targets = [(target, ports) for target, ports in targets if _has_all_ports(target, ports)]
         if not targets:
             return {}

@@ -1,1 +1,1 @@
-"""The engine of derivation: when an input changes, it derives only the dependent records again."""
+"""The engine of derivation: when an input changes, only the records that depend on it are derived again."""

@@ -21,8 +21,8 @@ Each kind of collection has a method in `Engine` that makes it: `input`, `derive
 `union`, `filter`, `view`, `gradual`, `memo` and `aggregate`. If a new record equals the old one, its
 dependents are not derived again.
 
-Results do not depend on the order of changes. Dirty keys are kept in insertion order, so that equal histories
-give equal runs.
+Results do not depend on the order of changes. Dirty keys are kept in insertion order, so that the same
+sequence of changes always runs the same steps in the same order.
 """
 
 from __future__ import annotations
@@ -73,8 +73,8 @@ class Engine:
     """The graph and its scheduler.
 
     `runs` counts the calls of transformations and memos. `revision` counts the committed batches. `faults`
-    has the exceptions of transformations, by collection and key. A key with a fault has no record. It is
-    derived again when one of its inputs changes. All other keys are served.
+    has the exceptions of transformations, by collection and key. A key with a fault has no record. Such a key
+    is derived again when one of its inputs changes. All other keys are served.
     """
 
     def __init__(self) -> None:
@@ -111,8 +111,9 @@ class Engine:
     ) -> Derived[K, V, V2]:
         """Make a collection with one record or none for each source record: `function(context, key, record)`.
 
-        *joined* are collections with the same keys. The function reads them with `context.same(table)`. It
-        runs again when their record changes. This needs no stored dependency for each key.
+        *joined* are collections with the same keys. The function reads them with `context.same(table)`. The
+        function runs again for a key when a joined collection changes its record under that key. So the
+        engine does not need to store a dependency for each key.
         """
         return Derived(self, name, source, function, joined)
 
@@ -135,12 +136,12 @@ class Engine:
     ) -> Index[K2, V]:
         """Group the records of *source*: `keys(key, record)` returns the groups, each at most once.
 
-        Two sources must not have the same key in one group.
+        Records from different sources must have different keys if they are in the same group.
         """
         return Index(self, name, (source,) if isinstance(source, Collection) else source, keys)
 
     def union(self, name: str, *sources: Collection[K, V]) -> Union[K, V]:
-        """Join all records of *sources*. If two have the same key, the earlier source wins."""
+        """Join all records of *sources*. If two sources have the same key, the earlier source wins."""
         return Union(self, name, sources)
 
     def filter(
@@ -150,7 +151,7 @@ class Engine:
         return Filter(self, name, sources, keeps)
 
     def view(self, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]) -> View[K, V]:
-        """Make a view of *source*. Its readers run again only if *same_part*(old, new) is false."""
+        """Make a view of *source*. The view's readers run again only if *same_part*(old, new) is false."""
         return View(self, name, source, same_part)
 
     def gradual(self, name: str, source: Collection[K, V], can_wait: Callable[[V, V], bool]) -> Gradual[K, V]:
@@ -171,13 +172,13 @@ class Engine:
     ) -> Aggregate[K2]:
         """Make a collection of sums: `contributions(key, record)` returns pairs of group and amount.
 
-        It is called with the old and the new record of each change, so it must be a pure function. A change
-        costs O(1), however many records there are.
+        *contributions* is called with the old and the new record of each change, so it must be a pure
+        function. A change costs O(1), however many records there are.
         """
         return Aggregate(self, name, sources, contributions)
 
     def output(self, source: Collection[K, V]) -> Output[K, V]:
-        """Make a recorder of the changes in *source* from now on."""
+        """Make an `Output` that records all later changes in *source*."""
         return Output(source)
 
     # -- running it --------------------------------------------------------------------------------------
@@ -201,7 +202,9 @@ class Engine:
         return self._steps is None and not self._queue and not any(self._dirty)
 
     def work(self, should_yield: Callable[[], bool] = lambda: False) -> bool:
-        """Run the batch until it is done (True) or *should_yield* returns true (False; then call this again).
+        """Run the batch, and return True when it is done.
+
+        If *should_yield* returns true first, return False. The caller must then call `work` again.
 
         *should_yield* is called after every eighth step. A step takes microseconds.
         """
@@ -234,7 +237,9 @@ class Engine:
                 yield
 
     def commit(self) -> int:
-        """Close the batch and return its revision. Its changes are final, and `Output.take` may be called.
+        """Close the batch and return its revision.
+
+        The batch's changes are now final, and `Output.take` may be called.
 
         Raises:
             RuntimeError: `work` has not finished the batch.

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Total(NamedTuple):
-    """The value of one group of an aggregate: how many contributions it has, and their sum."""
+    """The value of one group of an aggregate: the number of its contributions, and their sum."""
 
     records: int
     amount: int
@@ -63,8 +63,8 @@ class Derived(Tracked[K, V2], Generic[K, V, V2]):
 class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
     """Any number of records for each record of the source.
 
-    If two source records give the same key, the one with the smaller source key wins. When the winner is
-    removed, the other one takes its place.
+    If two source records give the same key, the one with the smaller source key wins. When the winning source
+    record is removed, the other source record takes its place.
     """
 
     def __init__(
@@ -78,8 +78,8 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
         super().__init__(engine, name)
         self._source = source
         self._function = function
-        self._given: dict[K, K2 | list[K2]] = {}  # a single key has no list, to save memory
-        self._givers: dict[K2, Any] = {}  # the winning source key of each key
+        self._given: dict[K, K2 | list[K2]] = {}  # a single key is stored without a list, to save memory
+        self._givers: dict[K2, Any] = {}  # for each derived key: the source key that wins
         self._rivals: dict[K2, dict[Any, V2]] = {}  # for keys with several sources: each source's record
         for table in (source, *joined):
             table.follow(cast("Collection[K, Any]", self))
@@ -141,7 +141,7 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
 class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
     """Records grouped under keys that a function returns. Each group is a tuple in key order.
 
-    Two sources must not have the same key in one group.
+    Records from different sources must have different keys if they are in the same group.
     """
 
     def __init__(
@@ -152,7 +152,8 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         keys: Callable[[Any, V], Iterable[K2]],
     ) -> None:
         super().__init__(engine, name)
-        # A group with one member stores only that key: `_join` puts the record into `values` at once.
+        # A group with one member stores only the member's key, because `_join` puts the record into `values`
+        # at once.
         self._groups: dict[K2, Any] = {}
         # A changed member keeps its place, so only groups with a new member are sorted again.
         self._unsorted: set[K2] = set()
@@ -164,7 +165,7 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         groups = () if new is None else tuple(self._keys(key, new))
         if old is not None:
             for group in self._keys(key, old):
-                if group not in groups:  # else it is replaced below, in its place
+                if group not in groups:  # otherwise `_join` below replaces the record in place
                     self._leave(group, key)
         if new is not None:
             for group in groups:
@@ -183,7 +184,9 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         members = self._groups.setdefault(group, key)
         if type(members) is not dict:
             if members == key:
-                self.set(group, (new,))  # at once: most groups have one member, such as the Pod of an address
+                # A shortcut, because most groups have one member. For example, an address usually has one
+                # Pod.
+                self.set(group, (new,))
                 return
             members = self._groups[group] = {members: self.values[group][0]}
         if key not in members:
@@ -206,7 +209,7 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
 
 
 class Union(Collection[K, V]):
-    """The records of several collections. If two have the same key, the earlier collection wins."""
+    """The records of several collections. If two of them have the same key, the earlier collection wins."""
 
     def __init__(self, engine: Engine, name: str, sources: Sequence[Collection[K, V]]) -> None:
         super().__init__(engine, name)
@@ -244,11 +247,11 @@ class View(Collection[K, V]):
 
 
 class Gradual(View[K, V]):
-    """The records of another collection, each of which may have thousands of readers.
+    """A view for records that may each have thousands of readers.
 
     If `same_part(old, new)` is true, the change can wait. Then only a few readers run in each batch, so that
-    other changes are not delayed. If it is false, all readers run at once. `replaced` has the old records of
-    a key while some readers still use them.
+    other changes are not delayed. If `same_part` returns false, all readers run at once. `replaced` has the
+    old records of a key while some readers still use them.
     """
 
     def __init__(
@@ -277,7 +280,10 @@ class Gradual(View[K, V]):
         self.replaced.set(key, None)
 
     def run(self, _key: Any) -> None:
-        """Mark some readers dirty, and stay dirty if more are waiting. Keys are handled round-robin."""
+        """Mark some readers dirty.
+
+        This collection stays dirty if more readers are waiting. Keys are handled round-robin.
+        """
         room = GRADUAL_READERS.value
         while room and self._readers:
             key = next(iter(self._readers))
@@ -302,7 +308,7 @@ class Gradual(View[K, V]):
 class Filter(Collection[K, V]):
     """The records for which a pure function returns true. The sources must not share keys.
 
-    If a record is filtered out, a change of it costs one call of the function. No dependency is stored.
+    A change to a record that is filtered out costs only one call of the function. No dependency is stored.
     """
 
     def __init__(
@@ -346,14 +352,15 @@ class Memo(Tracked[K, V]):
         return value
 
     def _evaluate(self, argument: K) -> V:
-        # A memo may ask only memos made before it, never itself. So its context is not in use here.
+        # A memo may ask only memos made before it, never itself. So no other call is using this memo's
+        # context now.
         try:
             return self._function(self._begin(argument), argument)
         finally:
             self._remember(argument)
 
     def unwatched(self, key: K) -> None:
-        """Check after the batch whether *key* is still needed."""
+        """Remember *key*, so that `sweep` checks after the batch whether it is still needed."""
         self._unwatched[key] = None
 
     def redo(self) -> None:
@@ -397,7 +404,7 @@ class Aggregate(Collection[K2, Total], Generic[K2]):
     ) -> None:
         super().__init__(engine, name)
         self._contributions = contributions
-        self._sums: dict[K2, list[int]] = {}  # of groups that are dirty: count and amount
+        self._sums: dict[K2, list[int]] = {}  # the count and the amount of each dirty group
         for source in sources:
             source.listen(self._changed)
 

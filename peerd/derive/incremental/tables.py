@@ -23,7 +23,9 @@ class FlowError(ValueError):
 
 
 class _Edge:
-    """For each key of `table`, its watchers: the keys of one dependent collection that read it.
+    """Maps each key of `table` to its watchers.
+
+    A watcher is a key of one dependent collection whose function read that record.
 
     Most keys have one watcher, which is stored directly. A dictionary for each key would need a third of all
     memory. Several watchers are stored in a dictionary, in insertion order.
@@ -58,15 +60,17 @@ class _Edge:
         self.table.unwatched(key)
 
 
-# The look-ups of one key: edge, key, edge, key, ... (flat, since there may be 50,000 of them).
+# The look-ups that were made to derive one record: edge, key, edge, key, ... The tuple is flat, because there
+# may be 50,000 such tuples.
 _Lookups = tuple[Any, ...]
 
 
 class Collection(Generic[K, V]):
     """A keyed table of records. Read `values` between commits only; transformations use `Context`.
 
-    Set `common` if the table has one or two records and nearly all dependent keys read them. Then readers are
-    not stored, and a change runs all of them again. Set the flag before the first look-up.
+    Set `common` if the table has one or two records and nearly all dependent keys read them. Then the table
+    does not store its readers, and after a change all dependent keys are derived again. Set the flag before
+    the first look-up.
     """
 
     def __init__(self, engine: Engine, name: str) -> None:
@@ -94,7 +98,7 @@ class Collection(Generic[K, V]):
         return edge
 
     def follow(self, dependent: Collection[K, Any]) -> None:
-        """Mark the same key of *dependent* dirty whenever a record changes."""
+        """From now on, whenever a record changes here, mark its key dirty in *dependent*."""
         if self.rank >= dependent.rank:
             raise FlowError(f"{dependent.name} cannot follow {self.name}, which was made after it")
         self._same_key.append(dependent)
@@ -157,7 +161,10 @@ class Context:
         self._key: Any = None
 
     def get(self, table: Collection[K, V], key: K) -> V | None:
-        """Return the record of *key* in *table*, or None. In an index this is the tuple of a group."""
+        """Return the record of *key* in *table*, or None.
+
+        If *table* is an index, the record is a tuple of the group's members.
+        """
         edge = table._edges.get(self._owner) or table.edge(self._owner)  # noqa: SLF001 - the hot path
         if not edge.everyone:
             self._lookups += (edge, key)
@@ -177,7 +184,7 @@ class Context:
             return memo.compute(argument)
 
     def same(self, table: Collection[K, V]) -> V | None:
-        """Return the record of a joined table under the key being derived, without a dependency."""
+        """Return the record that a joined *table* has for the current key. No dependency is stored."""
         return table.values.get(self._key)
 
 
@@ -201,7 +208,10 @@ class Tracked(Collection[K, V]):
         return context
 
     def _guarded(self, key: Any, function: Callable[..., Any], record: Any, nothing: Any) -> Any:
-        """Run *function*. An exception becomes a fault of this key alone, and the result is *nothing*."""
+        """Run *function*.
+
+        If it raises an exception, record a fault for *key* alone and return the argument *nothing*.
+        """
         faults = self.engine.faults
         try:
             result = function(self._begin(key), key, record)
@@ -226,7 +236,7 @@ class Tracked(Collection[K, V]):
         before, lookups = self._lookups.get(key, ()), tuple(self._context._lookups)  # noqa: SLF001
         if before == lookups:
             return
-        pairs = iter(lookups)  # without copies: most keys are new
+        pairs = iter(lookups)  # an iterator avoids copies in the common case of a new key
         for edge in pairs:
             edge.add(next(pairs), key)
         if lookups:
@@ -248,8 +258,8 @@ class Tracked(Collection[K, V]):
 class Output(Generic[K, V]):
     """The changes in a collection since the last `take`: pairs of key and record (None if it was removed).
 
-    `work` makes the pairs and frees the replaced records in slices. So `take` is fast even after a batch of
-    50,000 changes.
+    `Engine.work` makes the pairs and frees the replaced records, a few at a time. So `take` is fast even
+    after a batch of 50,000 changes.
     """
 
     def __init__(self, source: Collection[K, V]) -> None:
@@ -261,7 +271,7 @@ class Output(Generic[K, V]):
     def _changed(self, key: K, old: V | None, new: V | None) -> None:
         before = self._before.setdefault(key, old)
         if before is new or (before is not None and before == new):
-            # It changed and changed back within the batch.
+            # The record changed and then changed back within the batch.
             del self._before[key]
             self.changes.pop(key, None)
         else:

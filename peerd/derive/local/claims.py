@@ -1,8 +1,9 @@
-"""Find the owners of names and addresses, so that no namespace can take them from another.
+"""Find the owners of names and addresses, so that no namespace can take them from another namespace.
 
-ServiceEntries and WorkloadEntries may name any host and address. For an address, ztunnel looks for a service
-before it looks for a Pod: first in the caller's own namespace, then the canonical one (wire-contract §3.2).
-So an entry that uses another owner's host or address serves its own namespace only.
+ServiceEntries and WorkloadEntries may name any host and address. To resolve an address, ztunnel looks for a
+service before it looks for a Pod. It prefers a service in the caller's own namespace, and then the canonical
+service (wire-contract §3.2). An entry could thus capture traffic for a host or address that has another
+owner. So peerd limits such an entry to its own namespace.
 """
 
 from collections.abc import Iterable
@@ -22,9 +23,10 @@ from peerd.model.mesh import Settings
 if TYPE_CHECKING:
     from peerd.derive.local.pods import PodFacts
 
-# Pods are counted by address prefix, to see if a block has any. Address length -> prefix lengths, in bytes.
+# Pods are counted by address prefix, to see whether a CIDR block contains any Pod. This table maps the length
+# of an address to the lengths of its counted prefixes, all in bytes.
 _PREFIXES = {4: (1, 2, 3), 16: (0, 2, 4, 6, 8)}
-_FEW = 128  # addresses or prefixes that are looked up one by one
+_FEW = 128  # a block with up to this many addresses (or twice as many prefixes) is searched one by one
 
 
 class Claims:
@@ -67,19 +69,20 @@ class Claims:
         """Return an owner of *host* other than *namespace*, or empty. *host* may be a wildcard.
 
         A name in the cluster's domain belongs to the namespace that appears in the name. A name in the
-        segment's domain is free if no cluster shares it. But a wildcard there must not cover names of other
-        namespaces.
+        segment's domain is free if no cluster exports a service of that name. But a wildcard in that domain
+        must not cover names of other namespaces.
         """
         wildcard, name = host.startswith("*"), host.removeprefix("*").removeprefix(".")
         for domain in (f"svc.{self._settings.domain}", self._segments.of(ctx).domain if wildcard else ""):
             if not domain:
                 continue
             if f".{domain}".endswith(f".{name}"):
-                # Only a wildcard covers names of others this way.
+                # The name is the domain or a parent of it. Only as a wildcard does it cover the names of
+                # other namespaces.
                 return "all namespaces" if wildcard else ""
             if name.endswith(f".{domain}"):
                 service, _, owner = name.removesuffix(f".{domain}").rpartition(".")
-                # If there is such a Service, it is the canonical one anyway.
+                # If a Service has this name, it is canonical, so the entry cannot take its traffic.
                 is_there = ctx.get(self._named, f"{owner}/{service}") is not None
                 return "" if owner == namespace or is_there else f"namespace {owner}"
         return ""
@@ -108,7 +111,10 @@ class Claims:
         return ""
 
     def _far_gateway(self, ctx: Context, created: str, place: bytes) -> str:
-        """Return another network's gateway at *place*. An announced one must be older than *created*."""
+        """Return another network's gateway at *place*.
+
+        If a peer announced the address, the gateway counts only if it is older than *created*.
+        """
         for gateway in ctx.find(self._gateways, place):
             if not gateway.address_from_peer or (gateway.created or "~") < created:
                 return f"a gateway of network {gateway.network}"
@@ -134,7 +140,10 @@ class Claims:
         return bool(nodes or self._far_gateway(ctx, created, place.address))
 
     def owner_of_vip(self, ctx: Context, namespace: str, host: str, address: bytes) -> str:
-        """Return the Service of another namespace, or the other host, that owns *address*; or empty."""
+        """Return who else owns *address*, or empty.
+
+        The owner is either a Service outside *namespace* or a host other than *host*.
+        """
         for info in ctx.find(self._own.services, address):
             if info.service.namespace != namespace:
                 return f"Service {info.object}"
@@ -158,7 +167,10 @@ def _with_prefixes(address: bytes) -> tuple[bytes, ...]:
 
 
 def _first_two(_ctx: Context, _place: bytes, group: tuple[WorkloadEntry, ...]) -> tuple[tuple[str, str], ...]:
-    """Return the first two namespaces that used an address, and when. A look-up skips its own namespace."""
+    """Return the first two namespaces that used an address, each with the time of its first use.
+
+    Two are needed, because a look-up skips the namespace of the entry that it checks.
+    """
     oldest: dict[str, str] = {}
     for entry in sorted(group, key=lambda entry: (entry.metadata.creation_timestamp, str(entry.key))):
         oldest.setdefault(entry.metadata.namespace, entry.metadata.creation_timestamp)
@@ -179,7 +191,10 @@ def _is_used(_ctx: Context, prefix: bytes, total: Total) -> bytes | None:
 
 
 def _covered(address: bytes, length: int) -> Iterable[bytes]:
-    """Return the counted prefixes in the block. If there are too many, return the prefix that contains it."""
+    """Return the counted prefixes in the block.
+
+    If there are too many, return one prefix that contains the whole block.
+    """
     lengths = _PREFIXES[len(address)]
     inner = next((each for each in lengths if 8 * each >= length), lengths[-1])
     free = 8 * inner - length

@@ -27,12 +27,16 @@ from peerd.model.address import (
 )
 from peerd.model.record import Record
 
-# Namespace, labels, and named TCP ports (name, number) of the containers, in the order they are searched.
+# A Pod's namespace, its labels, and its named TCP ports. The ports are pairs of name and number, in the order
+# in which they are searched.
 PodShape = tuple[str, labels.Labels, tuple[tuple[str, int], ...]]
 
 
 class Routes(Record, frozen=True):
-    """How traffic enters a workload: through its waypoint, or through the tunnel that it expects itself."""
+    """How traffic enters a workload: through its waypoint.
+
+    A waypoint's own Pod has no waypoint, but may expect inbound traffic in a `tunnel`.
+    """
 
     waypoint: GatewayAddress | None = None
     tunnel: ApplicationTunnel | None = None
@@ -57,10 +61,10 @@ class PodContext(Record, frozen=True):
 
 
 def takes_names(workload: Workload, entry: ServicePorts) -> bool:
-    """Whether *workload* accepts calls by host name, as a gateway sends them, for the service of *entry*.
+    """Whether *workload* accepts calls that address the service of *entry* by its host name.
 
-    Ztunnels and waypoints accept them. A waypoint's Pod is recognised by port 15008 of its Service. A sidecar
-    accepts only calls to its own address.
+    A gateway sends such calls, and ztunnels and waypoints accept them. A waypoint's Pod is recognised by port
+    15008 of its Service. A sidecar accepts only calls to its own address.
     """
     return has_ztunnel(workload) or any(port.service_port == HBONE_PORT for port in entry.ports)
 
@@ -73,8 +77,9 @@ def has_ztunnel(workload: Workload) -> bool:
 def pod_ports(info: ServiceInfo, named: Mapping[str, int]) -> ServicePorts:
     """Return a Pod's ports in a service.
 
-    A Service's named target is looked up in the containers' ports; if it is missing, the port is left out. A
-    ServiceEntry's port uses the container port of the same name, else its number (§4.3).
+    If a Service's `targetPort` is a name, that name is looked up in the containers' ports. If no container
+    has it, the service port is left out. A ServiceEntry's port maps to the container port of the same name,
+    or else to its own target port (§4.3).
     """
     ports: list[Port] = []
     for port, (name, target_name) in zip(info.service.ports, info.port_names, strict=True):
@@ -90,9 +95,10 @@ def pod_ports(info: ServiceInfo, named: Mapping[str, int]) -> ServicePorts:
 
 
 def entry_ports(info: ServiceInfo, named: Mapping[str, int]) -> ServicePorts:
-    """Return a WorkloadEntry's or inline endpoint's ports in a service: from its port map, else the target.
+    """Return the ports that a WorkloadEntry or an inline endpoint has in a service.
 
-    A Service's named target must be in the map, or the port is left out (wire-contract §4.3).
+    Each number comes from the endpoint's port map *named*, or else from the service's target port. If a
+    Service's `targetPort` is a name that is not in the map, the port is left out (wire-contract §4.3).
     """
     ports: list[Port] = []
     for port, (name, target_name) in zip(info.service.ports, info.port_names, strict=True):

@@ -51,18 +51,21 @@ class MeshFacts(Record, frozen=True):
 
     # `root_namespace` is never empty here.
     config: MeshConfig
-    # As ztunnel expects it: empty for `cluster.local`.
+    # The trust domain as ztunnel expects it: empty for `cluster.local`.
     trust_domain: str
     # The trust domain, always spelt out.
     identity_domain: str
     # The network of this cluster.
     network: str
-    # False: the configuration names no root namespace, so the system namespace is used.
+    # False if the configuration names no root namespace. The system namespace is then the root namespace.
     root_is_named: bool = True
 
 
 class ParsedMesh(Record, frozen=True):
-    """A mesh configuration and its problems. Without `config`, the last good configuration stays in force."""
+    """A mesh configuration and its problems.
+
+    If `config` is None, the last good configuration stays in force.
+    """
 
     config: MeshConfig | None
     diagnostics: tuple[Diagnostic, ...] = ()
@@ -119,7 +122,7 @@ def _check_values(where: str, config: MeshConfig) -> Iterator[Diagnostic]:
     visibility = config.service_entry_visibility
     for word in (visibility.default_visibility, *(policy.visibility for policy in visibility.policies)):
         if word not in {"", "UNSPECIFIED", "PUBLIC", "NAMESPACE", "NONE"}:
-            fix = "use PUBLIC, NAMESPACE or NONE; until then it means PUBLIC"
+            fix = "use PUBLIC, NAMESPACE or NONE; until then, PUBLIC is used"
             yield error(where, "data.mesh.serviceEntryVisibility", f"unknown {word!r}", fix)
     for rule in config.service_scope_configs:
         if rule.scope not in {"GLOBAL", "LOCAL"}:
@@ -128,7 +131,7 @@ def _check_values(where: str, config: MeshConfig) -> Iterator[Diagnostic]:
 
 
 def _without_nulls(tree: Any) -> Any:
-    """Return *tree* without null values and without the marks of fields that are written twice."""
+    """Return *tree* without null values and without the `DuplicateField` keys, which mark repeated fields."""
     if isinstance(tree, dict):
         return {
             key: _without_nulls(value)
@@ -143,7 +146,8 @@ def _without_nulls(tree: Any) -> Any:
 class Mesh:
     """The mesh-wide values, and the namespaces whose objects are used.
 
-    `facts` always holds one record under `ONLY`: without a ConfigMap it has the defaults (decision D6).
+    `facts` always holds one record under `ONLY`. If there is no ConfigMap, that record has the defaults
+    (decision D6).
     """
 
     def __init__(
@@ -156,7 +160,7 @@ class Mesh:
         self._settings = settings
         self._namespaces = namespaces
         self._config_maps = config_maps
-        # World puts one record here, so that `facts` is computed without any object.
+        # World puts one record here, so that `facts` is computed even if the cluster has no objects.
         self.anchor: Input[str, str] = engine.input("the mesh")
         self.facts = engine.derive("mesh", self.anchor, self._facts)
         self.facts.common = True
@@ -172,7 +176,7 @@ class Mesh:
         return facts
 
     def _parsed(self, ctx: Context) -> Iterator[ParsedMesh]:
-        """Yield the ConfigMaps that exist; the one of our revision wins over the plain one."""
+        """Yield the mesh ConfigMaps that exist, in order of priority: `istio-<revision>`, then `istio`."""
         for name in (f"istio-{self._settings.revision}", "istio"):
             parsed = ctx.get(self._config_maps, name)
             if parsed is not None:
@@ -194,9 +198,9 @@ class Mesh:
         )
 
     def _network_label(self, ctx: Context) -> str | None:
-        """Return the network that the system namespace names (wire-contract §4.2).
+        """Return the network label of the system namespace (wire-contract §4.2).
 
-        The setting is used only where this label is missing (decision D6).
+        peerd's own network setting is used only if this label is missing (decision D6).
         """
         system = ctx.get(self._namespaces, self._settings.system_namespace)
         return None if system is None else system.labels.get(labels.NETWORK)
@@ -204,14 +208,14 @@ class Mesh:
     def _selected(self, ctx: Context, namespace: str) -> bool:
         """Whether objects of *namespace* are used.
 
-        Objects of the system namespace and the root namespace are always used. Otherwise selectors that name
-        only the applications would unlink all peers and end all mesh-wide policies.
+        Objects of the system namespace and the root namespace are always used. Otherwise, discovery selectors
+        that match only application namespaces would unlink all peers and disable all mesh-wide policies.
         """
         always = {self._settings.system_namespace, self.of(ctx).config.root_namespace}
         return namespace in always or ctx.ask(self.discovered, namespace)
 
     def _discovered(self, ctx: Context, namespace: str) -> bool:
-        """Whether discovery selectors match *namespace*, which is all that istiod checks.
+        """Whether discovery selectors match *namespace*. Istiod makes no exception for any namespace.
 
         Without selectors every namespace matches (wire-contract §4.1).
         """
@@ -242,7 +246,7 @@ class Mesh:
             text = f"is {label!r}, but the setting is {network!r}; the label is used"
             diagnostics.append(warning(f"Namespace/{system}", field, text, "make both equal"))
         if self._settings.generate.for_istiod and not ctx.ask(self.discovered, system):
-            text = "discoverySelectors exclude it, so istiod ignores everything that peerd writes here"
-            fix = "let the mesh configuration select it too, by label kubernetes.io/metadata.name"
+            text = "discoverySelectors exclude this namespace, so istiod ignores everything peerd writes here"
+            fix = "add a discovery selector for this namespace's label kubernetes.io/metadata.name"
             diagnostics.append(warning(f"Namespace/{system}", "metadata.labels", text, fix))
         return keyed(diagnostics)

@@ -54,7 +54,10 @@ class OwnAddresses:
         return _HOST.fullmatch(host) is not None and not is_local
 
     def owner(self, address: bytes) -> str:
-        """Return the local object at *address*; empty if a peer may use it. Do not call it in derivation."""
+        """Return what *address* belongs to locally, or empty if a peer may use the address.
+
+        Do not call this method during derivation.
+        """
         address = _unmapped(address)
         owners = (name for name, table in self._tables if address in table.values)
         return _special(address) or next(owners, "")
@@ -66,7 +69,10 @@ def _unmapped(address: bytes) -> bytes:
 
 
 def _special(address: bytes) -> str:
-    """Return why no other machine can have *address*. Metadata services of clouds are link-local."""
+    """Return why no other machine can have *address*.
+
+    The check for link-local addresses also covers the metadata services of clouds.
+    """
     ip = ip_address(address)
     kinds = {
         "this machine itself": ip.is_loopback or ip.is_unspecified,

@@ -1,4 +1,4 @@
-"""Pods, the workloads of the cluster, and the Nodes they run on (wire-contract §4.2, §4.3)."""
+"""The workloads of this cluster's Pods, and the Nodes that they run on (wire-contract §4.2, §4.3)."""
 
 import re
 import sys
@@ -28,7 +28,7 @@ _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
 
 
 def node_locality(node: Node) -> Locality | None:
-    """Return region, zone and subzone from the labels of *node*, or None without any of them.
+    """Return region, zone and subzone from the labels of *node*, or None if it has none of the three.
 
     Pods depend on nothing else of their Node, so the Node's heartbeats cause no derivation.
     """
@@ -40,7 +40,7 @@ def node_locality(node: Node) -> Locality | None:
 
 
 def node_ips(node: Node) -> tuple[bytes, ...]:
-    """Return all IP addresses of *node*; endpoints of peers must not have them."""
+    """Return all IP addresses of *node*. A peer's endpoint must not use any of these addresses."""
     addresses = (parse_address(address.address) for address in node.status.addresses)
     return tuple(dict.fromkeys(address for address in addresses if address is not None))
 
@@ -78,9 +78,10 @@ def pod_uid(cluster: str, namespace: str, name: str) -> str:
 def workload_name(pod: Pod) -> str:
     """Return the name of the controller that created the Pod, unless a label overrides it.
 
-    The controller is used only if the Pod's name is generated. A ReplicaSet's name without the template hash
-    gives its Deployment or Rollout. A Job's name without the last 8 to 10 digits gives its CronJob. For a
-    ReplicationController, a label gives the DeploymentConfig.
+    The controller is used only if the Pod's name is generated. For a ReplicaSet, the template hash is
+    removed, which leaves the name of the Deployment or Rollout. For a Job, a suffix of 8 to 10 digits is
+    removed, which leaves the name of the CronJob. For a ReplicationController, the name comes from the Pod's
+    label `deploymentconfig`.
     """
     meta = pod.metadata
     override = meta.labels.get(labels.WORKLOAD_NAME)
@@ -141,7 +142,7 @@ def pod_shape(pod: Pod) -> PodShape:
 def pod_facts(
     pod: Pod, shape_of: Callable[[Pod], PodShape] = pod_shape
 ) -> tuple[PodFacts | None, tuple[Diagnostic, ...]]:
-    """Return the facts of a Pod that is a workload, and its problems.
+    """Return a Pod's facts and its problems. The facts are None if the Pod is not a workload.
 
     A Pod that has finished (Succeeded, Failed) or has no valid IP address is not a workload.
     """
@@ -159,13 +160,14 @@ def pod_facts(
             return None, (error(name_of("Pod", pod), "status.podIPs", message, fix),)
         addresses.append(address)
     return (
-        # Here and below, keyword arguments would take four times as long.
+        # The arguments here and in `Pods._workload` are positional, because a call with keyword arguments
+        # would take four times as long.
         PodFacts(
             meta.name,
             meta.uid,
             shape_of(pod),
             tuple(addresses),
-            # Thousands of Pods have the same account and node.
+            # These strings are interned, because thousands of Pods have the same account and node.
             sys.intern(pod.spec.service_account_name),
             sys.intern(pod.spec.node_name),
             workload_name(pod),

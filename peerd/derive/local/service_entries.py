@@ -35,7 +35,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation
 from peerd.model.kube.istio import ServiceEntry, ServiceEntryPort
 
-# Users' ServiceEntries get addresses of istiod's own pool (decision D28).
+# Users' ServiceEntries get addresses from the same pool that istiod uses (decision D28).
 POOL = SERVICE_ENTRY_POOL
 
 PASSTHROUGH = LoadBalancing((), Mode.PASSTHROUGH, HealthPolicy.ALLOW_ALL)
@@ -66,7 +66,7 @@ def allocatable(entry: ServiceEntry, host: str) -> bool:
 
 
 def status_addresses(entry: ServiceEntry, host: str) -> tuple[bytes, ...]:
-    """Return the valid addresses that status gives to *host*."""
+    """Return the valid addresses that the entry's status lists for *host*."""
     addresses = (parse_address(address.value) for address in entry.status.addresses if address.host == host)
     return tuple(address for address in addresses if address is not None)
 
@@ -77,7 +77,10 @@ def _usable_host(host: str) -> bool:
 
 
 def most_endpoints(entry: ServiceEntry) -> int:
-    """Return how many endpoints are served. Each of them is sent with all ports of all hosts."""
+    """Return the maximum number of endpoints that peerd serves for *entry*.
+
+    The maximum depends on the entry, because each endpoint is sent with all ports of all hosts.
+    """
     spec = entry.spec
     return ENTRY_PORTS.value // max(1, len(spec.hosts) * len(spec.ports))
 
@@ -87,7 +90,8 @@ def _check_endpoints(where: str, entry: ServiceEntry) -> list[Diagnostic]:
     problems: list[Diagnostic] = []
     if len(spec.endpoints) > most_endpoints(entry):
         message = (
-            f"{len(spec.endpoints)} with {len(spec.hosts)} hosts and {len(spec.ports)} ports are too many"
+            f"{len(spec.endpoints)} endpoints are too many for an entry with {len(spec.hosts)} hosts"
+            f" and {len(spec.ports)} ports"
         )
         fix = f"split the entry by host; only the first {most_endpoints(entry)} endpoints are served"
         problems.append(error(where, "spec.endpoints", message, fix))
@@ -95,7 +99,7 @@ def _check_endpoints(where: str, entry: ServiceEntry) -> list[Diagnostic]:
     for at, endpoint in enumerate(spec.endpoints):
         field = f"spec.endpoints[{at}]"
         if endpoint.address in seen:
-            message = f"{endpoint.address!r} is listed twice; the first one is used"
+            message = f"{endpoint.address!r} is listed twice; the last one is used"
             problems.append(error(where, f"{field}.address", message, "remove one"))
         seen.add(endpoint.address)
         for name, number in endpoint.ports.items():
@@ -127,7 +131,7 @@ def check(entry: ServiceEntry) -> tuple[Diagnostic, ...]:
             problems.append(error(where, f"spec.addresses[{at}]", f"{text!r} is neither", fix))
     for at, port in enumerate(spec.ports):
         if not _usable_port(port):
-            message = f"{port.number} to {port.target_port} is not a pair of ports"
+            message = f"port {port.number} or its target port {port.target_port} is out of range"
             problems.append(error(where, f"spec.ports[{at}]", message, "use ports from 1 to 65535"))
     return (*problems, *_check_endpoints(where, entry))
 
@@ -171,7 +175,7 @@ class ServiceEntries:
         self.first = engine.derive(
             "first service entries by address", by_address, lambda _ctx, _key, infos: min(map(age, infos))[:2]
         )
-        """The oldest entry of each address: when it was created, and its namespace."""
+        """For each address, the creation time and the namespace of the oldest entry that uses it."""
         self.table = engine.derive("service entry hosts", wanted, self._limited)
         self.wanted = engine.derive_many("hosts that want addresses", self.admitted, self._wanted)
         self.diagnostics = engine.derive_many(
@@ -193,7 +197,10 @@ class ServiceEntries:
     def _addresses(
         self, ctx: Context, entry: ServiceEntry, host: str, own: tuple[NetworkAddress, ...], network: str
     ) -> tuple[NetworkAddress, ...]:
-        """Return the addresses of spec, else of status, else those allocated to the host (decision D28)."""
+        """Return the addresses of *host* (decision D28).
+
+        They come from the first source that has any: the entry's spec, its status, or the host's allocation.
+        """
         if own or not allocatable(entry, host):
             return own
         ips = status_addresses(entry, host)
@@ -206,8 +213,8 @@ class ServiceEntries:
     def _limited(self, ctx: Context, _key: str, info: ServiceInfo) -> ServiceInfo:
         """Limit *info* to its own namespace, with a warning, if its host or address has another owner.
 
-        Hosts may share an address. Then other namespaces reach the oldest one by address, and each one by
-        name.
+        Several hosts may share an address. Callers in other namespaces then reach only the oldest host by
+        that address, but they can reach every host by its name.
         """
         service = info.service
         namespace = service.namespace
@@ -234,7 +241,10 @@ class ServiceEntries:
         return msgspec.structs.replace(info, contested=True) if contested else info
 
     def _owner(self, ctx: Context, service: Service, created: str) -> tuple[str, str]:
-        """Return who else owns the host or an address of *service*, and the affected field; or empty."""
+        """Return who else owns the host or an address of *service*, and the affected field.
+
+        Both strings are empty if there is no other owner.
+        """
         owner = self._claims.owner_of_host(ctx, service.namespace, service.hostname)
         if owner:
             return owner, f"spec.hosts[{service.hostname}]"
@@ -302,9 +312,10 @@ class ServiceEntries:
 def winners(infos: tuple[ServiceInfo, ...]) -> dict[str, ServiceInfo]:
     """Return the services of one host name, by namespace.
 
-    In each namespace a Kubernetes Service wins, else the oldest. One of the winners is canonical: the
-    Kubernetes Service, else the oldest that other namespaces may see. A contested service is never canonical,
-    because it would get the requests to an address of another owner.
+    In each namespace a Kubernetes Service wins, or else the oldest ServiceEntry. If a Kubernetes Service is
+    among the winners, it is canonical. Otherwise the oldest winner that other namespaces may see is
+    canonical. A contested service is never canonical, because it would receive requests that are meant for
+    the first owner of its address.
     """
     best: dict[str, ServiceInfo] = {}
     for info in sorted(infos, key=lambda info: (info.source != SERVICE, *age(info))):

@@ -28,16 +28,18 @@ SAME_ZONE = LoadBalancing((Scope.NETWORK, Scope.REGION, Scope.ZONE), Mode.FAILOV
 SAME_NODE = LoadBalancing((Scope.NETWORK, Scope.REGION, Scope.ZONE, Scope.SUBZONE, Scope.NODE), Mode.FAILOVER)
 LOCAL_NODE = LoadBalancing((Scope.NODE,), Mode.STRICT)
 
-# Only values that istiod knows. PreferNetwork, PreferRegion, Any and typing errors count as unset (D26).
+# These tables have only the values that istiod knows. PreferNetwork, PreferRegion, Any and typing errors
+# count as unset (D26).
 _ORDINARY = {"preferclose": SAME_ZONE, "prefersamezone": SAME_ZONE, "prefersamenode": SAME_NODE}
 _SPEC = {"PreferClose": SAME_ZONE, "PreferSameZone": SAME_ZONE, "PreferSameNode": SAME_NODE}
 
 
 def distribution(spec: str, annotation: str, inherited: str = "") -> LoadBalancing | None:
-    """Return the ranking for an ordinary name: from `trafficDistribution`, the annotation or the namespace.
+    """Return how the endpoints of a service's ordinary (not global) name are ranked.
 
-    Case matters in the field, but not in annotations. If the Service has the annotation, the namespace's is
-    ignored, even if the Service's value is unknown.
+    The value comes from the field `trafficDistribution`, the Service's annotation or the namespace's
+    annotation, in that order. The field is case-sensitive, but the annotations are not. If the Service has
+    the annotation, the namespace's annotation is ignored, even if the Service's value is unknown.
     """
     if spec in _SPEC:
         return _SPEC[spec]
@@ -52,24 +54,29 @@ _NAMES = {
     "tls": AppProtocol.TLS,
     "tcp": AppProtocol.TCP,
 }
-# Istio knows these protocols, but peerd cannot send them. They are never guessed from the port number.
+# Istio knows these protocols, but peerd's messages have no value for them. If a port names one of them, its
+# protocol is not guessed from the port number.
 _OTHER_KNOWN = {"udp", "http_proxy", "mongo", "redis", "mysql"}
 _KUBERNETES = {
     "kubernetes.io/h2c": AppProtocol.HTTP2,
     "kubernetes.io/ws": AppProtocol.HTTP11,
     "kubernetes.io/wss": AppProtocol.TLS,
 }
-# SMTP, DNS, MySQL and MongoDB, where the server speaks first. Without a known name these ports are TCP.
+# The ports of SMTP, DNS, MySQL and MongoDB, where the server speaks first. Such a port counts as TCP unless
+# it names a known protocol.
 _WELL_KNOWN_TCP = {25, 53, 3306, 27017}
 
 
 def declared(protocol: str) -> AppProtocol:
-    """Return the protocol of a ServiceEntry port; its case does not matter."""
+    """Return the protocol of a ServiceEntry port. *protocol* may be in upper or lower case."""
     return _NAMES.get(protocol.lower(), AppProtocol.UNKNOWN)
 
 
 def of_service_port(port: ServicePort) -> AppProtocol:
-    """Return the protocol of `appProtocol`, else of the port name up to its first hyphen; UDP is unknown."""
+    """Return the protocol that `appProtocol` names.
+
+    Without that field, use the port's name up to its first hyphen. For a UDP port, return UNKNOWN.
+    """
     if port.protocol == "UDP":
         return AppProtocol.UNKNOWN
     if port.app_protocol in _KUBERNETES:
@@ -92,9 +99,10 @@ SERVICE_ENTRY = "ServiceEntry"
 class ServiceInfo(Record, frozen=True):
     """A service as it is sent, and how its endpoints are found.
 
-    `source` is SERVICE or SERVICE_ENTRY, `object` the object it comes from, `selector` the labels of its
-    endpoints (empty selects nothing). `port_names` has the name and the named target of each of
-    `service.ports`. `contested` is true if another namespace claimed one of the service's addresses first.
+    `source` is SERVICE or SERVICE_ENTRY. `object` is the key of the object that defines the service.
+    `selector` has the labels of the service's endpoints; an empty selector selects nothing. `port_names` has
+    a pair for each of `service.ports`: the port's name and the name of its target port. `contested` is true
+    if another namespace claimed one of the service's addresses first.
     """
 
     service: WireService
@@ -113,7 +121,10 @@ class ServiceInfo(Record, frozen=True):
 
 
 def age(info: ServiceInfo) -> tuple[str, str, str]:
-    """Return a sort key, the oldest first. Objects created in the same second are sorted by name."""
+    """Return a sort key that puts the oldest service first.
+
+    Objects created in the same second are sorted by name.
+    """
     return (info.created, info.object.namespace, info.object.name)
 
 
@@ -123,7 +134,7 @@ def hostname(name: str, namespace: str, domain: str) -> str:
 
 
 def valid_port(number: int) -> bool:
-    """Whether *number* is a port; others are never sent."""
+    """Whether *number* is a valid port. Invalid ports are never sent."""
     return 0 < number < 65536
 
 
@@ -138,14 +149,15 @@ def _ports(where: str, service: Service) -> tuple[list[Port], list[tuple[str, st
         if not valid_port(port.port) or (isinstance(target, int) and not valid_port(target)):
             fix = "use a port from 1 to 65535; the port is left out"
             diagnostics.append(
-                error(where, f"spec.ports[{at}]", f"{port.port} to {target} is not a pair of ports", fix)
+                error(where, f"spec.ports[{at}]", f"port {port.port} or its target {target} is invalid", fix)
             )
             continue
-        # A named target is sent as 0: each endpoint has its own number.
+        # A named target port is sent as 0, because each endpoint has its own number for that name.
         number = target if isinstance(target, int) else 0
         ports.append(Port(port.port, number, of_service_port(port)))
-        # ztunnel knows one target for each port number, and carries TCP only: 53/UDP gets the target of
-        # 53/TCP. If one protocol has several targets, the last one is used, as in istiod.
+        # ztunnel knows one target for each port number, and carries TCP only. So 53/UDP gets the target of
+        # 53/TCP. If a port number is listed several times with the same protocol, the last target is used, as
+        # in istiod.
         if port.protocol == "TCP" or port.port not in tcp:
             names[port.port] = (port.name, target if isinstance(target, str) else "")
             targets[port.port] = number

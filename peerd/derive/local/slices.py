@@ -32,7 +32,7 @@ class PodReference(Record, frozen=True):
 
 
 def is_pod(endpoint: Endpoint) -> bool:
-    """Whether the endpoint is a Pod; then the Pod object says more about it."""
+    """Whether the endpoint is a Pod. If so, its details come from the Pod object, not from the slice."""
     return endpoint.target_ref is not None and endpoint.target_ref.kind == "Pod"
 
 
@@ -68,7 +68,11 @@ def check(slice_: EndpointSlice) -> tuple[Diagnostic, ...]:
 
 
 class Slices:
-    """The workloads of slices by uid, and the Pods that slices name, by the Pod's key."""
+    """The endpoints that slices list.
+
+    `wire` has the workloads that are not Pods, by uid. `of_pod` has the references to each Pod, by the Pod's
+    key.
+    """
 
     def __init__(
         self,
@@ -110,7 +114,8 @@ class Slices:
         if info is None:
             return {}
         if info.selector and _is_made_by_kubernetes(slice_):
-            # Kubernetes made this slice from the Service's selector. Its Pods are matched by their labels.
+            # Kubernetes made this slice from the Service's selector. The selector already finds these Pods by
+            # their labels.
             return {}
         namespace, service = info.object.namespace, info.object.name
         ports = slice_ports(slice_, info) if slice_.ports else None
@@ -124,7 +129,7 @@ class Slices:
         return f"{self._cluster}//Pod/{target.namespace or slice_.metadata.namespace}/{target.name}"
 
     def _diagnostics(self, ctx: Context, _key: str, slice_: EndpointSlice) -> dict[str, Diagnostic]:
-        """Return the problems of a slice. One written by hand may name things that do not exist."""
+        """Return the problems of a slice. A hand-written slice may name things that do not exist."""
         problems = list(check(slice_))
         by_hand = not _is_made_by_kubernetes(slice_) and slice_.address_type != "FQDN"
         if by_hand and ctx.ask(self._mesh.selected, slice_.metadata.namespace):
@@ -159,14 +164,15 @@ class Slices:
             pod = ctx.get(self._pods, self._pod(slice_, target))
             if pod is None or (target.uid and target.uid != pod.uid):
                 text = f"there is no Pod {target.name}{' of this uid' if pod is not None else ''}"
-                fix = "name a Pod, or leave out its uid"
+                fix = "name an existing Pod, or leave out the uid"
                 yield f"endpoints[{at}].targetRef", f"{text}; it is left out", fix
 
     def _workloads(self, ctx: Context, _key: str, slice_: EndpointSlice) -> dict[str, Workload]:
         """Return one workload for each endpoint that is not a Pod.
 
-        It has no identity, no policies and no locality. It may share its address with others, so it is
-        treated as host network. It is healthy if `ready` is true or absent.
+        Such a workload has no identity, no policies and no locality. It may share its address with other
+        workloads, so it is treated like a Pod on the host network. It is healthy if `ready` is true or
+        absent.
         """
         info = self._service(ctx, slice_)
         if info is None:
@@ -192,7 +198,8 @@ class Slices:
                     addresses=addresses,
                     network=mesh.network,
                     trust_domain=mesh.trust_domain,
-                    workload_type=WorkloadType.DEPLOYMENT,  # istiod leaves it unset (golden: endpoint-slices)
+                    # Istiod leaves the type unset, which means DEPLOYMENT (golden: endpoint-slices).
+                    workload_type=WorkloadType.DEPLOYMENT,
                     status=WorkloadStatus.UNHEALTHY
                     if endpoint.conditions.ready is False
                     else WorkloadStatus.HEALTHY,

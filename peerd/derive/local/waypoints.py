@@ -37,12 +37,12 @@ class Waypoint(Record, frozen=True):
     namespace: str
     name: str
     address: GatewayAddress | None
-    # The traffic that it handles: `service`, `workload` or `all`. Any other value means none.
+    # The traffic that the waypoint handles: `service`, `workload` or `all`. Any other value means no traffic.
     traffic: str
-    # Which namespaces may use it: Same, All or Selector (then `attach_selector` decides).
+    # Which namespaces may use the waypoint: Same, All or Selector (then `attach_selector` decides).
     attach_from: str
     attach_selector: LabelSelector | None
-    # The tunnel that its own Pods expect for inbound traffic.
+    # The tunnel that the waypoint's own Pods expect for inbound traffic.
     tunnel: ApplicationTunnel | None
 
     def __str__(self) -> str:
@@ -76,7 +76,7 @@ def gateway_address(gateway: Gateway, network: str) -> GatewayAddress | None:
 def inbound_binding(gateway: Gateway, gateway_class: GatewayClass | None) -> ApplicationTunnel | None:
     """Parse `PROTOCOL` or `PROTOCOL/port` of annotation `ambient.istio.io/waypoint-inbound-binding`.
 
-    The Gateway's annotation wins over its class's. An invalid port becomes port 0.
+    The Gateway's annotation wins over the annotation of its GatewayClass. An invalid port becomes port 0.
     """
     text = gateway.metadata.annotations.waypoint_inbound_binding
     if not text and gateway_class is not None:
@@ -91,8 +91,8 @@ def inbound_binding(gateway: Gateway, gateway_class: GatewayClass | None) -> App
 def attachment(gateway: Gateway, tunnel: ApplicationTunnel | None) -> tuple[str, LabelSelector | None]:
     """Return which namespaces may use the waypoint, from `allowedRoutes` of its listener.
 
-    The listener is the one that the inbound binding names, else the one for HBONE on port 15008. Without such
-    a listener, only the Gateway's own namespace may use the waypoint.
+    This uses the listener that the inbound binding names, or else the HBONE listener on port 15008. If
+    neither exists, only the Gateway's own namespace may use the waypoint.
     """
     listener = _bound_listener(gateway, tunnel)
     if listener is None:
@@ -123,7 +123,10 @@ def _bound_listener(gateway: Gateway, tunnel: ApplicationTunnel | None) -> Liste
 def _waypoint_name(
     object_labels: Mapping[str, str], name_label: str, namespace_label: str, namespace: str
 ) -> str | None:
-    """Return `<namespace>/<name>` of the waypoint that two labels name; *namespace* is the default."""
+    """Return `<namespace>/<name>` of the waypoint that two labels name.
+
+    If the label *namespace_label* is missing, the waypoint is in *namespace*.
+    """
     if name_label not in object_labels:
         return None
     return f"{object_labels.get(namespace_label, namespace)}/{object_labels[name_label]}"
@@ -149,7 +152,8 @@ class Waypoints:
     def _waypoint(self, ctx: Context, _key: str, gateway: Gateway) -> Waypoint | None:
         """Convert a Gateway. Every Gateway with status addresses can be a waypoint.
 
-        Its traffic is `istio.io/waypoint-for` of the Gateway, else of its class, else service.
+        The label `istio.io/waypoint-for` says which traffic the waypoint handles. It is read from the
+        Gateway, or else from the GatewayClass. The default is `service`.
         """
         meta = gateway.metadata
         if not gateway.status.addresses or not ctx.ask(self._mesh.selected, meta.namespace):
@@ -195,9 +199,9 @@ class Waypoints:
         return waypoint.namespace == namespace
 
     def _target(self, ctx: Context, namespace: str, object_labels: Mapping[str, str]) -> Binding:
-        """Follow `istio.io/use-waypoint` of the object, else of its namespace; `none` opts out.
+        """Return the waypoint that the label `istio.io/use-waypoint` names on the object or its namespace.
 
-        If the object's own label names a missing waypoint, the namespace's label is ignored, too.
+        The object's own label wins, even if it names a missing waypoint. The value `none` opts out.
         """
         if object_labels.get(labels.USE_WAYPOINT) == "none":
             return _UNBOUND
@@ -225,7 +229,8 @@ class Waypoints:
     ) -> Binding:
         """Return the waypoint of a Service or ServiceEntry.
 
-        *private*: other namespaces must not see the service, so it has no waypoint in another namespace.
+        If *private* is true, other namespaces must not see the service, so it cannot use a waypoint in
+        another namespace.
         """
         if service_labels.get(labels.GATEWAY_MANAGED) in MANAGED_GATEWAYS:
             return _UNBOUND
@@ -238,13 +243,17 @@ class Waypoints:
     def for_workload(self, ctx: Context, namespace: str, workload_labels: Mapping[str, str]) -> Binding:
         """Return the waypoint of a workload.
 
-        If the namespace's waypoint is for services only, that is not a problem.
+        If the namespace's waypoint is for services only, the workload has no waypoint, and no problem is
+        reported.
         """
         binding = _if_serves(self._target(ctx, namespace, workload_labels), _WORKLOAD_TRAFFIC, "workloads")
         return binding if labels.USE_WAYPOINT in workload_labels or binding.waypoint is not None else _UNBOUND
 
     def instance(self, ctx: Context, namespace: str, workload_labels: Mapping[str, str]) -> Waypoint | None:
-        """Return the waypoint that a workload runs, by label `gateway.networking.k8s.io/gateway-name`."""
+        """If this workload is a replica of a waypoint, return that waypoint.
+
+        The label `gateway.networking.k8s.io/gateway-name` names that waypoint.
+        """
         name = workload_labels.get(labels.GATEWAY_NAME)
         return ctx.get(self.table, f"{namespace}/{name}") if name else None
 
@@ -266,8 +275,9 @@ class Waypoints:
     ) -> tuple[tuple[WeightedWaypoint, ...], Binding]:
         """Split traffic between *primary* (100 - weight) and its canary (weight).
 
-        The namespace's canary and weight are used only if the namespace also gave the primary. If the canary
-        cannot be used, the primary gets all traffic, and the binding says why.
+        The namespace's canary and weight are used only if the primary waypoint also comes from the
+        namespace's label. If the canary cannot be used, the primary gets all traffic, and the returned
+        binding says why.
         """
         if primary is None:
             return (), _UNBOUND
@@ -308,7 +318,7 @@ def _if_serves(binding: Binding, traffic: set[str], clients: str) -> Binding:
 
 
 def _weight(text: str) -> int | None:
-    """Parse a canary weight as istiod does (Go's Atoi). An absent weight is 0, an invalid one None."""
+    """Parse a canary weight as istiod does (Go's Atoi). Return 0 if it is absent, None if it is invalid."""
     if not text:
         return 0
     digits = text.removeprefix("+")
@@ -320,7 +330,7 @@ def _weight(text: str) -> int | None:
 
 def binding_diagnostics(where: str, *bindings: Binding) -> tuple[Diagnostic, ...]:
     """Return a diagnostic for each binding with a problem; *where* names the object."""
-    fix = "fix the label or the waypoint; traffic bypasses it until then"
+    fix = "fix the label or the waypoint; until then, traffic bypasses the waypoint"
     return tuple(
         warning(where, binding.field, binding.problem, fix) for binding in bindings if binding.problem
     )

@@ -36,7 +36,7 @@ def merged_labels(entry: WorkloadEntry) -> dict[str, str]:
 
 
 def split_locality(text: str) -> Locality | None:
-    """Parse `region/zone/subzone`. Missing parts are empty; None if all are."""
+    """Parse `region/zone/subzone`. Missing parts are empty. Return None if all parts are missing."""
     locality = parse_locality(text)
     return locality if locality != Locality() else None
 
@@ -76,12 +76,12 @@ class Written(Record, frozen=True):
 
     @property
     def places(self) -> tuple[NetworkAddress, ...]:
-        """Return the addresses by which it can be found."""
+        """Return the addresses by which the workload can be found."""
         return tuple(NetworkAddress(self.workload.network, address) for address in self.workload.addresses)
 
 
 class Inline(Record, frozen=True):
-    """An inline endpoint of ServiceEntry `entry`. `host` is set if it belongs to that host only."""
+    """An inline endpoint of ServiceEntry `entry`. `host` is set if the endpoint serves only that host."""
 
     entry: str
     spec: WorkloadEntrySpec
@@ -115,7 +115,8 @@ class WorkloadEntries:
         self._endpoints = endpoints
         admitted = engine.derive("workload entries", entries, self._admit)
         entries_written = engine.derive_many("written entry workloads", admitted, self._entry)
-        # Endpoints are derived one by one: an entry may have thousands, and each serves all of its hosts.
+        # Endpoints are derived one by one, because a ServiceEntry may have thousands of endpoints, and each
+        # endpoint serves all hosts of the entry.
         self._service_entries = service_entries.admitted
         self._common = engine.memo("what endpoints of an entry have in common", self._of_entry)
         inline = engine.derive_many("inline endpoints", self._service_entries, self._inline)
@@ -137,7 +138,7 @@ class WorkloadEntries:
         routes = self._endpoints.routes(ctx, entry.metadata.namespace, merged_labels(entry))
         if routes.problem:
             field = f"metadata.labels[{labels.USE_WAYPOINT}]"
-            fix = "fix the label or the waypoint; traffic bypasses it until then"
+            fix = "fix the label or the waypoint; until then, traffic bypasses the waypoint"
             problems.append(warning(name_of("WorkloadEntry", entry), field, routes.problem, fix))
         return keyed(problems)
 
@@ -177,7 +178,10 @@ class WorkloadEntries:
         return {uid: Written(workload, meta.creation_timestamp)}
 
     def _inline(self, _ctx: Context, key: str, entry: ServiceEntry) -> dict[str, Inline]:
-        """Return inline endpoints by uid. A DNS entry without endpoints or selector gets one per host."""
+        """Return inline endpoints by uid.
+
+        A DNS entry without endpoints or selector gets one endpoint for each host.
+        """
         meta, spec = entry.metadata, entry.spec
         most = most_endpoints(entry)
         if len(spec.endpoints) > most:
@@ -186,7 +190,8 @@ class WorkloadEntries:
         if not endpoints and resolution_of(entry) in _DNS and spec.workload_selector is None:
             endpoints = [Inline(key, WorkloadEntrySpec(address=host), host) for host in spec.hosts]
         uid = f"{self._cluster}/networking.istio.io/ServiceEntry/{meta.namespace}/{meta.name}"
-        # ztunnel can hold only one endpoint for each address. The last one is used, as in istiod.
+        # ztunnel can hold only one endpoint for each address. If an address is listed twice, the last
+        # endpoint is used, as in istiod.
         return {f"{uid}/{inline.spec.address}": inline for inline in endpoints}
 
     def _of_entry(self, ctx: Context, asked: tuple[str, str, tuple[tuple[str, int], ...]]) -> _OfEntry:
@@ -208,8 +213,8 @@ class WorkloadEntries:
     def _endpoint(self, ctx: Context, uid: str, inline: Inline) -> Written | None:
         """Return the workload of an inline endpoint, or None if no host of its entry is served.
 
-        Policies, name and tunnel come from the ServiceEntry's labels, the waypoint from those of the
-        endpoint.
+        The ServiceEntry's labels determine the policies, the name and the tunnel. The endpoint's own labels
+        determine the waypoint.
         """
         entry = ctx.get(self._service_entries, inline.entry)
         common = ctx.ask(self._common, (inline.entry, inline.host, tuple(usable_ports(inline.spec).items())))
@@ -285,6 +290,6 @@ class WorkloadEntries:
 
 
 def _first(_ctx: Context, _place: NetworkAddress, entries: tuple[Written, ...]) -> tuple[str, str]:
-    """Return when an address was first named, and by which namespace."""
+    """Return the creation time and the namespace of the oldest entry that uses an address."""
     oldest = min(entries, key=lambda each: (each.created, each.workload.uid))
     return oldest.created, oldest.workload.namespace

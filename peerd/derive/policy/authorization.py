@@ -1,7 +1,7 @@
 """Convert AuthorizationPolicies to rules that ztunnel can enforce (wire-contract §4.7).
 
 ztunnel sees connections, not HTTP requests. An ALLOW rule with HTTP attributes is left out, which is the safe
-choice. A DENY rule keeps its other attributes, as in istiod, and so it denies more.
+choice. A DENY rule loses only its HTTP attributes, as in istiod, and so it denies more than its author wrote.
 """
 
 from collections.abc import Iterable
@@ -38,16 +38,16 @@ _FALSE = frozenset({"0", "f", "F", "FALSE", "false", "False", ""})
 _L4_CONDITIONS = frozenset(
     {"source.ip", "source.namespace", "source.principal", "destination.ip", "destination.port"}
 )
-_WAYPOINT = "name the Service or Gateway in targetRefs and let a waypoint enforce it"
+_WAYPOINT = "name the Service or Gateway in targetRefs and let a waypoint enforce the policy"
 
 
 def convert_policy(
     policy: AuthorizationPolicy, root_namespace: str
 ) -> tuple[Authorization | None, tuple[Diagnostic, ...]]:
-    """Return *policy* as ztunnel gets it, or None if it is not for ztunnel, and its problems.
+    """Return *policy* as ztunnel gets it, and its problems. A policy that is not for ztunnel gives None.
 
-    Policies with targets (for waypoints) or with actions other than ALLOW and DENY are not sent. Without a
-    selector, the scope is GLOBAL in *root_namespace*, else NAMESPACE.
+    Policies with targets (for waypoints) or with actions other than ALLOW and DENY are not sent. A policy
+    without a selector has scope GLOBAL if it is in *root_namespace*, and scope NAMESPACE otherwise.
     """
     spec = policy.spec
     if spec.target_refs or spec.target_ref is not None:
@@ -62,7 +62,7 @@ def convert_policy(
         scope = PolicyScope.WORKLOAD_SELECTOR
         if spec.selector.match_labels is None:
             text = "has no matchLabels and selects no workload, so nothing enforces the policy"
-            fix = "remove it to mean the whole namespace, or write matchLabels"
+            fix = "write matchLabels, or remove the selector to cover the whole namespace"
             problems.append(warning(name, "spec.selector", text, fix))
     elif policy.metadata.namespace == root_namespace:
         scope = PolicyScope.GLOBAL
@@ -112,7 +112,10 @@ def _dry_run(policy: AuthorizationPolicy, name: str, problems: list[Diagnostic])
 
 
 def _rule(rule: PolicyRule, action: Action, namespace: str, place: _Place) -> Rule | None:
-    """Return a clause for `to`, for `from` and for each `when`; None for an ALLOW rule that needs HTTP."""
+    """Convert *rule*: `to`, `from` and each `when` become one clause each.
+
+    Return None for an ALLOW rule that has HTTP attributes.
+    """
     unseen: set[str] = set()
     clauses: list[Clause] = []
     if rule.to:
@@ -139,20 +142,20 @@ def _rule(rule: PolicyRule, action: Action, namespace: str, place: _Place) -> Ru
             place.warn(f"ztunnel cannot see {words}, so this ALLOW rule is left out", _WAYPOINT)
             return None
         if any(all(match == _NEVER for match in clause.matches) for clause in clauses):
-            place.warn(f"ztunnel cannot see {words}; nothing is left that could match", _WAYPOINT)
+            place.warn(f"ztunnel cannot see {words}, so this DENY rule never matches", _WAYPOINT)
         else:
             place.warn(f"ztunnel cannot see {words} and denies by the other attributes alone", _WAYPOINT)
     return Rule(tuple(clauses))
 
 
-# An entry without any attribute of layer 4. ztunnel never matches it.
+# A match without any layer 4 attribute. In ztunnel, no connection ever satisfies it.
 _NEVER = Match()
 
 
 def _without_doubtful_clauses(rule: Rule) -> Rule:
-    """Drop each clause in which an entry has no layer 4 attribute.
+    """Drop each clause in which a match has no layer 4 attribute.
 
-    The attribute may have been in an unreadable field.
+    Such a match may have had its attribute in a field that could not be read.
     """
     return Rule(tuple([clause for clause in rule.clauses if _NEVER not in clause.matches]))
 
@@ -175,7 +178,8 @@ def _unseen_source_fields(source: PolicySource) -> list[str]:
         "notRemoteIpBlocks": source.not_remote_ip_blocks,
         "requestPrincipals": source.request_principals,
         "notRequestPrincipals": source.not_request_principals,
-        # A Match has no field for trust domains. A principal can match a domain's prefix, not its suffix.
+        # A Match has no field for trust domains, so they become patterns for principals. Such a pattern can
+        # match the start of a trust domain, but not its end.
         "trustDomains": source.trust_domains if _trusted_principals(source) is None else (),
         "notTrustDomains": [value for value in source.not_trust_domains if _domain(value) is None],
     }
@@ -194,7 +198,7 @@ def _source_match(source: PolicySource, namespace: str, place: _Place) -> Match:
     if principals is None:
         principals = _strings(source.principals)
     elif source.trust_domains and not principals:
-        return _NEVER  # no principal of the list is in a trust domain of the list
+        return _NEVER  # none of the listed principals is in a listed trust domain
     not_domains = filter(None, map(_domain, source.not_trust_domains))
     return Match(
         namespaces=_strings(source.namespaces),
@@ -209,7 +213,7 @@ def _source_match(source: PolicySource, namespace: str, place: _Place) -> Match:
 
 
 def _domain(value: str) -> StringMatch | None:
-    """Return a match for all principals of trust domain *value*; None if that is a pattern like `*.com`."""
+    """Return a match for all principals of trust domain *value*; None if *value* is like `*.com`."""
     match = _string(value)
     if match.kind is MatchKind.EXACT:
         return StringMatch(MatchKind.PREFIX, f"{value}/")
@@ -233,7 +237,10 @@ _NOTHING = StringMatch(MatchKind.EXACT, "")
 
 
 def _both(domain: StringMatch | None, principal: StringMatch) -> StringMatch | None:
-    """Return the intersection of *domain* (a prefix, or any) and *principal*; None if no match fits."""
+    """Return the intersection of *domain* and *principal*, or None if no single match can express it.
+
+    *domain* matches either a prefix or any value.
+    """
     if domain is None or (principal.kind is MatchKind.SUFFIX and domain != _ANY):
         return None
     if _ANY in (domain, principal):

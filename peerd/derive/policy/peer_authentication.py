@@ -1,8 +1,9 @@
 """Convert PeerAuthentications to DENY policies for ztunnel (wire-contract §4.8).
 
-ztunnel knows no mTLS modes. STRICT becomes a policy that denies callers without a principal. Strict workloads
-list one static policy. A PeerAuthentication with different modes for ports gets a policy of its own, which
-its workloads list instead. They never list both, because every DENY applies.
+ztunnel knows no mTLS modes. STRICT becomes a policy that denies callers without a principal. All workloads in
+STRICT mode list the same static policy. A PeerAuthentication with different modes for ports gets a policy of
+its own, which its workloads list instead. A workload never lists both policies, because ztunnel would apply
+both and deny the exempt ports too.
 """
 
 from collections.abc import Iterable, Mapping
@@ -39,7 +40,7 @@ class MtlsMode(StrEnum):
     STRICT = "STRICT"
 
 
-# The value as users write it; absent is UNSET.
+# The modes, by the text that users write. A missing value means UNSET.
 _MODES = {"": MtlsMode.UNSET, **{mode.value: mode for mode in MtlsMode}}
 _EXEMPT = (MtlsMode.PERMISSIVE, MtlsMode.DISABLE)
 
@@ -63,8 +64,9 @@ def convert_peer_authentication(
 ) -> tuple[Authorization | None, tuple[Diagnostic, ...]]:
     """Return the DENY policy for *policy*'s ports, and its problems. None means the static policy is enough.
 
-    *policy* may inherit its mode from *policies*. These have no selector and are in its namespace or in
-    *root_namespace*. The result is never None if `policies_of` lists it.
+    *policy* may inherit its mode from *policies*. Those policies have no selector, and are in the namespace
+    of *policy* or in *root_namespace*. If `policies_of` lists the converted policy for a workload, this
+    function never returns None for it.
     """
     problems = tuple(_problems(policy, root_namespace))
     spec = policy.spec
@@ -84,7 +86,10 @@ def convert_peer_authentication(
 
 
 def refuse_plaintext(policy: PeerAuthentication, root_namespace: str) -> Authorization:
-    """Return the replacement of a policy that cannot be read in full: STRICT, whatever other policies say."""
+    """Return a replacement for a policy that cannot be read in full.
+
+    The replacement enforces STRICT, whatever other policies say.
+    """
     scope = PolicyScope.GLOBAL if policy.metadata.namespace == root_namespace else PolicyScope.NAMESPACE
     return Authorization(
         f"{CONVERTED_PREFIX}{policy.metadata.name}",
@@ -98,8 +103,8 @@ def refuse_plaintext(policy: PeerAuthentication, root_namespace: str) -> Authori
 def decisive(policies: tuple[PeerAuthentication, ...]) -> tuple[PeerAuthentication, ...]:
     """Return the *policies* that can be inherited. All *policies* are in one namespace and select no labels.
 
-    In the namespace itself, the oldest applies. From the root namespace, only one without a selector is
-    inherited.
+    Within that namespace, the oldest policy applies. If it is the root namespace, other namespaces inherit
+    the oldest policy that has no selector at all.
     """
     unselecting = _oldest(policy for policy in policies if policy.spec.selector is None)
     return tuple(policy for policy in (_oldest(policies), unselecting) if policy is not None)
@@ -111,10 +116,11 @@ def policies_of(
     policies: Iterable[PeerAuthentication],
     root_namespace: str,
 ) -> tuple[str, ...]:
-    """Return the policies that a workload lists, from the PeerAuthentications of its namespace and the root.
+    """Return the names of the mTLS policies that a workload lists.
 
-    There is at most one: the static policy, or that of the oldest PeerAuthentication that selects the
-    workload.
+    *policies* are the PeerAuthentications of the workload's namespace and of the root namespace. The result
+    has at most one name. It names either the static policy or the policy converted from the oldest
+    PeerAuthentication that selects the workload.
     """
     candidates = tuple(policies)
     inherited = _inherited_mode(namespace, candidates, root_namespace)
@@ -153,7 +159,8 @@ def _port_rules(policy: PeerAuthentication, inherited: MtlsMode) -> tuple[Rule, 
     ]
     if not exempt:
         return ()
-    # If both levels say STRICT, the clause appears twice, as in istiod: only then are the versions equal.
+    # If both the policy's own mode and the inherited mode are STRICT, the clause appears twice, as in istiod.
+    # Without the duplicate, peerd and istiod would give the resource different versions.
     own = (_UNAUTHENTICATED,) if mode is MtlsMode.STRICT else ()
     parent = (_UNAUTHENTICATED,) if inherited is MtlsMode.STRICT else ()
     return (Rule((*own, *exempt, *parent)),)

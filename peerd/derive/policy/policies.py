@@ -1,6 +1,6 @@
 """The policies that ztunnel gets, and which of them each workload lists (wire-contract §4.7, §4.8).
 
-authorization.py converts one AuthorizationPolicy, and peer_authentication.py one PeerAuthentication.
+authorization.py converts one AuthorizationPolicy, and peer_authentication.py converts one PeerAuthentication.
 """
 
 from collections.abc import Mapping
@@ -104,7 +104,10 @@ class Policies:
         return policy if ours and not policy.spec.doubtful else None
 
     def _doubtful(self, ctx: Context, _key: str, policy: PeerAuthentication) -> dict[str, PolicyInfo]:
-        """Convert a policy that cannot be read in full: it refuses plaintext, whatever other policies say."""
+        """Convert a PeerAuthentication that cannot be read in full.
+
+        The result refuses plaintext, whatever other policies say.
+        """
         if not policy.spec.doubtful or not self._is_ours(
             ctx, policy.metadata.namespace, policy.metadata.labels
         ):
@@ -115,7 +118,7 @@ class Policies:
         return {record.resource_name: PolicyInfo(record, wanted, ())}
 
     def _inherited(self, ctx: Context, namespace: str, root: str) -> tuple[PeerAuthentication, ...]:
-        """Return the policies for workloads of *namespace* that no policy selects."""
+        """Return the PeerAuthentications that a workload in *namespace* inherits if none selects it."""
         general = ctx.get(self._general, root) or ()
         return general if namespace == root else (*(ctx.get(self._general, namespace) or ()), *general)
 
@@ -134,7 +137,7 @@ class Policies:
         return {policy.resource_name: policy}
 
     def listed(self, ctx: Context, namespace: str, marks: labels.Labels) -> tuple[str, ...]:
-        """Return the policies that a workload lists: those that select it, then the one for mTLS."""
+        """Return the policies that a workload lists: first those that select it, then its mTLS policy."""
         root = self._mesh.of(ctx).config.root_namespace
         all_labels = dict(marks)
         names = [
@@ -151,11 +154,17 @@ class Policies:
 
 
 def _not_for_the_mesh(where: str, mesh: MeshFacts) -> tuple[Diagnostic, ...]:
-    """Warn about a policy in istio-system if that may be the root namespace for Istio, but not for peerd."""
+    """Warn about a policy in istio-system if peerd falls back to a different root namespace.
+
+    Istio may treat istio-system as the root namespace, so the policy may be meant for the whole mesh.
+    """
     root = mesh.config.root_namespace
     if mesh.root_is_named or root == _ISTIOS_ROOT or where.split("/")[1] != _ISTIOS_ROOT:
         return ()
-    text = f"applies to {_ISTIOS_ROOT} only: the mesh configuration names no rootNamespace, so it is {root}"
+    text = (
+        f"applies to {_ISTIOS_ROOT} only: the mesh configuration names no rootNamespace,"
+        f" so the root namespace is {root}"
+    )
     fix = f"if it is meant for the whole mesh, move it to {root}, or set rootNamespace: {_ISTIOS_ROOT}"
     return (warning(where, "metadata.namespace", text, fix),)
 
