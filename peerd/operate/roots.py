@@ -1,4 +1,4 @@
-"""The roots of all clusters of a mesh, read from the debug pages of some of them (D52)."""
+"""Finds the roots of all clusters in a mesh by reading the debug pages of some clusters (D52)."""
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 
@@ -20,7 +20,9 @@ Step = Callable[[Iterable[Member], Root, float], tuple[Obstacle, ...]]
 async def obstacles(
     clusters: Iterable[Cluster], root: x509.Certificate, step: Step, now: float, changed: Collection[str] = ()
 ) -> tuple[Obstacle, ...]:
-    """Ask every peerd of *clusters*, and return the clusters for which a step with *root* is not safe.
+    """Ask every peerd of *clusters*, and return the clusters for which *step* is not safe.
+
+    *step* checks one step of a root rotation: signing under *root*, or removing *root*.
 
     *changed* are the ids of the clusters that take the step. If all of these clusters are known, only their
     trust domains are checked.
@@ -41,7 +43,7 @@ async def obstacles(
     key = public_key_sha256(root)
     issuers = {(each.get("trust") or {}).get("issuer") for each in asked}
     if step is before_signing and not in_the_way and issuers <= {key}:
-        return ()  # all clusters sign under this root already, so all trust it
+        return ()  # all clusters sign under this root already, so they all trust it
     chosen = [each for each in asked if each["cluster"] in changed]
     if {each["cluster"] for each in chosen} != set(changed):
         chosen = []
@@ -56,10 +58,12 @@ def _not_asked(cluster: Cluster, text: str) -> Obstacle:
 
 
 def members(pages: Iterable[Sequence[Tree]]) -> tuple[Member, ...]:
-    """Combine several pages `/debug/mesh`: the members of the mesh, with their roots.
+    """Return the members of the mesh with their roots, by combining several `/debug/mesh` pages.
 
-    Each page begins with the cluster that shows it. The best source for a cluster is its own page, then a
-    connected peer, then a peer's last data. If replicas differ, the result has all their answers.
+    The first row of a page describes the cluster that served the page. That row is the best source of data
+    about the cluster. The next best source is a peer that is connected to the cluster, and the worst is a
+    peer that has lost its connection. If replicas give different answers, the result contains all of these
+    answers.
     """
     ranked: dict[str, tuple[int, list[Member]]] = {}
     for page in pages:

@@ -6,7 +6,7 @@ _UNITS = ((86_400, "d", 3600, "h"), (3600, "h", 60, "m"), (60, "m", 1, "s"))
 
 
 def seconds_of(time: object) -> float:
-    """Convert an RFC 3339 time to Unix seconds. Return 0 if there is no time."""
+    """Convert an RFC 3339 time to Unix seconds. Return 0 if *time* is empty or None."""
     return dt.datetime.fromisoformat(str(time)).timestamp() if time else 0.0
 
 
@@ -21,6 +21,6 @@ def age(seconds: float) -> str:
 
 
 def moment(seconds: float, now: float) -> str:
-    """Return a time in the zone of this machine, with its day if that is not today."""
+    """Format a time in the local time zone. Include the date unless it is today."""
     then, today = (dt.datetime.fromtimestamp(each).astimezone() for each in (seconds, now))
     return then.strftime("%H:%M" if then.date() == today.date() else "%Y-%m-%d %H:%M")

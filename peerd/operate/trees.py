@@ -16,12 +16,12 @@ def key_of(tree: Tree) -> str:
 
 
 def label(tree: Tree, name: str) -> str:
-    """Return a label, or the empty text."""
+    """Return the value of a label, or the empty string if the label is missing."""
     return str((tree["metadata"].get("labels") or {}).get(name, ""))
 
 
 def annotation(tree: Tree, name: str) -> str:
-    """Return an annotation, or the empty text."""
+    """Return the value of an annotation, or the empty string if the annotation is missing."""
     return str((tree["metadata"].get("annotations") or {}).get(name, ""))
 
 

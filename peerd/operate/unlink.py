@@ -18,8 +18,9 @@ from peerd.operate.links import Link, Side
 class Effect(Record, frozen=True):
     """The effect of deleting links on a cluster's global names.
 
-    `ending` are names that do not resolve any more. `unserved` still resolve, but no other cluster has a
-    healthy endpoint. `staying` has the other names, by the clusters that still serve them.
+    `ending` has the names that will no longer resolve. `unserved` has the names that will still resolve, but
+    without a healthy endpoint in any remaining cluster. `staying` has the other affected names, grouped by
+    the clusters that will still serve them.
     """
 
     ending: tuple[str, ...] = ()
@@ -30,7 +31,7 @@ class Effect(Record, frozen=True):
 def effect(names: Iterable[Mapping[str, Any]], gateways: Collection[str], local: Collection[str]) -> Effect:
     """Return the effect of deleting *gateways* (`<namespace>/<name>`).
 
-    *names* are those of `/debug/names`, and *local* the hosts of this cluster's own ServiceEntries.
+    *names* are the entries of `/debug/names`. *local* has the hosts of this cluster's own ServiceEntries.
     """
     ending, unserved = [], []
     staying: dict[tuple[str, ...], tuple[str, ...]] = {}
@@ -52,7 +53,10 @@ def effect(names: Iterable[Mapping[str, Any]], gateways: Collection[str], local:
 def links_between(
     sides: Sequence[Side], pairs: Iterable[tuple[str, str]], attempt: Attempt
 ) -> list[tuple[Side, list[Link]]]:
-    """Return the links to delete in each cluster. Each pair is a source context and a target context or id.
+    """Return the links to delete in each cluster.
+
+    Each of *pairs* names a source cluster and a target cluster. The source is a kubeconfig context. The
+    target is a context or a cluster id.
 
     Links that a deployment tool owns are reported and left out.
     """
@@ -78,12 +82,12 @@ def _check_owner(side: Side, link: Link) -> None:
     if owner is not None:
         raise NotDoneError(
             f'Gateway {link} of cluster "{side.name}" belongs to {owner}, which would make it again; remove'
-            " it there (in the values of the chart peering, from remote.items)"
+            " it there (for the chart peering, delete it from remote.items in the values)"
         )
 
 
 async def read_effect(side: Side, links: Sequence[Link]) -> Effect:
-    """Return the effect of deleting *links* of a cluster; raises PageError and others."""
+    """Return the effect of deleting *links* of a cluster. May raise PageError, among other errors."""
     replica = (await running_replicas(side.cluster))[0]
     gateways = sorted(link.key for link in links)
     names = await read_names(side.cluster, replica, gateways)
@@ -92,9 +96,9 @@ async def read_effect(side: Side, links: Sequence[Link]) -> Effect:
 
 
 async def _own_hosts(side: Side) -> set[str]:
-    """Return the hosts of the ServiceEntries that people wrote; none if they cannot be read."""
+    """Return the hosts of the ServiceEntries that users wrote, or an empty set if listing them fails."""
     try:
-        # There may be 20,000 generated ones.
+        # Filter by label, because there may be 20,000 generated ServiceEntries.
         entries = await side.cluster.client.list(
             SERVICE_ENTRY, labels=f"{GENERATED_LABEL}!={GENERATED_VALUE}"
         )
@@ -129,7 +133,7 @@ async def delete_all(
     say: Callable[[str], None],
     attempt: Attempt,
 ) -> None:
-    """Send new connections to other clusters for *drain_seconds*, then delete the links."""
+    """Drain the links for *drain_seconds*, so that new connections go elsewhere. Then delete the links."""
     flat = [(side, link) for side, group in links for link in group]
     if drain_seconds:
         for side, link in flat:

@@ -1,4 +1,4 @@
-"""Decides which control planes may connect to the peer port, and which segment and network they may name."""
+"""Decides which control planes may connect to the peer port, and checks their segment and network."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable
@@ -14,12 +14,14 @@ from peerd.transport.base import PeerCertificate, StatusCode, Stream, StreamClos
 class PeerAuthorizer:
     """Accepts control planes by identity and issuer.
 
-    In each of *trust_domains*, and in our own, it accepts the namespace and service account of our own
-    control plane. Each Gateway adds the identity that it names. A link in one direction needs no Gateway
-    here.
+    An identity is accepted if it has the namespace and service account of our own control plane, and its
+    trust domain is ours or one of *trust_domains*. A peer with such an identity can link to us even if we
+    have no Gateway for that peer. The identity that one of our Gateways names is accepted too.
+
     *own* returns our present identity, which may change: the mesh can move to another trust domain.
-    The identity in an automatic link comes from other members. So it is accepted only after the peer has
-    proved it on that link. *answered* says whether the peer has done so.
+
+    The identity in an automatic link was only announced by other members. So it is accepted only after the
+    peer has proved this identity on that link. *answered* says whether the peer has done so.
     """
 
     def __init__(
@@ -47,9 +49,10 @@ class PeerAuthorizer:
         """Return the Hello and the certificate of the peer that opened *stream*.
 
         Raises:
-            StreamClosed: UNAUTHENTICATED without a certificate, PERMISSION_DENIED for an identity or issuer
-                that is not accepted (the cause lists the accepted ones), INVALID_ARGUMENT for incomplete
-                metadata, FAILED_PRECONDITION without a common protocol version.
+            StreamClosed: the peer is refused. The status is UNAUTHENTICATED if there is no certificate,
+                INVALID_ARGUMENT if the metadata is incomplete, and FAILED_PRECONDITION if there is no common
+                protocol version. It is PERMISSION_DENIED if the identity or the issuer is not accepted; the
+                exception's `__cause__` then lists the accepted values.
         """
         certificate = stream.certificate
         if certificate is None:
@@ -60,7 +63,7 @@ class PeerAuthorizer:
             raise StreamClosed(StatusCode.INVALID_ARGUMENT, str(error)) from None
         self._check(hello, certificate)
         for gateway in self._gateways.values():
-            # An automatic link accepts a new CA of its peer (core/linking.py).
+            # Skip automatic links, because their peers may change to a new CA (core/linking.py).
             if gateway.issuer and gateway.cluster == hello.cluster and not gateway.automatic:
                 self._check(hello, certificate, gateway.issuer)
         if reason := incompatible(hello):
@@ -87,22 +90,23 @@ class PeerAuthorizer:
     def _check(self, hello: Hello, certificate: PeerCertificate, *issuers: str) -> None:
         accepted = self._like_ours()
         if not {str(each) for each in accepted}.issuperset(certificate.uris):
-            accepted = self.identities  # of all Gateways: with 2,000 peers, this takes milliseconds
+            # Read all Gateways only when needed, because that takes milliseconds with 2,000 peers.
+            accepted = self.identities
         try:
             check_peer(certificate.uris, certificate.issuer_key_sha256, accepted, issuers)
         except PeerRefusedError as error:
             refusal = f"cluster {self._cluster} refuses cluster {hello.cluster}"
             raise StreamClosed(
                 StatusCode.PERMISSION_DENIED,
-                f"{refusal}: {error.shown}; its log names the identities that it accepts",
+                f"{refusal}: {error.shown}; the refusing peerd logs the identities that it accepts",
             ) from PeerRefusedError(f"{refusal}: {error}")
 
 
 class PeerLocations:
     """The segment and the network of each peer that we dial.
 
-    A peer that connects to us names both in its Hello, without proof. That claim is checked against the
-    PeerInfo that we receive when we dial the peer ourselves.
+    A peer that connects to us names its segment and network in its Hello, without proof. That claim is
+    checked against the PeerInfo that we receive when we dial the peer ourselves.
     """
 
     def __init__(self) -> None:
@@ -111,7 +115,7 @@ class PeerLocations:
         self._changed: Callable[[str], None] = lambda _cluster: None
 
     def on_change(self, changed: Callable[[str], None]) -> None:
-        """Call *changed* with the cluster after each change. There is one listener."""
+        """Call *changed* with a cluster's id when its location changes. There is only one listener."""
         self._changed = changed
 
     def put(self, gateway: ObjectKey, info: PeerInfo | None) -> None:
@@ -130,9 +134,9 @@ class PeerLocations:
                 self._changed(cluster)
 
     def in_segment(self, cluster: str, segment: str) -> bool:
-        """Return whether *cluster* can be in *segment*: no PeerInfo contradicts it."""
+        """Return True unless a PeerInfo of *cluster* names a segment other than *segment*."""
         return all(self._known[gateway][1] == segment for gateway in self._gateways.get(cluster, ()))
 
     def on_network(self, cluster: str, network: str) -> bool:
-        """Return whether *cluster* can be on *network*: no PeerInfo contradicts it."""
+        """Return True unless a PeerInfo of *cluster* names a network other than *network*."""
         return all(self._known[gateway][2] == network for gateway in self._gateways.get(cluster, ()))

@@ -30,9 +30,10 @@ _AGEING = frozenset({PeerState.CONNECTING, PeerState.STALE, PeerState.REFUSED})
 class Dialer:
     """Runs the links. Call `start`, then `configure` for each change of a Gateway, and finally `close`.
 
-    *owner* returns the local object that has an address, so that no peer can make us dial our own cluster.
-    *derived* waits until derivation has processed the changes that the importer emitted. *publish* also
-    sends the result to clients. With *automatic*, some peers announce the clusters that they know.
+    *owner* returns the object in our cluster that owns a given IP address. Such addresses are refused, so
+    that no peer can make us dial our own cluster. *derived* waits until derivation has processed the changes
+    that the importer emitted. *publish* waits in the same way, and then sends the result to clients. If
+    *automatic* is true, we ask some peers for the clusters that they know.
     """
 
     def __init__(
@@ -76,11 +77,14 @@ class Dialer:
         self._background: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
-        """Start the rounds of imports, and the updates of their age."""
+        """Start two background tasks: one runs the import rounds, and one updates the age of imports."""
         self._background = [asyncio.create_task(self._rounds.run()), asyncio.create_task(self._update_ages())]
 
     def configure(self, changes: Iterable[tuple[ObjectKey, RemotePeer | None]]) -> None:
-        """Add or edit Gateways, or delete them (None). A link restarts only if the edit concerns it."""
+        """Add or edit Gateways, or delete them (None).
+
+        A link restarts only if a setting that it depends on has changed.
+        """
         for key, remote in changes:
             previous = self._remotes.get(key)
             self._importer.configure(key, remote, self._clock.time())
@@ -110,7 +114,7 @@ class Dialer:
     async def unlink(self, key: ObjectKey) -> None:
         """Stop the link of a Gateway that is being deleted, and withdraw its imports in batches.
 
-        `configure` deletes the Gateway later. Until then it is not dialled again.
+        `configure` deletes the Gateway later. Until then, the peer is not dialled again.
         """
         if key not in self._remotes:
             return
@@ -133,7 +137,7 @@ class Dialer:
                 self._dial(self._remotes[key])
 
     def retry_now(self, cluster: str) -> None:
-        """Connect to *cluster* without further waiting: it has just connected to us, so it is reachable."""
+        """Dial *cluster* at once. It has just connected to us, so it is probably reachable."""
         for key, link in self._links.items():
             if self._remotes[key].cluster in {cluster, ""}:
                 link.retry_now()
@@ -153,7 +157,8 @@ class Dialer:
             hello=self._hello,
             namespace=self._namespace,
             connect=self._connect,
-            # The addresses of an automatic link come from other clusters, not from an operator.
+            # The addresses of an automatic link come from other clusters, not from an operator. So they are
+            # checked like announced addresses.
             targets=Targets(
                 remote,
                 self._resolve_announced if remote.automatic else self._resolve,
@@ -210,7 +215,7 @@ class Dialer:
             log.warning("peer_aged", peer=str(key), freshness=freshness.value)
 
     async def _withdraw(self, key: ObjectKey) -> None:
-        """Withdraw imports in batches, and wait for derivation after each."""
+        """Withdraw imports in batches, and wait for derivation after each batch."""
         while self._importer.withdraw(key, WITHDRAWAL_BATCH):
             await self._derived()
             await asyncio.sleep(0)  # let other tasks run even if there was nothing to derive

@@ -35,24 +35,24 @@ from peerd.xds.core.rules import Offer, TypeRules
 from peerd.xds.core.store import ResourceStore
 
 _TYPES = (PEER_INFO, FEDERATED_SERVICE, SEGMENT, ADDRESS, MEMBER, VIEW)
-_ENCODE_BATCH = 100  # workloads; takes about 3 ms, then other tasks run
+_ENCODE_BATCH = 100  # workloads per batch; a batch takes about 3 ms, and other tasks run between batches
 
 
 class PeerResume:
-    """Resumes subscriptions of peers by digest: implements `Resume` (xds/core/rules.py)."""
+    """Lets peers resume their subscriptions by sending a digest. Implements `Resume` (xds/core/rules.py)."""
 
     def __init__(self, store: ResourceStore, lineage: str) -> None:
         self._store = store
         self._lineage = lineage
 
     def judge(self, type_url: str, versions: Sequence[bytes]) -> Offer:
-        """Compare the peer's digest with ours. An offer is a map with the one key `@digest`."""
+        """Compare the peer's digest with ours. The peer sends it in a map whose only key is `@digest`."""
         if len(versions) != 1:
             return Offer.NONE
         try:
             name, value = read_map_entry(versions[0])
         except ValueError:
-            return Offer.NONE  # the delta server reads it again and reports the error
+            return Offer.NONE  # the delta server reads the entry again and reports the error
         if name != DIGEST_NAME:
             return Offer.NONE
         ours = (self._lineage, self._store.collection(type_url).digest())
@@ -82,8 +82,8 @@ class ExportView:
 class PeerExports:
     """Exports for four kinds of peers: in our segment or not (D25), on our network or not (D31).
 
-    Only peers on our network see workloads. Most clusters have no such peer, so workloads are encoded when
-    the first one connects (`encode_workloads`).
+    Only peers on our network see workloads. Most clusters have no such peer, so workloads are not encoded
+    until such a peer connects (`encode_workloads`).
     """
 
     def __init__(self, epoch: str, lineage: str) -> None:
@@ -124,7 +124,7 @@ class PeerExports:
         self._level()
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
-        """Publish the clusters that we know, by name, or remove them (None)."""
+        """Publish the clusters that we know, as pairs of a name and a Member. None removes a cluster."""
         encoded = [
             ResourceChange(MEMBER, name, None if member is None else encode_member(member))
             for name, member in changes
@@ -155,7 +155,7 @@ class PeerExports:
             self._level()
 
     async def encode_workloads(self) -> None:
-        """Wait until all workloads are encoded. Call it before a peer on our network gets its view."""
+        """Wait until all workloads are encoded. Call this before serving a peer on our network."""
         if self._encoding is None:
             self._encoding = asyncio.ensure_future(self._encode_all())
         await asyncio.shield(self._encoding)
@@ -176,9 +176,9 @@ class PeerExports:
             self._level()
 
     def _level(self) -> None:
-        """Give all views the same revision, so that a peer never sees a revision twice if its view changes.
+        """Give all views the same revision.
 
-        See decision D24.
+        Then a peer that moves to another view never sees the same revision twice (decision D24).
         """
         newest = max(view.store.head for view in self._views.values())
         for view in self._views.values():
@@ -192,7 +192,7 @@ def _encode(workloads: dict[str, Workload], uids: Iterable[str]) -> list[Resourc
 
 
 def _encode_workload(workload: Workload | None) -> Resource | None:
-    """Encode a workload as for ztunnels. Peers never ask by alias or group."""
+    """Encode a workload in the format for ztunnels. Omit aliases and groups, which peers never use."""
     if workload is None:
         return None
     return msgspec.structs.replace(encode_address(workload), aliases=(), groups=())

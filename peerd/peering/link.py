@@ -31,7 +31,7 @@ from peerd.transport.tasks import first_of, run_in_turns
 # The first and the longest delay between connection attempts, in seconds (exponential backoff with jitter).
 RETRY_FIRST = 1.0
 RETRY_LONGEST = 60.0
-_RETURN_SECONDS = 600.0  # between two attempts to return to an address of the Gateway
+_RETURN_SECONDS = 600.0  # how often a link that uses an announced address tries the Gateway's addresses again
 _LARGE_MESSAGE = 8 << 10  # bytes; about one batch of services
 
 log = structlog.get_logger(__name__)
@@ -52,16 +52,17 @@ _REFUSALS = frozenset(
 
 
 class _LostError(Exception):
-    """The connection ended. The message says why; it is empty if the peer closed it on purpose."""
+    """The connection ended. The message says why, or is empty if the peer closed the connection normally."""
 
 
 class PeerLink:
     """Runs until cancelled, or until the peer turns out to be our own cluster.
 
-    *dials* limits how many links connect at the same time. *syncs* limits how many import a large message.
-    After the first sync, small messages wait for *rounds*. *derived* waits until derivation has processed the
-    changes that the importer emitted. *tellers* are the peers that we ask for their known clusters. It is
-    None if this cluster is linked by hand.
+    *dials* limits how many links connect at the same time. *syncs* limits how many links import a large
+    message at the same time. After the first sync, each small message waits for the next round of *rounds*.
+    *derived* waits until derivation has processed the changes that the importer emitted. *tellers* chooses
+    the peers that we ask for the clusters that they know. *tellers* is None if this cluster does not link
+    automatically.
     """
 
     def __init__(
@@ -106,15 +107,15 @@ class PeerLink:
         # State of the present connection:
         self._address = ""
         self._issuer = ""
-        self._announced: HostPort | None = None  # the connected address, if the peer announced it
+        self._announced: HostPort | None = None  # the address in use, if it is an announced address
         self._was_connected = False
-        self._accepted = False  # whether its PeerInfo was accepted
+        self._accepted = False  # whether the peer's PeerInfo was accepted
         self._first_answer = 0.0  # monotonic
         self._last_alive = 0.0  # wall clock
         self._tasks: list[asyncio.Task[None]] = []
 
     def stop(self) -> None:
-        """Stop importing at once. Cancel `run` too: it ends a moment later."""
+        """Stop importing at once. The caller must also cancel `run`, which ends a moment later."""
         for task in self._tasks:
             task.cancel()
 
@@ -129,7 +130,7 @@ class PeerLink:
                     self._log.info("peer_is_this_cluster", address=self._address)
                     return
                 self.targets.refused = self._address
-                self._ended(PeerEvent.REFUSED, f"{self._address} leads to this very cluster now")
+                self._ended(PeerEvent.REFUSED, f"{self._address} now leads to our own cluster")
             except PeerRefusedError as error:
                 self.targets.refused = self._address
                 self._ended(PeerEvent.REFUSED, str(error))
@@ -181,7 +182,7 @@ class PeerLink:
         self._log.info("peer_dialled_back")
 
     async def _connect_once(self) -> None:
-        """Try the addresses in turn; run the first connection until it ends."""
+        """Try the addresses in turn until one connects. Then run that connection until it ends."""
         self._address, self._was_connected = "", False
         targets = await self.targets.find()
         failure: StreamClosed | PeerRefusedError | None = None
@@ -193,7 +194,8 @@ class PeerLink:
                 try:
                     stream = await self._open(channel)
                 except (StreamClosed, PeerRefusedError) as error:
-                    if failure is None or target.announced is None:  # prefer errors at Gateway addresses
+                    # An error at one of the Gateway's own addresses is the best one to report.
+                    if failure is None or target.announced is None:
                         failure, failed_at = error, self._address
                     continue
                 await self._run_connection(channel, stream)
@@ -223,7 +225,8 @@ class PeerLink:
         self._entry.fire(PeerEvent.OPENED)
         self._was_connected = True
         self._log.info("peer_connected", target=self._address)
-        # If several tasks end at once, the first one's error is reported. The data stream's is the clearest.
+        # If several tasks fail at once, the error of the earliest task in this list is reported. The data
+        # stream comes first because its errors are the clearest.
         self._tasks = [
             asyncio.ensure_future(self._import(stream, session, heartbeats)),
             asyncio.ensure_future(self._send_heartbeats(heartbeat_stream, heartbeats, session)),
@@ -282,7 +285,7 @@ class PeerLink:
                     await stream.send(request)
             if was_in_sync:
                 await self._limit_rate(bucket, len(delivery.puts) + len(delivery.removed))
-            del message, delivery  # free them: the next message may come hours later
+            del message, delivery  # free their memory now, because the next message may come hours later
 
     async def _limit_rate(self, bucket: TokenBucket, changes: int) -> None:
         now = self._clock.monotonic()
@@ -299,29 +302,32 @@ class PeerLink:
         return self._syncs
 
     def _ask_for_members(self, session: PeerSession) -> list[bytes]:
-        """Subscribe to the clusters that the peer knows, unless we have enough such subscriptions."""
+        """Subscribe to the clusters that the peer knows, if `Tellers` chooses this peer."""
         info, tellers = self._importer.counts(self._key).info, self._tellers
         if tellers is None or info is None or CAPABILITY not in info.capabilities:
             return []
         return session.follow(MEMBER) if tellers.connected(self._key) else []
 
     def _ask_for_view(self, session: PeerSession) -> list[bytes]:
-        """Subscribe to the state of the peer's cluster, if the peer shows it."""
+        """Subscribe to the state of the peer's cluster, if the peer offers to share it."""
         info = self._importer.counts(self._key).info
         return session.follow(VIEW) if info is not None and VIEW_CAPABILITY in info.capabilities else []
 
     def _answers(self) -> Answers:
-        """Return the address of this connection, unless it is an address of the Gateway."""
+        """Return which announced address answered, and which addresses of the Gateway did not.
+
+        The result is empty if the connection uses an address of the Gateway.
+        """
         if self._announced is None:
             return Answers()
         silent = (host_port(address, self._remote.port) for address in self._remote.addresses)
         return Answers((self._announced,), tuple(silent))
 
     async def _return_to_gateway(self) -> None:
-        """End a connection to an announced address once an address of the Gateway answers again."""
+        """Return when an address of the Gateway answers again. This ends the present connection."""
         while True:
             await asyncio.sleep(_RETURN_SECONDS)
-            with suppress(OSError):  # its host name cannot be resolved
+            with suppress(OSError):  # raised if no host name of the peer can be resolved
                 for target in await self.targets.find():
                     if target.announced is None and await self._answers_at(target):
                         return
@@ -369,7 +375,7 @@ class PeerLink:
                 raise _LostError(f"no heartbeat for {self._rules.stale_after:g} seconds")
             message = heartbeats.due(now)
             if message is not None:
-                # A peer that does not read blocks `send`; its silence must still be noticed in time.
+                # `send` blocks if the peer does not read. Use a timeout to notice a silent peer in time.
                 try:
                     async with asyncio.timeout(heartbeats.wait(now)):
                         await stream.send(message)
@@ -381,13 +387,15 @@ class PeerLink:
     async def _receive_heartbeats(self, stream: ClientStream, heartbeats: HeartbeatClient) -> None:
         while (message := await stream.receive()) is not None:
             now = self._clock.monotonic()
-            # Use the time when we sent the heartbeat: the answer may have waited while we were paused.
+            # Use the time when we sent the heartbeat, because the answer may have waited in a buffer while
+            # this process was paused.
             round_trip = heartbeats.receive(message, now)
             self._last_alive = self._clock.time() - round_trip
-            # Until PeerInfo is accepted, another cluster may answer at the peer's address.
+            # Count heartbeats only after PeerInfo is accepted. Before that, the answers could come from a
+            # different cluster at the peer's address.
             if self._accepted:
                 self._importer.heartbeat(self._key, self._last_alive)
-            # A connection is healthy once it outlives a heartbeat interval.
+            # A connection counts as healthy once it has lasted for about one heartbeat interval.
             if not self._first_answer:
                 self._first_answer = now
             elif now - self._first_answer >= self._rules.interval / 2 and self._attempts:

@@ -12,9 +12,10 @@ from peerd.peering.core.session import CONNECTED, PeerEvent, PeerState, PeerStat
 
 
 class PeerTraffic(Record, frozen=True):
-    """Figures of the present or the last connection: address, gRPC message bytes, round trip in seconds.
+    """The address and traffic figures of the present connection, or else of the last connection.
 
-    `issuer` is the SHA-256 of the key of the CA that certified the peer.
+    The byte counts cover gRPC messages, and `round_trip` is in seconds. `issuer` identifies the CA that
+    issued the peer's certificate: it is the SHA-256 of that CA's key.
     """
 
     address: str = ""
@@ -43,7 +44,7 @@ class PeerSnapshot(Record, frozen=True):
 
     @property
     def cluster(self) -> str:
-        """The cluster that the peer names, else the one that its Gateway names."""
+        """The cluster id from the peer's PeerInfo or, if there is no PeerInfo, from its Gateway."""
         return self.counts.info.cluster if self.counts.info is not None else self.remote.cluster
 
 
@@ -58,7 +59,7 @@ class _Row:
 
 
 class PeerEntry:
-    """Lets one link write to its row. Once another link owns the row, nothing is written."""
+    """Lets one link write to its row. Its writes are ignored once another link owns the row."""
 
     def __init__(self, row: _Row, fire: Callable[[PeerEvent, str], None]) -> None:
         self._row = row
@@ -75,7 +76,7 @@ class PeerEntry:
             self._row.traffic = traffic
 
     def set_attempts(self, attempts: int, next_attempt: float) -> None:
-        """Set the number of failed dials, and when the next one is due (wall clock; 0: now)."""
+        """Set the number of failed dials and the wall-clock time of the next dial (0 means now)."""
         if self._owns_row:
             self._row.attempts, self._row.next_attempt = attempts, next_attempt
 

@@ -1,7 +1,8 @@
 """Stores imports in the state directory, with a delay of at most 5 s (decision D22).
 
-It writes each resource as the peer sent it. A later version can then read the resources that it understands,
-and ask the peer for the rest. The log is read only at the start; its contents are not kept in memory.
+Each resource is written as the peer sent it. A later version of peerd can then read the resources that it
+understands, and ask the peer for the rest. The file is an append-only log. It is read only at the start, and
+its contents are not kept in memory.
 """
 
 import asyncio
@@ -21,18 +22,22 @@ from peerd.transport.tasks import run_in_turns
 log = structlog.get_logger(__name__)
 
 LAG = 5.0  # seconds
-_HEARTBEAT_EVERY = 10.0  # below the 15 s heartbeat interval, or all peers seem stale after a restart
-_WRITE_BATCH = 1_000  # resources, about a millisecond: a first sync of many peers brings a hundred thousand
+# This must be less than the 15 s heartbeat interval. Otherwise all peers would seem stale after a restart.
+_HEARTBEAT_EVERY = 10.0
+# Resources per write. One write takes about a millisecond. The first sync with many peers can bring 100,000
+# resources.
+_WRITE_BATCH = 1_000
 
 # Names of entries in the log. A resource's entry is named `<type>\0<name>`.
 _HEARTBEAT = "heartbeat"
 _COMPLETE = "complete"
-# This name looks like a resource's. Version 0.1.0 skips the unknown type, and still reads all other entries.
+# This name has the same form as the name of a resource's entry. So version 0.1.0 skips the entry as a
+# resource of an unknown type, and still reads all other entries.
 _HISTORY = "gateway\0history"
 
 
 class ImportJournal(ImportStorage):
-    """Stores imports in the file *path*. `run` writes in the background; `close` writes the rest.
+    """Stores imports in the file *path*. `run` writes in the background; `close` writes what remains.
 
     Raises:
         StateError: the file cannot be opened or is corrupt.
@@ -82,7 +87,7 @@ class ImportJournal(ImportStorage):
         self._dirty.set()
 
     def set_heartbeat(self, peer: ObjectKey, at: float) -> None:
-        """Store the time of the last heartbeat, unless the stored time is less than 10 s older."""
+        """Store the time of the last heartbeat, but at most once every 10 s for each peer."""
         previous = self._heartbeats.get(peer)
         if previous is not None and 0 <= at - previous < _HEARTBEAT_EVERY:
             return
@@ -119,7 +124,7 @@ class ImportJournal(ImportStorage):
         self._dirty.set()
 
     async def run(self) -> None:
-        """Write changes in batches, and compact the log when it has grown, until cancelled."""
+        """Run until cancelled: write changes in batches, and compact the log when it has grown."""
         while True:
             await self._dirty.wait()
             await asyncio.sleep(LAG / 2)
@@ -152,12 +157,15 @@ class ImportJournal(ImportStorage):
             yield
 
     def close(self) -> None:
-        """Write the rest and close the file."""
+        """Write the remaining changes and close the file."""
         self.flush()
         self._log.close()
 
     async def _compact(self) -> None:
-        """Compact in slices, and wait for the disk in a thread: 200,000 records take a second."""
+        """Compact the log in small steps, and wait for the disk in a thread.
+
+        This keeps the event loop free: compacting 200,000 records takes a second.
+        """
         try:
             compaction = await run_in_turns(self._log.compacting())
             try:
@@ -170,7 +178,11 @@ class ImportJournal(ImportStorage):
 
 
 async def _run_in_thread(work: Callable[[], None]) -> None:
-    """Run *work* in a thread. Wait for its end even when cancelled, because its file is closed afterwards."""
+    """Run *work* in a thread.
+
+    Wait for the thread even when this task is cancelled, because the caller then closes the file that *work*
+    uses.
+    """
     running = asyncio.ensure_future(asyncio.to_thread(work))
     try:
         await asyncio.shield(running)

@@ -7,7 +7,7 @@ from peerd.limits import PEER_ROUND_MS
 
 
 class Rounds:
-    """A message after a quiet time starts a round at once. Messages that follow it wait for the next round.
+    """The first message after an idle period starts a round at once. Later ones wait for the next round.
 
     *publish* sends the changes of a round to clients, without waiting for the merge window.
     """
@@ -18,10 +18,13 @@ class Rounds:
         self._open = asyncio.Event()
 
     async def wait(self, previous: float) -> float:
-        """Wait for a round, and return the time. The link passes this time as *previous* in its next call.
+        """Wait for a round, and return the current time.
 
-        A link does not wait if its last message arrived less than one round ago. Its peer already holds
-        changes back until it gets our ACK, so a round would delay them a second time.
+        The calling link passes this time as *previous* in its next call.
+
+        A link does not wait if its last message arrived less than one round ago. The peer of such a busy link
+        already holds changes back until it gets our ACK, so waiting for a round would delay the changes a
+        second time.
         """
         now = asyncio.get_running_loop().time
         if now() - previous >= PEER_ROUND_MS.value / 1000:

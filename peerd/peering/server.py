@@ -37,12 +37,15 @@ log = structlog.get_logger(__name__)
 
 _CHECK_EVERY = 5.0  # seconds
 
-# How istioctl shows the types (decision D19); it does not show PeerInfo.
+# The names under which istioctl shows the resource types (decision D19). PeerInfo is not shown.
 _SHOWN = {FEDERATED_SERVICE: "FSDS", SEGMENT: "SGDS", ADDRESS: ADDRESS}
 
 
 class InboundPeer(Record, frozen=True):
-    """One served peer, for status pages. Times are wall-clock seconds, 0 for no heartbeat yet."""
+    """One served peer, for status pages.
+
+    Times are wall-clock seconds. `last_heartbeat` is 0 until the first heartbeat arrives.
+    """
 
     cluster: str
     instance: str
@@ -78,7 +81,7 @@ class _Session(DeltaStream):
         self.view = view
         self.since = service.clock.time()
         self.last_heartbeat = 0.0  # wall-clock time, for status pages
-        self.last_alive = service.clock.monotonic()  # the last heartbeat, or the start of the stream
+        self.last_alive = service.clock.monotonic()  # time of the last heartbeat, or of the stream's start
         self.sent_bytes = 0
         caller = Caller(
             CallerKind.PEER,
@@ -99,7 +102,7 @@ class _Session(DeltaStream):
         self.connection.node = node_of(self.hello, self.machine.node)
 
     def wake(self) -> None:
-        """Send the changes, once all requests and commits of this turn of the event loop are processed."""
+        """Send the changes at the end of this event loop iteration, after its requests and commits."""
         self._loop.call_soon(super().wake)
 
     def next_response(self) -> Outgoing | None:
@@ -129,10 +132,12 @@ class _Session(DeltaStream):
 
 
 class PeerService:
-    """Handles the streams of peers. It sends nothing before `commit_info` and `sources_synced` were called.
+    """Handles the streams of peers.
 
-    *epoch* identifies this run of the process (decision D24), *lineage* the cluster (decision D18).
-    *accepted* is called with the cluster of each peer that opens a data stream.
+    No exports are sent until both `commit_info` and `sources_synced` have been called.
+
+    *epoch* identifies this run of the process (decision D24). *lineage* identifies the cluster (decision
+    D18). *accepted* is called with the cluster of each peer that opens a data stream.
     """
 
     def __init__(
@@ -151,7 +156,8 @@ class PeerService:
         self.heartbeat_rules = rules or HeartbeatRules()
         self._authorizer = authorizer
         self.clock = clock
-        self.registry = ConnectionRegistry() if registry is None else registry  # an empty registry is falsy
+        # `or` would replace an empty registry, which is falsy.
+        self.registry = ConnectionRegistry() if registry is None else registry
         self.large_requests = asyncio.Lock()
         self._locations = locations or PeerLocations()
         self._locations.on_change(self._close_changed_views)
@@ -173,13 +179,14 @@ class PeerService:
     def commit_workloads(self, changes: Iterable[tuple[str, Workload | None]], *, same_segment: bool) -> None:
         """Publish our endpoints by uid at once (decision D20), or remove them (None).
 
-        Only peers on our network receive them. Peers in our segment have their own set (*same_segment*).
+        Only peers on our network receive them. Peers inside and outside our segment see separate sets of
+        endpoints, and *same_segment* says which set to change.
         """
         self._exports.commit_workloads(changes, same_segment=same_segment)
         self._wake()
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
-        """Publish the clusters that we know, by name, or remove them (None)."""
+        """Publish the clusters that we know, as pairs of a name and a Member. None removes a cluster."""
         self._exports.commit_members(changes)
         self._wake()
 
@@ -191,7 +198,7 @@ class PeerService:
     def introduced(self) -> tuple[Member, ...]:
         """Return the connected diallers that link automatically, the earliest first.
 
-        Each announces its address. Its certificate proves its identity.
+        The address of each dialler comes from its own announcement, and its identity from its certificate.
         """
         sessions = sorted(self._sessions.values(), key=lambda session: (session.since, session.key))
         return tuple(session.introduction for session in sessions if session.introduction is not None)
@@ -199,8 +206,8 @@ class PeerService:
     def commit_info(self, info: PeerInfo) -> None:
         """Publish the description of this cluster.
 
-        A new segment or trust domain ends all streams, because it changes what peers may see. A new network
-        ends the streams of peers that may now see other exports.
+        If our segment or trust domain has changed, all streams end, because peers may now be allowed to see
+        different exports. If only our network has changed, only the streams of the affected peers end.
         """
         before, self._info = self._info, info
         self._exports.commit_info(before, info)
@@ -214,7 +221,7 @@ class PeerService:
         self._wake()
 
     def sources_synced(self) -> None:
-        """Start to answer peers: the exports are complete (decision D18)."""
+        """Start to answer peers, now that the exports are complete (decision D18)."""
         self._synced = True
         self._wake()
 
@@ -248,7 +255,8 @@ class PeerService:
         try:
             return self._authorizer.authorize(stream)
         except StreamClosed as refused:
-            reason = str(refused.__cause__ or refused.message)  # the peer receives a shorter message
+            # Log the full reason; the peer gets a short one.
+            reason = str(refused.__cause__ or refused.message)
             log.warning("peer_refused", remote=stream.remote, reason=reason)
             raise
 
@@ -314,17 +322,17 @@ class PeerService:
 
     @property
     def ready(self) -> bool:
-        """Whether peers may be answered."""
+        """Whether this service is ready to send exports to peers."""
         return self._synced and self._info is not None
 
     def silence(self) -> StreamClosed:
-        """Return the status for a peer that sends no heartbeats."""
+        """Return the error that ends the stream of a peer that sends no heartbeats."""
         return StreamClosed(
             StatusCode.UNAVAILABLE, f"no heartbeat for {self.heartbeat_rules.stale_after:g} seconds"
         )
 
     def _open_session(self, hello: Hello, certificate: PeerCertificate, stream: Stream) -> _Session:
-        """Register a stream. It replaces an older one of the same instance and issuer (D14, D16)."""
+        """Register a stream, and end any older stream from the same instance and issuer (D14, D16)."""
         before = self._sessions.get((hello.cluster, hello.instance))
         if before is not None:
             _check_issuer(before, certificate)
@@ -341,7 +349,8 @@ class PeerService:
     def _visible(self, hello: Hello) -> ExportView:
         """Return the exports that a peer may see.
 
-        The peer's Hello names its segment without proof, so `PeerLocations` must not contradict it.
+        The peer's Hello names its segment without proof. So the claim counts only if `PeerLocations` does not
+        contradict it.
         """
         segment = self._info.segment if self._info is not None else ""
         same_segment = hello.segment == segment
@@ -351,14 +360,17 @@ class PeerService:
         return self._exports.view(same_segment=same_segment, same_network=self._on_our_network(hello))
 
     def _on_our_network(self, hello: Hello) -> bool:
-        """Return whether a peer is on our network. Clusters without a network name share none (D31)."""
+        """Return whether a peer is on our network. This is never true if our network has no name (D31)."""
         network = self._info.network if self._info is not None else ""
         return (
             bool(network) and hello.network == network and self._locations.on_network(hello.cluster, network)
         )
 
     def _close_changed_views(self, cluster: str = "") -> None:
-        """End the streams whose visible exports have changed. With *cluster*, check only its streams."""
+        """End each stream whose peer must now get a different view of our exports.
+
+        If *cluster* is given, check only the streams of that cluster.
+        """
         for session in self._sessions.values():
             if cluster in {"", session.hello.cluster} and session.view is not self._visible(session.hello):
                 session.end(StreamClosed(StatusCode.UNAVAILABLE, "the exports for this peer have changed"))
@@ -389,7 +401,7 @@ def _proven(member: Member, hello: Hello, certificate: PeerCertificate) -> Membe
 def _check_issuer(session: _Session, certificate: PeerCertificate) -> None:
     """Raise StreamClosed if *certificate* and the session have different issuers.
 
-    The names alone prove nothing, because a peer chooses them itself (D14).
+    A matching cluster id and instance name prove nothing, because a peer can claim any name (D14).
     """
     if session.certificate.issuer_key_sha256 != certificate.issuer_key_sha256:
         raise StreamClosed(

@@ -11,11 +11,14 @@ from peerd.model.federation import HostPort, RemotePeer
 from peerd.transport.address import join_address
 
 Resolve = Callable[[str], Awaitable[list[str]]]
-"""Returns the IP addresses of a host name, or an IP address itself. Raises OSError."""
+"""Resolves a host name to its IP addresses. An IP address resolves to itself. Raises OSError."""
 
 
 class Target(NamedTuple):
-    """An IP address and a port; `announced` is true if they come from the peer, not from its Gateway."""
+    """An IP address and a port to dial.
+
+    `announced` is the address as the peer announced it, or None if the address comes from the Gateway.
+    """
 
     host: str
     port: int
@@ -35,10 +38,10 @@ class Targets:
         self.announced = remote.announced
         """The addresses that the peer announced last. They may change while the link runs."""
         self.refused = ""
-        """The address where another cluster answered. It is tried last from then on."""
+        """The address at which the wrong cluster answered. The link tries this address last."""
 
     async def find(self) -> list[Target]:
-        """Return where to dial, in order.
+        """Return the addresses to dial, in the order in which to try them.
 
         Raises:
             OSError: there is no address, or no host name can be resolved.

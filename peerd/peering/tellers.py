@@ -10,10 +10,11 @@ _LATER = 4
 
 
 class Tellers:
-    """The peers that we ask for their known clusters: the first to connect, and a few others at random.
+    """Chooses the peers whose lists of known clusters we ask for.
 
-    If only the first ones were asked, all members could ask the same ones. Then no member would learn of a
-    second mesh that joins through another member.
+    We ask the first 16 peers that connect, and a few later peers chosen at random. Without the random choice,
+    all members could ask the same 16 peers. If a second mesh then joined through a member outside those 16,
+    the other members would never learn of that mesh.
     """
 
     def __init__(self, random: Random) -> None:
@@ -22,10 +23,11 @@ class Tellers:
         self._random = random
 
     def connected(self, peer: ObjectKey) -> bool:
-        """Return whether to ask *peer*, which may be new or already known."""
+        """Note that *peer* is connected, and return whether to ask it. This may be called repeatedly."""
         if peer not in self._connected:
             self._connected.add(peer)
-            # With this probability, about the same number of members ask each cluster in a mesh of any size.
+            # With this probability, each cluster is asked by about the same number of members, however large
+            # the mesh is.
             chosen = self._random.random() * len(self._connected) < _LATER
             if len(self.asked) >= MEMBER_TELLERS.value:
                 hit(MEMBER_TELLERS)

@@ -1,8 +1,8 @@
 """Reads and watches the CA's Secret in the system namespace, or creates it if missing (wire-contract §5.2).
 
-The operator provides Secret `cacerts`; a control plane creates Secret `istio-ca-secret` for itself. Peerd
-decides once, at the start, which of the two signs. A later switch between unrelated roots would break every
-connection of the mesh (decision D42 describes the rotation).
+The CA is in one of two Secrets: `cacerts`, which the operator provides, or `istio-ca-secret`, which a control
+plane creates for itself. Peerd chooses between them only once, at the start, because a later switch to an
+unrelated root would break every connection of the mesh. Decision D42 describes how to rotate roots.
 """
 
 import asyncio
@@ -36,9 +36,10 @@ _Tree = dict[str, Any]
 
 
 class CaSecret:
-    """The CA of one Secret. `bundle` signs now; `problem` says why a newer one is not used.
+    """The CA that is stored in one Secret.
 
-    It is also the `peerd.kube.reflector.Handler` of that Secret.
+    `bundle` is the CA that signs now. `problem` says why newer content of the Secret is not used. This class
+    is also the `peerd.kube.reflector.Handler` of that Secret.
 
     Args:
         name: `cacerts` or `istio-ca-secret`.
@@ -66,7 +67,10 @@ class CaSecret:
         self.problem = ""
 
     async def watch(self, changed: Callable[[CaBundle], None], faulty: Callable[[str], None]) -> None:
-        """Follow the Secret until cancelled. *changed* gets each new CA, and *faulty* each new problem."""
+        """Watch the Secret until cancelled.
+
+        Call *changed* with each new CA, and *faulty* with each new problem.
+        """
         self._changed, self._faulty = changed, faulty
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._follow(self._name, self))
@@ -93,7 +97,7 @@ class CaSecret:
             self._changed(bundle)
 
     def delete(self, _key: ObjectKey) -> None:
-        """Continue to sign without the Secret."""
+        """Report that the Secret was deleted. The last CA continues to sign."""
         self._report(f"{self._label}: is gone; peerd signs with its last content until it restarts")
 
     def listed(self) -> None:
@@ -114,7 +118,7 @@ class CaSecret:
 
 
 class _UnusedSecret:
-    """Reports a Secret `cacerts` that appears while the other Secret signs."""
+    """Reports a Secret `cacerts` that appears while peerd signs with the CA in `istio-ca-secret`."""
 
     def __init__(self, report: Callable[[str], None]) -> None:
         self._report = report
@@ -128,7 +132,7 @@ class _UnusedSecret:
     ) -> None:
         self._report(
             f"Secret/{head.key}: appeared while {SELF_SIGNED_CA} signs; to use it, add its root to"
-            f" root-cert.pem of {SELF_SIGNED_CA}, wait until every workload has that, then restart peerd"
+            f" root-cert.pem of {SELF_SIGNED_CA}, wait until all workloads trust the root, then restart peerd"
         )
 
     def delete(self, _key: ObjectKey) -> None: ...
@@ -136,7 +140,7 @@ class _UnusedSecret:
     def listed(self) -> None: ...
 
     def trouble(self, _problem: str) -> None:
-        """Report nothing: the other Secret has the same problem."""
+        """Report nothing, because the watch of `istio-ca-secret` reports the same problem."""
 
 
 async def open_ca(
@@ -149,10 +153,10 @@ async def open_ca(
 ) -> CaSecret:
     """Return the CA from Secret `cacerts`, or else from `istio-ca-secret`, which is created if missing.
 
-    If several replicas start at once, one creates the root and all use it.
+    If several replicas start at once, one replica creates the root and all replicas use that root.
 
     Raises:
-        BundleError: the Secret exists, but its content cannot sign.
+        BundleError: the Secret exists, but does not contain a usable CA.
         ApiError, ApiUnreachableError: the Secret can be neither read nor created.
     """
     client, namespace = KubeClient(transport), cluster_uid.namespace
@@ -161,7 +165,7 @@ async def open_ca(
         name = SELF_SIGNED_CA
         tree = await client.get(SECRET, namespace, name)
         tree = tree or await _create(client, namespace, organization, clock.time())
-    # `watch` reads it again, and reports a damaged revocation list.
+    # A damaged revocation list is not reported here. `watch` reads the Secret again and reports it then.
     bundle = _read(f"Secret/{namespace}/{name}", tree, clock.time(), name, at_start=True)
     return CaSecret(transport, name, bundle, cluster_uid=cluster_uid, clock=clock, random=random)
 
@@ -177,7 +181,7 @@ async def _create(client: KubeClient, namespace: str, organization: str, now: fl
     try:
         created = await client.create(SECRET, manifest, manager=FIELD_MANAGER)
     except ApiError as error:
-        # Another replica may have been faster.
+        # Another replica may have created the Secret first.
         existing = None
         if error.status == CONFLICT:
             existing = await client.get(SECRET, namespace, SELF_SIGNED_CA)
@@ -200,7 +204,7 @@ def _read(label: str, tree: _Tree, now: float, name: str, *, at_start: bool = Fa
 
 
 def _changed(tree: _Tree) -> float:
-    """Return when the Secret was last written. The API server records this time for each writer."""
+    """Return when the Secret was last written. `managedFields` has the time of each manager's last write."""
     metadata = tree.get("metadata") or {}
     times = [metadata.get("creationTimestamp")]
     times += [entry.get("time") for entry in metadata.get("managedFields") or ()]

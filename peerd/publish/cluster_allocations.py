@@ -1,12 +1,13 @@
 """Addresses of host names, recorded in the status of ServiceEntries (decision D28).
 
-As with istiod, addresses are stored in `status.addresses`: in generated ServiceEntries for global names, and
-in users' ServiceEntries for their hosts. Every replica reads this field, so all serve the same address. One
-replica chooses and writes new ones. A recorded address always wins, no matter who wrote it. Derivation
-receives an address when it is read back.
+Like istiod, peerd stores addresses in `status.addresses`. The addresses of global names are in generated
+ServiceEntries. The addresses of the hosts in a user's ServiceEntry are in that ServiceEntry. Every replica
+reads `status.addresses`, so all replicas serve the same addresses. Only one replica chooses and writes new
+addresses. A recorded address always wins, no matter who wrote it. Derivation receives a new address only
+after peerd has read it back from the API server.
 
-A released address is not used again for an hour. Each process remembers that for itself. If all replicas
-restart within that hour, only a name with the same hash could receive the address.
+A released address is not used again for an hour. Each process keeps the release times only in memory. So if
+all replicas restart within that hour, the address may be reused early, but only for a name that hashes to it.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
@@ -25,7 +26,10 @@ KIND = "ServiceEntry"
 
 Addresses = dict[str, tuple[str, ...]]
 Recorder = Callable[[str, Addresses | None], None]
-"""Called with `ServiceEntry/<namespace>/<name>` and its addresses by host, or None if the object is gone."""
+"""Called with the key `ServiceEntry/<namespace>/<name>` and that entry's addresses by host.
+
+The addresses are None if the ServiceEntry is gone.
+"""
 
 
 class _Entry(Record, frozen=True):
@@ -39,10 +43,10 @@ class ClusterAllocations:
     """The allocations of one cluster.
 
     Args:
-        record: writes the addresses into a status.
+        record: writes the addresses into the status of a ServiceEntry.
         emit: receives the changes for derivation.
         choose: picks addresses for a new host (peerd/derive/addresses.py).
-        may_choose: returns whether this replica writes.
+        may_choose: returns whether this replica may choose and write addresses.
         clock: determines when a released address may be used again.
     """
 
@@ -68,7 +72,7 @@ class ClusterAllocations:
         self._wanted: dict[str, str] = {}  # hosts and their pools
         self._resting: dict[str, tuple[Allocation, float]] = {}  # released addresses, with the release time
         self._exhausted: dict[str, str] = {}  # wanted hosts whose pool has no free address
-        self._pending = False  # a host may lack an address
+        self._pending = False  # true if some host might still need an address
 
     # -- recorded addresses ------------------------------------------------------------------------------
 
@@ -112,7 +116,10 @@ class ClusterAllocations:
         return set() if entry is None else set(entry.recorded)
 
     def _serve(self, hosts: Set[str]) -> None:
-        """Serve the recorded addresses of *hosts*. If two hosts share one, the first by name gets it."""
+        """Serve the recorded addresses of *hosts*.
+
+        If two hosts record the same address, the host whose name sorts first gets the address.
+        """
         changes: list[AllocationChange] = []
         owners = {address: host for host, each in self._served.items() for address in addresses_of(each)}
         for host in sorted(hosts):
@@ -121,7 +128,8 @@ class ClusterAllocations:
                 if host not in self._wanted:
                     changes += self._release(host)
                 continue
-            # Two entries may record the host while one replaces the other: keep the served address.
+            # While one ServiceEntry replaces another, both may record an address for the host. Prefer the
+            # address that is already served.
             served = self._served.get(host)
             allocation = served if served in records.values() else records[min(records)]
             if allocation is None or any(
@@ -140,7 +148,10 @@ class ClusterAllocations:
     # -- wanted addresses --------------------------------------------------------------------------------
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note the pool from which each host needs an address. None means that it no longer needs one."""
+        """Note the pool from which each host needs an address.
+
+        If the pool is None, the host no longer needs an address.
+        """
         changes: list[AllocationChange] = []
         for host, pool in hosts:
             if pool is not None:
@@ -156,12 +167,12 @@ class ClusterAllocations:
             self._emit(changes)
 
     def allocate(self) -> None:
-        """Choose the missing addresses and record them, if this replica writes."""
+        """Choose the missing addresses and record them, if this replica is the one that may write."""
         if not self._pending or not self._may_choose():
             return
         self._pending = False
         now = self._clock.time()
-        # If the wall clock went back, set release times that are in the future to now.
+        # If the wall clock went back, some release times may be in the future. Reset them to `now`.
         self._resting = {
             host: (allocation, min(released, now))
             for host, (allocation, released) in self._resting.items()
@@ -228,7 +239,7 @@ class ClusterAllocations:
 
 
 def _generated_entry(tree: Mapping[str, object]) -> _Entry:
-    """Read a generated object. A status of unknown shape is ignored: peerd did not write it."""
+    """Read a generated object. Ignore a status with an unknown structure, since peerd did not write it."""
     spec, status = tree.get("spec"), tree.get("status")
     hosts = spec.get("hosts") if isinstance(spec, Mapping) else None
     listed = status.get("addresses") if isinstance(status, Mapping) else None

@@ -7,7 +7,7 @@ from peerd.limits import STATUS_MESSAGE_CHARACTERS, hit
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.record import Record
 
-# Types of conditions on Gateways; the last three are on links.
+# Types of conditions on Gateways; the last three types appear only on links.
 ACCEPTED = "Accepted"
 PROGRAMMED = "Programmed"
 CONNECTED = "gloo.solo.io/PeerConnected"
@@ -15,7 +15,7 @@ SUCCEEDED = "gloo.solo.io/PeeringSucceeded"
 DATA_PLANE = "gloo.solo.io/PeerDataPlaneProgrammed"
 
 PROBLEM = "peering.peerd.io/Problem"
-"""This condition is True while peerd does not serve part of the object as intended, and absent otherwise."""
+"""This condition is True while some part of the object is not served as intended. Otherwise it is absent."""
 
 
 class Condition(Record, frozen=True):
@@ -36,7 +36,10 @@ def false(type_: str, reason: str, message: str = "") -> Condition:
 
 
 def problem(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
-    """Return one condition with all *diagnostics* of an object, errors first; nothing if there are none."""
+    """Return one condition that lists all *diagnostics* of an object, with errors first.
+
+    Return no condition if there are no diagnostics.
+    """
     ordered = sorted(diagnostics, key=lambda each: (each.severity is not Severity.ERROR, each))
     if not ordered:
         return ()
@@ -57,7 +60,7 @@ def shorten(message: str) -> str:
 def conditions_tree(conditions: Iterable[Condition], generation: int) -> list[dict[str, Any]]:
     """Return `status.conditions` to write, sorted by type. The writer adds `lastTransitionTime`.
 
-    *generation* is 0 for kinds without one.
+    *generation* is 0 if objects of this kind have no `metadata.generation`.
     """
     observed = {"observedGeneration": generation} if generation else {}
     return [

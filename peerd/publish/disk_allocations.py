@@ -1,8 +1,8 @@
 """Addresses of host names, recorded in the state directory (decision D28).
 
-Derivation chooses an address with a pure function; this file is the only one that records it. Existing
-records always win. A new one is on disk before derivation receives it. A released address is not used again
-for an hour.
+A pure function of derivation chooses each address, and only this module records the choice. An address that
+is already recorded always wins. A new address is written to disk before derivation receives it. A released
+address is not used again for an hour.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Set
@@ -19,7 +19,7 @@ from peerd.state.journal import StateError
 from peerd.state.keyed_log import Table
 
 REST_SECONDS = 3600.0
-"""How long a released address is not used again: longer than any client caches a name."""
+"""How long a released address stays unused. This is longer than any client caches a DNS answer."""
 
 Choose = Callable[[str, str, Set[bytes]], Allocation | None]
 """Called with host, pool and the used addresses; returns None if the pool has no free address."""
@@ -44,11 +44,14 @@ def addresses_of(allocation: "Allocation | _Entry") -> tuple[bytes, ...]:
 
 
 _UNFINISHED = ""
-"""An entry with this key means that the table was lost. Names that other clusters use may lack an address."""
+"""An entry with this key means that the table was lost and is not yet rebuilt.
+
+Until it is rebuilt, names that other clusters use may have no address.
+"""
 
 
 class _Entry(Record, frozen=True, omit_defaults=True):
-    """One host in the table: its pool, its addresses, and when they were released (Unix time) or 0."""
+    """The pool and the addresses of one host. `freed` is the Unix time of their release, or 0 if in use."""
 
     pool: str
     ipv4: bytes
@@ -57,7 +60,7 @@ class _Entry(Record, frozen=True, omit_defaults=True):
 
 
 class DiskAllocations:
-    """The allocations of one cluster. Raises StateError: the table holds something else."""
+    """The allocations of one cluster. Raises StateError if the table does not contain allocations."""
 
     def __init__(self, table: Table, choose: Choose, clock: Clock) -> None:
         self._table = table
@@ -65,7 +68,8 @@ class DiskAllocations:
         self._clock = clock
         self._entries: dict[str, _Entry] = {}
         self._waiting: dict[str, str] = {}  # wanted hosts without an address, and their pools
-        self._unreported: dict[str, Allocation | None] = {}  # changes for derivation, once they are on disk
+        # Changes to pass to derivation after they are written.
+        self._unreported: dict[str, Allocation | None] = {}
         try:
             for host, raw in table.load().items():
                 self._entries[host] = msgspec.msgpack.decode(raw, type=_Entry)
@@ -73,7 +77,10 @@ class DiskAllocations:
             raise StateError(table.path, f"holds no allocations ({error})", "move it away") from error
         mark = self._entries.pop(_UNFINISHED, None)
         self.unfinished = not self._entries if mark is None else not mark.freed
-        """True until `retain` if the table was lost: names that other clusters know may lack an address."""
+        """True if the table was lost and `retain` has not been called since.
+
+        During that time, names that other clusters know may have no address.
+        """
         if self.unfinished and mark is None:
             table.put(_UNFINISHED, msgspec.msgpack.encode(_Entry("", b"", b"")), replaces=False)
         resting = sorted((entry.freed, host) for host, entry in self._entries.items() if entry.freed)
@@ -95,7 +102,10 @@ class DiskAllocations:
         return exhausted(self._waiting)
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note the pool from which each host needs an address. None means that it no longer needs one."""
+        """Note the pool from which each host needs an address.
+
+        If the pool is None, the host no longer needs an address.
+        """
         for host, pool in hosts:
             if pool is None:
                 self._waiting.pop(host, None)
@@ -104,7 +114,7 @@ class DiskAllocations:
                 self._waiting[host] = pool
 
     def retain(self, hosts: Collection[str]) -> None:
-        """Release the addresses of all other hosts. Call this when every source and peer is synced."""
+        """Release the addresses of hosts not in *hosts*. Call this when every source and peer is synced."""
         if self.unfinished:
             self.unfinished = False
             self._table.delete(_UNFINISHED)
@@ -127,10 +137,10 @@ class DiskAllocations:
         return changes
 
     def _allocate(self, host: str, pool: str) -> bool:
-        """Return whether the host has an address now."""
+        """Give the host an address if it needs one. Return whether it now has an address."""
         entry = self._entries.get(host)
         if entry is not None and not entry.freed:
-            return True  # even if another pool is wanted now
+            return True  # the host keeps its address even if it now asks for a different pool
         if entry is None:
             chosen = self._choose(host, pool, self._used)
             if chosen is None:
@@ -150,7 +160,8 @@ class DiskAllocations:
     def _forget_rested(self) -> None:
         now = self._clock.time()
         if now < self._last_freed:
-            # The wall clock went back: restart the hour, or it might never end.
+            # The wall clock went back, so some release times are in the future. Restart their one-hour wait,
+            # because otherwise it might never end.
             self._last_freed = now
             for host in [host for host in self._resting if self._entries[host].freed > now]:
                 self._store(host, msgspec.structs.replace(self._entries[host], freed=now))

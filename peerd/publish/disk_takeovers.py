@@ -1,6 +1,7 @@
-"""Takeovers that outlive the Services that asked for them, recorded in the state directory (decision D23).
+"""Records takeovers in the state directory, so that they outlive their Services (decision D23).
 
-With an API server, generated ServiceEntries record them instead (peerd/publish/generated_objects.py).
+If peerd uses an API server, it records takeovers in generated ServiceEntries instead
+(peerd/publish/generated_objects.py).
 """
 
 from collections.abc import Collection, Iterable
@@ -16,13 +17,14 @@ from peerd.state.keyed_log import Table
 class DiskTakeovers:
     """The takeovers of one cluster, by `<namespace>/<name>` of the Service.
 
-    Raises StateError: the table holds something else.
+    Raises StateError: the table does not contain takeovers.
     """
 
     def __init__(self, table: Table) -> None:
         self._table = table
         self._takeovers: dict[str, Takeover] = {}
-        self._unreported: dict[str, Takeover | None] = {}  # changes for derivation, once they are on disk
+        # Changes to pass to derivation after they are written.
+        self._unreported: dict[str, Takeover | None] = {}
         try:
             for service, raw in table.load().items():
                 self._takeovers[service] = msgspec.msgpack.decode(raw, type=Takeover)
@@ -48,7 +50,10 @@ class DiskTakeovers:
             self._unreported[service] = takeover
 
     def retain(self, services: Collection[str]) -> None:
-        """Forget the takeovers of all other services. Call this when every source and peer is synced."""
+        """Forget the takeover of each service that is not in *services*.
+
+        Call this when every source and peer is synced.
+        """
         self.want([(service, None) for service in self._takeovers.keys() - services])
 
     def record(self) -> list[TakeoverChange]:

@@ -1,8 +1,8 @@
 """Sends Kubernetes Events about local objects. Each change is reported once, at a limited rate.
 
-The name of an Event is made from its content. So repeated content only increases the count of one Event, even
-if it comes from another process. Events are best effort: peerd retries a failed write a few times, and
-nothing waits for it.
+The name of an Event is made from its content. So a repeated report only increases the count of the existing
+Event, even if another process created that Event. Events are best effort: peerd retries a failed write a few
+times, and no other work waits for the write.
 """
 
 import asyncio
@@ -31,7 +31,9 @@ from peerd.publish.conditions import shorten
 log = structlog.get_logger("peerd.events")
 
 NORMAL, WARNING = "Normal", "Warning"
-_OBJECT_SECONDS = 60.0  # between two Events of one object, after its first EVENTS_PER_OBJECT
+# The minimum time between two Events about one object, once the object has had a burst of EVENTS_PER_OBJECT
+# Events.
+_OBJECT_SECONDS = 60.0
 _REPEAT_SECONDS = 600.0  # the same Event is not sent again within this time
 _ATTEMPTS = 5
 _ATTEMPT_SECONDS = 10.0  # time limit of one attempt, because Events are sent one after another
@@ -39,10 +41,10 @@ _REMEMBERED = 10_000  # how many sent Events are remembered
 
 
 class InvolvedObject(Record, frozen=True):
-    """The object of an Event. Without `uid`, it is looked up before the Event is sent.
+    """The object that an Event is about. If `uid` is empty, peerd looks up the uid before sending.
 
     With `may_be_absent`, the Event is sent even if the object does not exist, because the Event explains why
-    it is missing.
+    the object is missing.
     """
 
     resource: Resource
@@ -53,7 +55,7 @@ class InvolvedObject(Record, frozen=True):
 
     @property
     def event_namespace(self) -> str:
-        """The namespace of its Events: `default` for cluster-scoped objects."""
+        """The namespace for Events about this object. It is `default` if the object is cluster-scoped."""
         return self.namespace or "default"
 
 
@@ -68,7 +70,7 @@ class Event(Record, frozen=True):
 
     @property
     def name(self) -> str:
-        """The Event's name. It has a hash of the content, so equal Events get the same name."""
+        """The Event's name. The name includes a hash of the content, so equal Events get the same name."""
         involved = self.involved
         content = "\0".join((involved.resource.kind, involved.uid, self.type, self.reason, self.message))
         return f"{involved.name[:200]}.{sha256(content.encode()).hexdigest()[:16]}"
@@ -78,7 +80,8 @@ class Events:
     """Queues and sends Events. Call `run` in a task, and `record` at any time from the same loop.
 
     Args:
-        permit: without it nothing is recorded, because another replica does that.
+        permit: while this replica lacks the permit, it records no Events, because another replica records
+            them.
     """
 
     def __init__(self, client: KubeClient, *, clock: Clock, source: random.Random, permit: Permit) -> None:
@@ -86,7 +89,7 @@ class Events:
         self._clock = clock
         self._random = source
         self._permit = permit
-        self._queue: deque[tuple[Event, int]] = deque()  # with the number of failed attempts
+        self._queue: deque[tuple[Event, int]] = deque()  # each Event with its number of failed attempts
         self._limit = TokenBucket(EVENTS.value, 10 * EVENTS.value, clock.monotonic())
         self._object_limits: ObjectLimits[tuple[str, str, str]] = ObjectLimits(
             1 / _OBJECT_SECONDS, EVENTS_PER_OBJECT.value
@@ -128,10 +131,13 @@ class Events:
         await keep_working(self.work, self._wake)
 
     async def work(self) -> float | None:
-        """Send queued Events up to the rate limit. Return the seconds to wait, or None if none are left."""
+        """Send queued Events up to the rate limit.
+
+        Return the seconds to wait, or None if the queue is empty.
+        """
         while self._queue:
             if self._permit.remaining() <= 0:
-                self._queue.clear()  # the replica that holds the Lease sends its own
+                self._queue.clear()  # the replica that holds the Lease sends its own Events
                 return None
             now = self._clock.monotonic()
             limited = self._limit.wait(now)
@@ -171,7 +177,10 @@ class Events:
         self._queue.appendleft((event, failures + 1))
 
     async def _add_uid(self, event: Event) -> Event | None:
-        """Return the Event with its object's uid, which `kubectl describe` needs; None if it is gone."""
+        """Return the Event with its object's uid, which `kubectl describe` needs.
+
+        Return None if the object does not exist, unless `may_be_absent` is set.
+        """
         involved = event.involved
         if involved.uid:
             return event
@@ -227,7 +236,10 @@ def _timestamp(time: float) -> str:
 
 
 class EventReason(NamedTuple):
-    """`type` and `reason` of the Event. If `previous` is set, the condition must have had that status."""
+    """The `type` and `reason` of the Event for a changed condition.
+
+    If `previous` is set, the Event is sent only if the condition had that status before the change.
+    """
 
     type: str
     reason: str
@@ -260,7 +272,7 @@ TRANSITION_REASONS: dict[tuple[str, str], EventReason] = {
     ("Conflict", "LabelsConflict"): EventReason(WARNING, "LabelsConflict"),
     ("Conflict", "NoConflicts"): EventReason(NORMAL, "ConflictResolved", "True"),
 }
-"""By type and reason of the condition."""
+"""The Event to send for each condition type and condition reason."""
 
 NOTICE_REASONS = {
     NoticeKind.REVERTED: "GeneratedObjectReverted",
@@ -271,7 +283,7 @@ NOTICE_REASONS = {
 
 
 def reason_of(transition: Transition) -> EventReason | None:
-    """Return the Event for a changed condition, or None."""
+    """Return the type and reason of the Event for a changed condition, or None if it needs no Event."""
     reason = TRANSITION_REASONS.get((transition.after["type"], transition.after["reason"]))
     previous = "" if transition.before is None else transition.before["status"]
     return reason if reason is not None and reason.previous in {"", previous} else None

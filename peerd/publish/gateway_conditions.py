@@ -1,6 +1,6 @@
 """Conditions and statuses of Gateways and GatewayClasses: pure functions of what peerd knows (decision D33).
 
-docs/status.md has the table from peer states to conditions; a test compares it with this file.
+docs/status.md has a table that maps peer states to conditions. A test compares that table with this file.
 """
 
 from collections.abc import Mapping, Sequence
@@ -31,14 +31,14 @@ from peerd.publish.conditions import (
 REMOTE_CONTROLLER = "istio.io/unmanaged-gateway"
 EAST_WEST_CONTROLLER = "peerd.io/eastwest-controller"
 PENDING = "Pending"
-"""The reason of Accepted in a new Gateway, before anybody has read it."""
+"""The reason of the condition Accepted on a new Gateway that no controller has read yet."""
 
 
 # -- links: istio-remote Gateways ------------------------------------------------------------------------
 
 
 class Path(Enum):
-    """How endpoints of a peer are reached: reason and status of the condition DATA_PLANE."""
+    """How a peer's endpoints are reached. Each value is the reason and status of the condition DATA_PLANE."""
 
     UNKNOWN = ("GatewayUnknown", "False")  # neither the Gateway nor the peer names an HBONE address
     SAME_NETWORK = ("SameNetwork", "True")  # directly, without a gateway
@@ -48,7 +48,7 @@ class Path(Enum):
 
 
 class PathFacts(Record, frozen=True):
-    """The path to a peer's endpoints, and details for people."""
+    """How a peer's endpoints are reached, and a message that gives users the details."""
 
     path: Path = Path.UNKNOWN
     message: str = ""
@@ -57,8 +57,8 @@ class PathFacts(Record, frozen=True):
 class PeerFacts(Record, frozen=True):
     """The connection to a peer. `synced` is true if the import is complete. `cluster` is empty until known.
 
-    `record` has the addresses of the peer's gateway while the link's address is outdated. `draining` is the
-    percentage of the peer's traffic that goes elsewhere.
+    While the address in the link is outdated, `record` has the addresses that the peer announces for its
+    gateway. `draining` is the percentage of traffic that is moved away from the peer.
     """
 
     state: PeerState
@@ -70,7 +70,7 @@ class PeerFacts(Record, frozen=True):
 
 
 CONNECTION: dict[PeerState, tuple[str, str]] = {
-    PeerState.CONNECTING: ("False", "Connecting"),  # Unreachable, once an attempt has failed
+    PeerState.CONNECTING: ("False", "Connecting"),  # the reason becomes Unreachable after a failed attempt
     PeerState.SYNCING: ("True", "Connected"),
     PeerState.LIVE: ("True", "Connected"),
     PeerState.STALE: ("False", "Stale"),
@@ -87,7 +87,10 @@ SYNC: dict[PeerState, tuple[str, str]] = {
     PeerState.EXPIRED: ("", "Expired"),
     PeerState.REFUSED: ("Kept", "Refused"),
 }
-"""Reasons of PeeringSucceeded: with a complete import (True), and without one (False)."""
+"""Two reasons of the condition PeeringSucceeded for each state.
+
+The first reason is used if the import is complete (status True), and the second otherwise (status False).
+"""
 
 _IMPORTS_STAY = "imported services stay"
 
@@ -102,7 +105,8 @@ def remote_conditions(
 ) -> tuple[Condition, ...]:
     """Return all conditions of an istio-remote Gateway.
 
-    *peer* is None if peerd does not dial it: *diagnostics* say why. With *peering* off it dials no peer.
+    *peer* is None if peerd does not dial this Gateway, and *diagnostics* then say why. If *peering* is false,
+    peerd dials no peer at all.
     """
     errors = [each for each in diagnostics if each.severity is Severity.ERROR]
     conditions = [_accepted(peer, errors, peering=peering), _programmed(gateway), *problem(diagnostics)]
@@ -125,7 +129,7 @@ def remote_status(
 ) -> dict[str, Any]:
     """Return the status of an istio-remote Gateway.
 
-    In mode beside, peerd writes only `gloo.solo.io/*`, and istiod writes the rest (D33).
+    In mode beside, peerd writes only the conditions `gloo.solo.io/*`, and istiod writes the rest (D33).
     """
     generation = gateway.metadata.generation
     if beside:
@@ -168,7 +172,7 @@ def _connected(peer: PeerFacts) -> Condition:
     explanation = {
         PeerState.CONNECTING: "dialling",
         PeerState.STALE: f"silent for 45 seconds; {_IMPORTS_STAY}, but get fewer requests",
-        PeerState.EXPIRED: "silent for as long as the Gateway allows",
+        PeerState.EXPIRED: "silent for longer than the Gateway's expiry time",
     }.get(peer.state, "")
     return false(CONNECTED, reason, "; ".join(filter(None, (explanation, peer.error))))
 
@@ -185,7 +189,7 @@ def _succeeded(peer: PeerFacts) -> Condition:
         return true(SUCCEEDED, synced, "in sync" if peer.state is PeerState.LIVE else _IMPORTS_STAY)
     expired = peer.state is PeerState.EXPIRED
     return false(
-        SUCCEEDED, missing, "imported services were withdrawn" if expired else "never in sync so far"
+        SUCCEEDED, missing, "imported services were withdrawn" if expired else "has not been in sync yet"
     )
 
 
@@ -209,7 +213,7 @@ def untrusted_status(gateway: Gateway, problem: Diagnostic, *, beside: bool) -> 
 
 
 def class_conditions(gateway_class: GatewayClass, controllers: frozenset[str]) -> tuple[Condition, ...]:
-    """Return the conditions of a class that one of *controllers* serves. Other classes get none here."""
+    """Return the conditions of a GatewayClass, or none if its controller is not one of *controllers*."""
     if gateway_class.spec.controller_name not in controllers:
         return ()
     return (true(ACCEPTED, "Accepted", "peerd serves Gateways of this class"),)
@@ -229,7 +233,7 @@ class GatewayFacts(Record, frozen=True):
 def service_addresses(service: Mapping[str, Any]) -> tuple[Address, ...]:
     """Return the addresses of a gateway's Service: those of its load balancer, or else its cluster IPs.
 
-    For a NodePort, peers learn nodes and port from PeerInfo instead (decision D17).
+    For a NodePort Service, peers learn the node addresses and the port from PeerInfo instead (decision D17).
     """
     spec, status = service.get("spec") or {}, service.get("status") or {}
     if spec.get("type") == "LoadBalancer":
@@ -255,7 +259,8 @@ def gateway_status(gateway: Gateway, facts: GatewayFacts) -> dict[str, Any]:
         conditions = (true(ACCEPTED, "Accepted", "peerd runs and configures it"), programmed)
     status = {"conditions": conditions_tree(conditions, gateway.metadata.generation)}
     if facts.problem and not facts.addresses:
-        return status  # another controller may have written the addresses
-    # With a problem, the gateway keeps running as before, and peers receive its addresses from here.
+        return status  # leave the addresses out, because another controller may have written them
+    # Even if its spec has a problem, the gateway keeps running as before. Keep its addresses in the status,
+    # because the addresses that peers receive are read from there.
     addresses = [{"type": type_, "value": value} for type_, value in facts.addresses]
     return {"addresses": addresses, **status}

@@ -39,9 +39,9 @@ _APP_PROTOCOLS = {
 }
 
 _TLS_MODE = "security.istio.io/tlsMode"
-"""A label of WorkloadEntries: whether istiod's Envoys use Istio's older mutual TLS.
+"""A label on WorkloadEntries that says whether istiod's Envoys use Istio's older mutual TLS.
 
-Without it istiod assumes a sidecar behind an entry with an account.
+Without this label, istiod assumes that every WorkloadEntry with a service account has a sidecar.
 """
 
 
@@ -52,15 +52,15 @@ def ref_of(key: str) -> Ref:
 
 
 def order_of(ref: Ref) -> int:
-    """Return the order of writes: a ServiceEntry before the WorkloadEntries that it selects."""
+    """Return a sort key for writes. A ServiceEntry is written before the WorkloadEntries that it selects."""
     return 0 if ref.resource is SERVICE_ENTRY else 1
 
 
 def manifest(generated: Generated, takeover: Takeover | None = None, clusters: str = "") -> dict[str, Any]:
     """Return the manifest of a generated object.
 
-    A ServiceEntry records *takeover* (decision D23). It also lists the *clusters* that serve the name, unless
-    a local Service lists them (D33).
+    A ServiceEntry records *takeover* (decision D23). It also lists the *clusters* that serve its global name,
+    unless a local Service already lists these clusters (D33).
     """
     if isinstance(generated, GeneratedServiceEntry):
         return _service_entry(generated, takeover, clusters)
@@ -85,9 +85,10 @@ def recorded_takeover(tree: Mapping[str, Any]) -> tuple[str, Takeover | None]:
 
 
 def is_trusted(change: GeneratedChange, system_namespace: str) -> bool:
-    """Return whether to trust a generated ServiceEntry. It may describe only services of its own namespace.
+    """Return whether to trust a generated ServiceEntry.
 
-    All entries in the system namespace are trusted, because tenants cannot write there.
+    An entry is trusted if it describes only services of its own namespace. Entries in the system namespace
+    are always trusted, because tenants cannot write there.
     """
     tree, namespace = change.object, change.key.namespace
     if tree is None or change.kind != "ServiceEntry" or namespace == system_namespace:

@@ -1,13 +1,14 @@
 """Keep the generated objects in the cluster in sync with the results of derivation.
 
-Peerd deletes nothing without proof (decision D13), and writes nothing before `start`. The objects themselves
-record the exports of peers, so ztunnels lose nothing after a restart with an empty state directory:
+Peerd deletes an object only when it is sure that the object is no longer needed (decision D13). It writes
+nothing before `start` is called. The objects themselves record the exports of peers, so ztunnels lose nothing
+after a restart with an empty state directory:
 
-- A peer is *silent* if it has not connected since the start and has no stored imports. Everything that may
-  come from a silent peer stays. That covers its WorkloadEntries, and the hosts, ports and identities in
-  ServiceEntries, which it may share with other peers.
-- While a peer is *unsynced*, its stored imports may be outdated: another replica may have written newer
-  objects. So objects of that peer stay if this process never wanted them.
+- A peer is *silent* if it has not connected since the start and has no stored imports. Peerd keeps everything
+  that may have come from a silent peer. It keeps the peer's WorkloadEntries. It also keeps the hosts, ports
+  and identities in ServiceEntries, because several peers can contribute to one ServiceEntry.
+- While a peer is *unsynced*, its stored imports may be outdated, and another replica may have written newer
+  objects. So peerd keeps an object of that peer if this process has never derived the object itself.
 
 ServiceImports are written only while the API server has that kind.
 """
@@ -49,7 +50,7 @@ class _LiveEntry(Record, frozen=True):
 
 
 class GeneratedObjects:
-    """The objects by `<Kind>/<namespace>/<name>`. Call from one event loop."""
+    """The generated objects by `<Kind>/<namespace>/<name>`. Call all methods from the same event loop."""
 
     def __init__(self, writer: Writer) -> None:
         self._writer = writer
@@ -165,10 +166,11 @@ class GeneratedObjects:
                 self._request(key)
 
     def start(self, silent: frozenset[str], unsynced: frozenset[str] = frozenset()) -> None:
-        """Allow writes: derivation has seen all sources and all known peers.
+        """Allow writes. Call this when derivation has seen all sources and all known peers.
 
         *silent* and *unsynced* are the Gateways (`<namespace>/<name>`) of peers in these states. Call this
-        again when the sets shrink. Peers that are linked later own no existing object.
+        again when the sets shrink. Peers that are linked after the first call are ignored, because no
+        existing object comes from them.
         """
         if self._started:
             silent, unsynced = silent & self._silent, unsynced & self._unsynced
@@ -181,11 +183,11 @@ class GeneratedObjects:
     # -- for others --------------------------------------------------------------------------------------
 
     def local_service(self, key: str) -> str:
-        """Return the Service of this cluster (`<namespace>/<name>`) behind a ServiceEntry; empty if none."""
+        """Return the local Service (`<namespace>/<name>`) behind a ServiceEntry, or the empty string."""
         entry = self._wanted.get(key)
         if not isinstance(entry, GeneratedServiceEntry):
             return ""
-        # Only other clusters serve a name in `_names`, so this cluster may have no such Service.
+        # A name in `_names` is served only by other clusters, so the Service may not exist in this cluster.
         return "" if _name_key(entry) in self._names else entry.service
 
     @property
@@ -196,7 +198,7 @@ class GeneratedObjects:
                 key,
                 "spec",
                 f"would have {size} bytes, and the API server accepts {GENERATED_BYTES.value}",
-                "give the service fewer accounts, or export it from fewer clusters; it stays as it is",
+                "give the service fewer accounts, or export it from fewer clusters; the object is unchanged",
             )
             for key, size in sorted(self._too_large.items())
         )
@@ -208,7 +210,7 @@ class GeneratedObjects:
             self._request(key)
 
     def _request(self, key: str) -> None:
-        """Request the present state of an object from the writer, after `start`."""
+        """Ask the writer to bring an object into its wanted state. Do nothing before `start`."""
         if not self._started:
             return
         ref, live, generated = ref_of(key), self._live.get(key), self._wanted.get(key)
@@ -226,7 +228,7 @@ class GeneratedObjects:
             takeover = self._takeovers.get(generated.service)
             clusters = _clusters(self._names.get(_name_key(generated)))
             if self._silent and live is not None:
-                clusters = live.clusters  # a silent peer may still serve it
+                clusters = live.clusters  # a silent peer may still serve the name
         tree = manifest(generated, takeover, clusters)
         if self._silent and live is not None and ref.resource is SERVICE_ENTRY:
             _keep(tree["spec"], live)
@@ -239,7 +241,7 @@ class GeneratedObjects:
         self._request_import_status(key)
 
     def _request_import_status(self, key: str) -> None:
-        """Request the status of a ServiceImport that exists and is ours."""
+        """Ask the writer to set the status of a ServiceImport, if it exists and peerd generated it."""
         ref, generated = ref_of(key), self._wanted.get(key)
         if key not in self._live:
             if key in self._with_status and ref.resource is SERVICE_IMPORT:

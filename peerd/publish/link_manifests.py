@@ -25,7 +25,10 @@ _LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 
 
 def valid_labels(wanted: Mapping[str, str]) -> dict[str, str]:
-    """Return the labels that Kubernetes accepts: ids of clusters, such as ARNs, may be invalid as values."""
+    """Return only the labels whose values Kubernetes accepts.
+
+    Some cluster ids, such as ARNs, are not valid label values.
+    """
     return {name: value for name, value in wanted.items() if _LABEL_VALUE.fullmatch(value)}
 
 
@@ -59,8 +62,8 @@ def link(
     """
     first = peer.addresses[0]
     annotations = {
-        # This names an account in the Gateway's namespace. If it is empty, peerd uses the account and the
-        # namespace that the peer announces.
+        # This annotation names a service account in the Gateway's namespace. Without the annotation, peerd
+        # uses the service account and the namespace that the peer announces.
         ACCOUNT: peer.gateway_service_account if where == peer.gateway_namespace else "",
         TRUST_DOMAIN: peer.trust_domain,
         CONTROL_NAMESPACE: "" if peer.namespace == own.namespace else peer.namespace,
@@ -77,7 +80,7 @@ def link(
         "addresses": [
             {"type": each.type, "value": each.value}
             for each in peer.addresses
-            # One Gateway has one port for all of its addresses.
+            # All addresses of a Gateway share its ports, so skip addresses that have other ports.
             if (each.port, each.control_port) == (first.port, first.control_port)
         ],
         "listeners": listeners(first.port, first.control_port or XDS_PORT),
@@ -86,7 +89,7 @@ def link(
 
 
 def link_name(cluster: str) -> str:
-    """Return the name of the Gateway that leads to a cluster, as in the chart."""
+    """Return the name of the Gateway that leads to a cluster. The chart `peering` uses the same name."""
     return f"{LINK_PREFIX}{object_name(cluster)}"
 
 

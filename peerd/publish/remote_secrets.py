@@ -1,7 +1,7 @@
 """Secrets of Istio's classic multicluster that still hold credentials of other clusters (decision D36).
 
-Peering does not need these Secrets. If an istiod still reads them, it watches those clusters itself. Peerd
-reads only the names of the Secrets, not their data.
+Peering does not need these Secrets. An istiod that still reads them uses the credentials to watch the other
+clusters directly. Peerd reads only the names of the Secrets, not their data.
 """
 
 import random
@@ -40,7 +40,7 @@ class _Secrets(KubeRecord, frozen=True):
 
 
 class RemoteSecrets:
-    """Finds these Secrets in one namespace. `names` are those that the last check found."""
+    """Finds Istio's remote Secrets in one namespace. `names` lists the Secrets that the last check found."""
 
     def __init__(
         self, transport: ApiTransport, events: Events, namespace: str, source: random.Random
@@ -52,12 +52,12 @@ class RemoteSecrets:
         self.names: tuple[str, ...] = ()
 
     async def check(self) -> float:
-        """Report the present Secrets; return the seconds until the next check."""
+        """Report the remote Secrets that exist now; return the seconds until the next check."""
         try:
             secrets = await self._list()
         except (ApiError, ApiUnreachableError, msgspec.DecodeError) as error:
             log.warning("leftover_secrets_not_listed", namespace=self._namespace, reason=str(error))
-            # If the right is missing, another attempt soon would not help.
+            # If peerd lacks the permission to list Secrets, an early retry would not help.
             forbidden = isinstance(error, ApiError) and error.status == FORBIDDEN
             return INTERVAL if forbidden else INTERVAL * self._random.uniform(0.1, 0.2)
         names = tuple(secret.name for secret in secrets)

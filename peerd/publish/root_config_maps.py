@@ -1,11 +1,11 @@
 """The roots that every workload trusts, as ConfigMap `istio-ca-root-cert` in every namespace.
 
-Only a standalone peerd writes them; beside istiod, istiod does (decision D33). If the CA has a revocation
-list, ConfigMap `istio-ca-crl` holds it. That ConfigMap stays when the list is removed, because an old list is
-better than none.
+Only a standalone peerd writes these ConfigMaps. In mode beside, istiod writes them (decision D33). If the CA
+has a revocation list, ConfigMap `istio-ca-crl` holds it. That ConfigMap stays when the list is removed,
+because an old list is better than none.
 
-Peerd takes over ConfigMaps that an istiod left: the names belong to the mesh, no matter who created the
-objects.
+Peerd also overwrites ConfigMaps that an istiod left behind, because ConfigMaps with these names belong to the
+mesh, no matter who created them.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ log = structlog.get_logger("peerd.roots")
 
 _IGNORED_NAMESPACES = frozenset({"kube-system", "kube-public", "kube-node-lease", "local-path-storage"})
 _LABELS = {GENERATED_LABEL: GENERATED_VALUE, "istio.io/config": "true"}
-_PARALLEL_WRITES = {False: 32, True: 8}  # the key is True for retries
+_PARALLEL_WRITES = {False: 32, True: 8}  # key False: first attempts; key True: retries
 _PERMIT_SECONDS = 1.0  # between two checks of the permit
 
 _Data = dict[str, str]
@@ -72,7 +72,7 @@ class RootConfigMaps:
         self._live: dict[ObjectKey, _Data] = {}
         self._listed: set[str] = set()  # ConfigMap names whose initial list is complete
         self._due: dict[ObjectKey, None] = {}
-        self._busy: set[ObjectKey] = set()  # being written, or waiting for a retry
+        self._busy: set[ObjectKey] = set()  # ConfigMaps that are being written or wait for a retry
         self._failures: dict[ObjectKey, int] = {}  # failed writes in a row
         self._overload = Overload(clock, random)
         self._slots = {retry: asyncio.Semaphore(count) for retry, count in _PARALLEL_WRITES.items()}
@@ -93,7 +93,7 @@ class RootConfigMaps:
             tasks.create_task(self._write_all())
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Receive the Namespaces among the changes of the source."""
+        """Receive changes from the source. Only changes of Namespaces are used."""
         for change in changes:
             if not isinstance(change, ObjectChange) or change.kind != "Namespace":
                 continue
@@ -125,7 +125,7 @@ class RootConfigMaps:
     # -- what exists -------------------------------------------------------------------------------------
 
     def observe(self, key: ObjectKey, data: _Data | None) -> None:
-        """Receive the data of a ConfigMap; None: it is gone."""
+        """Receive the data of a ConfigMap, or None if the ConfigMap was deleted."""
         if data is None:
             self._live.pop(key, None)
         else:
@@ -135,7 +135,7 @@ class RootConfigMaps:
         self._compare(key)
 
     def listed(self, name: str) -> None:
-        """Note that all ConfigMaps of *name* were observed: the others do not exist."""
+        """Note that all ConfigMaps called *name* were listed. A namespace not in that list has none."""
         if name not in self._listed:
             self._listed.add(name)
             self._compare_all()
@@ -184,21 +184,22 @@ class RootConfigMaps:
                     writes.create_task(self._write(key))
 
     def _take_write(self, key: ObjectKey, now: float) -> bool:
-        """Return whether this ConfigMap may be written now. If not, try again when its limit allows it."""
+        """Return whether this ConfigMap may be written now. If not, schedule a later attempt."""
         wait = self._object_limits.wait(key, now)
         if not wait:
             self._object_limits.take(key, now)
             return True
         hit(OBJECT_WRITES)
-        log.warning("root_fought_over", config_map=str(key), fix="find who else writes it: an istiod?")
+        log.warning("root_fought_over", config_map=str(key), fix="find its other writer, perhaps istiod")
         asyncio.get_running_loop().call_later(wait, self._compare, key)
         return False
 
     async def _write(self, key: ObjectKey) -> None:
-        """Write one ConfigMap. A failure delays only the next attempt for this one."""
+        """Write one ConfigMap. If the write fails, only this ConfigMap waits for a retry."""
         wait = 0.0
         try:
-            # Retries have slots of their own, so that namespaces with a slow webhook do not delay new ones.
+            # Retries have their own slots, so that a slow webhook in some namespaces does not delay the first
+            # write to a new namespace.
             async with self._slots[key in self._failures], while_held(self._permit, KUBE_WRITE_S.value):
                 await self._apply(key)
         except (TimeoutError, ApiError, ApiUnreachableError) as error:
@@ -228,7 +229,10 @@ class RootConfigMaps:
 
 
 def _namespace_ends(error: Exception) -> bool:
-    """Return whether the namespace is gone or terminating. The source will soon report it."""
+    """Return whether *error* says that the namespace is gone or terminating.
+
+    In that case, the source will soon report the deletion of the namespace.
+    """
     gone = isinstance(error, ApiError) and error.status == NOT_FOUND
     return gone or "being terminated" in str(error)
 

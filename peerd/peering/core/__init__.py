@@ -1,1 +1,1 @@
-"""The peering protocol and the imports from peers: no clock, event loop or network."""
+"""The logic of the peering protocol and of imports. This package uses no clock, event loop or network."""

@@ -13,12 +13,12 @@ class HeartbeatRules(Record, frozen=True):
 
 
 def heartbeat_rules(interval: float) -> HeartbeatRules:
-    """Return rules with a heartbeat every *interval* seconds. A peer that misses three is stale."""
+    """Return rules with a heartbeat every *interval* seconds. A peer is stale after three intervals."""
     return HeartbeatRules(interval, 3 * interval)
 
 
 class HeartbeatClient:
-    """Decides when to send a heartbeat and when the peer is silent. Times are monotonic seconds."""
+    """Decides when to send a heartbeat and when the peer counts as silent. Times are monotonic seconds."""
 
     def __init__(self, now: float, rules: HeartbeatRules | None = None) -> None:
         self._rules = rules or HeartbeatRules()
@@ -32,15 +32,15 @@ class HeartbeatClient:
         """Return the heartbeat to send now, if one is due."""
         if now < self._next:
             return None
-        # A late heartbeat does not delay the next. Otherwise each pause of the process would put more links
-        # on the same schedule, until thousands of heartbeats at once delay all other work.
+        # A late heartbeat does not delay the next heartbeat. Otherwise each pause of the process would put
+        # more links on the same schedule, until thousands of heartbeats at once delay all other work.
         self._next = now + self._rules.interval - (now - self._next) % self._rules.interval
         self._sequence += 1
         self._sent_at[self._sequence] = now
         return encode_heartbeat(self._sequence)
 
     def wait(self, now: float) -> float:
-        """Return the seconds until the next heartbeat is due, or the peer is silent."""
+        """Return the seconds until a heartbeat is due or the peer counts as silent, whichever is first."""
         return max(0.0, min(self._next, self._last_answer + self._rules.stale_after) - now)
 
     def receive(self, message: bytes, now: float) -> float:
@@ -70,10 +70,12 @@ _RULES = HeartbeatRules()
 def freshness(
     last_heartbeat: float, now: float, expire_after: int, rules: HeartbeatRules = _RULES
 ) -> Freshness:
-    """Return how fresh a peer is. Times are wall-clock seconds, since the age outlives the process.
+    """Return how fresh a peer is.
 
-    A peer without a heartbeat (0) is stale. A peer whose heartbeat is in the future is stale too: a clock was
-    set back, so the true age is unknown. With `expire_after` 0 nothing expires.
+    Times are wall-clock seconds, because the time of the last heartbeat is kept over restarts.
+
+    A peer that never answered (*last_heartbeat* is 0) is stale. A peer whose heartbeat is in the future is
+    stale too: a clock was set back, so the true age is unknown. With `expire_after` 0 nothing expires.
     """
     if not last_heartbeat:
         return Freshness.STALE

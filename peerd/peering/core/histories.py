@@ -16,7 +16,7 @@ _NOTHING = GatewayHistory()
 
 
 class GatewayHistories:
-    """Histories by the key of the peer's Gateway. *emit* receives changes, and must not fail."""
+    """Keeps one history for each istio-remote Gateway. *emit* receives the changes, and must not fail."""
 
     def __init__(self, emit: Callable[[Sequence[Change]], None], storage: ImportStorage) -> None:
         self._emit = emit
@@ -42,7 +42,7 @@ class GatewayHistories:
         return removed(key, self._held.pop(key, _NOTHING))
 
     def announced(self, key: ObjectKey, before: PeerInfo, now: PeerInfo) -> None:
-        """Receive a changed PeerInfo. If it describes another cluster, the history starts empty."""
+        """Receive a changed PeerInfo. If it describes a different cluster than before, clear the history."""
         is_same = same_cluster(before, now)
         self._set(key, remember(self._held[key], before, now) if is_same else _NOTHING)
 
@@ -52,7 +52,7 @@ class GatewayHistories:
             self._set(key, msgspec.structs.replace(self._held[key], data=answers))
 
     def answered_control(self, remote: RemotePeer, answers: Answers) -> None:
-        """Note where the peer's control plane was reached, if not at an address of its Gateway."""
+        """Note the address at which the peer's control plane answered, if its Gateway lacks that address."""
         history = self._held[remote.key]
         self._set(remote.key, msgspec.structs.replace(history, control=answers, link=remote.addresses))
 
@@ -64,7 +64,7 @@ class GatewayHistories:
 
 
 def added(key: ObjectKey, history: GatewayHistory) -> list[Change]:
-    """Return the change that adds a history to derivation; nothing for an empty one."""
+    """Return the change that passes a history to derivation, or no change if the history is empty."""
     return [] if history == _NOTHING else [GatewayHistoryChange(key, history)]
 
 

@@ -1,6 +1,7 @@
 """Keeps the imports of every peer, and passes their changes on to derivation.
 
-Imports belong to the Gateway whose connection brought them. They are never exported, so there are no loops.
+Each import belongs to the Gateway of the link that received it. Imports are never exported again, so no
+resource can travel in a loop.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -39,14 +40,18 @@ from peerd.peering.core.subscription import Put
 from peerd.peering.core.validation import LocalCluster, check_info, check_resource, describe, same_cluster
 
 IMPORT_BATCH = 32
-"""How many resources are checked at once (in under a millisecond), and how many may wait for derivation.
+"""How many resources are checked in one batch, and how many may wait for derivation.
 
-A peer with thousands of changes gets only this many into one batch of derivation. So the single change of
-another peer waits for milliseconds, not seconds (`make bench NAME=hostile`).
+Checking one batch takes less than a millisecond. Even if a peer sends thousands of changes, only this many of
+them enter one batch of derivation. So a single change from another peer waits for milliseconds, not seconds
+(`make bench NAME=hostile`).
 """
 
 WITHDRAWAL_BATCH = IMPORT_BATCH // 2
-"""How many resources one batch withdraws. Deriving a removal takes twice as long as checking a resource."""
+"""How many resources one batch withdraws.
+
+This is half of IMPORT_BATCH, because deriving a removal takes twice as long as checking a resource.
+"""
 
 
 @dataclass(slots=True)
@@ -57,19 +62,20 @@ class _Peer:
     info: PeerInfo | None = None
     last_heartbeat: float = 0.0
     freshness: Freshness = Freshness.STALE
-    reported: Freshness | None = None  # the freshness that derivation knows
+    reported: Freshness | None = None  # the freshness that was last passed to derivation
     connections: int = 0
-    synced: bool = False  # since the start of this process
+    synced: bool = False  # the peer has synced since this process started
     complete: bool = False  # a full sync ended, and its imports were not withdrawn since
-    given_up: bool = False  # it expired without ever answering (see `unsynced`)
+    given_up: bool = False  # the peer expired without ever answering (see `unsynced`)
     unlinking: bool = False  # its Gateway is being deleted
-    withdrawing: bool = False  # expired; treated as stale until the last batch is withdrawn
+    withdrawing: bool = False  # the peer has expired, but counts as stale until all imports are withdrawn
 
 
 class ImportCounts(Record, frozen=True):
-    """Figures about imports: services, workloads, bytes of all resources, and refused ones with reasons.
+    """Counts of a peer's services, workloads and bytes, and a list of its refused resources.
 
-    Except for a FederatedService, a refused resource is named `<type> <name>`.
+    `refused` has pairs of a name and a reason. The name has the form `<type> <name>`, but a FederatedService
+    has no `<type>` prefix.
     """
 
     services: int = 0
@@ -81,14 +87,17 @@ class ImportCounts(Record, frozen=True):
     freshness: Freshness = Freshness.STALE
     info: PeerInfo | None = None
     view: EncodedView | None = None
-    """The state that the peer shared as of its last heartbeat, or None. `decode_view` reads it."""
+    """The state that the peer shared, or None. `decode_view` reads it.
+
+    The state was current at the peer's last heartbeat.
+    """
 
 
 class Importer:
     """Keeps imports. *emit* receives each batch of changes, in order, and must not fail.
 
-    Peers are named by the keys of their Gateways. Times are wall-clock seconds, since ages outlive the
-    process.
+    Peers are named by the keys of their Gateways. Times are wall-clock seconds, because the times of
+    heartbeats are kept over restarts.
     """
 
     def __init__(
@@ -111,19 +120,22 @@ class Importer:
         """The address history of peers' gateways."""
 
     def set_network(self, network: str) -> None:
-        """Set this cluster's network: only peers on it may send workloads (decision D31)."""
+        """Set this cluster's network. Only peers on that network may send workloads (decision D31)."""
         if network != self._local.network:
             self._local = msgspec.structs.replace(self._local, network=network)
 
     def restore(self, stored: Iterable[StoredPeer]) -> None:
-        """Set the imports that the last process stored. A peer is loaded when its Gateway is configured."""
+        """Set the imports that the last process stored.
+
+        The imports of each peer are loaded when its Gateway is configured.
+        """
         self._restored = {peer.peer: peer for peer in stored}
 
     def restored_changes(self, now: float) -> list[Change]:
         """Return the restored imports for the first derivation (decision D13), before Gateways are known.
 
         Nothing expires here, because each Gateway sets its own expiry. `withdraw_unlinked` later removes the
-        peers without a Gateway.
+        peers that have no Gateway.
         """
         changes: list[Change] = []
         for stored in self._restored.values():
@@ -135,7 +147,10 @@ class Importer:
         return changes
 
     def withdraw_unlinked(self) -> None:
-        """Withdraw restored imports without a Gateway. Call it once all Gateways are configured."""
+        """Withdraw the restored imports of peers that have no Gateway.
+
+        Call this after all Gateways have been configured.
+        """
         changes: list[Change] = []
         for key, stored in self._restored.items():
             self._storage.forget(key, len(stored.resources))
@@ -166,16 +181,19 @@ class Importer:
             self._withdraw(peer)
 
     def start_unlink(self, key: ObjectKey) -> None:
-        """Let `withdraw` remove the imports of a Gateway that is being deleted. Stop the link before this."""
+        """Let `withdraw` remove the imports of a Gateway that is being deleted. Stop the link first."""
         self._peers[key].unlinking = True
 
     def must_withdraw(self, key: ObjectKey) -> bool:
-        """Return whether `withdraw` has work: the peer is being unlinked, or expired without a connection."""
+        """Return whether `withdraw` has work for this peer.
+
+        It has work if the peer is being unlinked, or if the peer has expired and has no open connection.
+        """
         peer = self._peers.get(key)
         return peer is not None and (peer.unlinking or (peer.withdrawing and not peer.connections))
 
     def withdraw(self, key: ObjectKey, limit: int) -> bool:
-        """Withdraw up to *limit* resources if `must_withdraw`; return whether there are more."""
+        """Withdraw up to *limit* resources if `must_withdraw` is true. Return whether any remain."""
         if not self.must_withdraw(key):
             return False
         peer = self._peers[key]
@@ -188,11 +206,13 @@ class Importer:
         return False
 
     def connection_opened(self, key: ObjectKey) -> Callable[[float], None]:
-        """Record an open connection. Call the returned function with the wall-clock time when it closes.
+        """Record an open connection.
 
-        Imports do not expire while a connection is open. The session offers to resume from them, so the peer
-        would not send removed imports again. And a wall clock that jumps ahead must not drop a peer that
-        answers.
+        When the connection closes, call the returned function with the wall-clock time.
+
+        Imports do not expire while a connection is open, for two reasons. First, the session tells the peer
+        that we have these imports, so the peer would not send them again if we removed them. Second, a
+        forward jump of the wall clock must not remove the imports of a peer that still answers.
         """
         peer = self._peers[key]
         peer.connections += 1
@@ -211,10 +231,10 @@ class Importer:
         return ResumeState(lineage, peer.imports.versions())
 
     def put(self, key: ObjectKey, type_url: str, puts: Sequence[Put]) -> dict[str, str]:
-        """Check resources and keep the valid ones; return names of refused resources with reasons.
+        """Check resources and keep the valid ones. Return the reason for each refused resource, by name.
 
         Raises:
-            PeerRefusedError, PeerIsSelfError: PeerInfo shows that this peer must not be imported from.
+            PeerRefusedError, PeerIsSelfError: the PeerInfo shows that we must not import from this peer.
         """
         peer = self._peers[key]
         if type_url == PEER_INFO:
@@ -258,10 +278,10 @@ class Importer:
             self.members_changed()
 
     def check_peer(self, key: ObjectKey) -> None:
-        """Check the peer's PeerInfo, new or resumed, against its Gateway as it is now.
+        """Check the peer's PeerInfo, whether newly received or kept, against its current Gateway.
 
         Raises:
-            PeerRefusedError, PeerIsSelfError: as `check_info`, or the peer sent no valid PeerInfo.
+            PeerRefusedError, PeerIsSelfError: `check_info` fails, or the peer sent no valid PeerInfo.
         """
         peer = self._peers[key]
         if peer.info is None:
@@ -277,8 +297,8 @@ class Importer:
     def unsynced(self) -> tuple[ObjectKey, ...]:
         """Return configured peers that have neither synced since the start nor expired (decision D13).
 
-        A peer that never answered expires too, counted from when its Gateway appeared. Otherwise readiness
-        could wait for it for ever.
+        A peer that never answered expires too: its expiry time runs from the moment when its Gateway
+        appeared. Otherwise peerd could wait for that peer for ever and never become ready.
         """
         return tuple(
             key
@@ -290,7 +310,10 @@ class Importer:
         )
 
     def domains(self) -> frozenset[str]:
-        """Return the segment domains of known peers; cached, since a ztunnel that resumes asks many times."""
+        """Return the segment domains of known peers.
+
+        The result is cached, because this method is called many times when a ztunnel resumes.
+        """
         if self._domains is None:
             infos = (peer.info for peer in self._peers.values())
             self._domains = frozenset(info.segment_domain for info in infos if info is not None)
@@ -304,7 +327,7 @@ class Importer:
         self._set_freshness(peer, Freshness.FRESH)
 
     def ageing(self, now: float) -> list[ObjectKey]:
-        """Return the peers that need `update_freshness`. Most are fresh, and stay so."""
+        """Return the peers that need `update_freshness`. Most peers stay fresh and need no update."""
         stale_after = self._rules.stale_after
         return [
             key
@@ -327,11 +350,11 @@ class Importer:
         return peer.freshness
 
     def freshness(self, key: ObjectKey) -> Freshness:
-        """Return the peer's freshness at the last update."""
+        """Return the peer's freshness as it was last computed."""
         return self._peers[key].freshness
 
     def has_heartbeat(self, key: ObjectKey) -> bool:
-        """Return whether the peer ever answered a heartbeat, in this process or before."""
+        """Return whether the peer ever answered a heartbeat, in this process or an earlier one."""
         return key in self._peers and self._peers[key].last_heartbeat > 0
 
     def resource_count(self, key: ObjectKey) -> int:
@@ -376,7 +399,8 @@ class Importer:
         info = decode_peer_info(put.payload)
         check_info(peer.remote, info, self._local)
         if peer.complete and peer.info is not None and not same_cluster(peer.info, info):
-            # The next connection accepts the new cluster. With an empty version, it requests PeerInfo again.
+            # The next connection will accept the new cluster. Clear the version of the PeerInfo, so that the
+            # peer sends the PeerInfo again on that connection.
             peer.synced = peer.complete = False
             peer.imports.put(PEER_INFO, put.name, ImportedResource("", 0))
             raise PeerRefusedError(
@@ -396,10 +420,10 @@ class Importer:
     def _accept(
         self, peer: _Peer, type_url: str, put: Put, record: ImportedRecord | None, summary: int = 0
     ) -> ImportedResource | None:
-        """Keep and store a resource; return the one it replaces."""
+        """Keep a resource in memory and in storage. Return its previous version, if any."""
         resource = ImportedResource(put.version, _size(put), record, summary)
         previous = peer.imports.put(type_url, put.name, resource)
-        # A full sync repeats most resources; these are stored already.
+        # Most resources in a full sync are unchanged, so they need not be stored again.
         same = previous is not None and (previous.version, previous.record) == (put.version, record)
         if not same or type_url == PEER_INFO:
             stored = StoredResource(peer.remote.key, type_url, put.name, put.version, put.payload)

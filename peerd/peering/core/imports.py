@@ -1,4 +1,4 @@
-"""The resources that were imported from one peer, within quotas (limits.py)."""
+"""Holds the resources that were imported from one peer, and enforces their quotas (limits.py)."""
 
 from collections.abc import Iterable, Iterator, Mapping
 
@@ -23,7 +23,10 @@ from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, MEMBER
 
 EncodedView = bytes
-"""A View as the peer sent it. Only pages read it. Thousands of decoded views would fill the memory."""
+"""A View as the peer sent it.
+
+It is decoded only for status pages, because thousands of decoded views would fill the memory.
+"""
 
 ImportedRecord = FederatedService | Workload | Member | EncodedView
 
@@ -31,17 +34,20 @@ _LIMITS = {ADDRESS: PEER_WORKLOADS, MEMBER: MEMBERS}
 
 
 class ImportedResource(Record, frozen=True):
-    """An accepted resource. `size` is its bytes on the wire; PeerInfo and Segment have no `record`."""
+    """An accepted resource. `size` counts its encoded bytes. PeerInfo and Segment have no `record`."""
 
     version: str
     size: int
     record: ImportedRecord | None = None
     summary: int = 0
-    """For a service: a digest of its encoded summary. Most changes concern only the capacity."""
+    """The digest of a service's encoded summary.
+
+    Most updates change only the capacity. The digest is then the same, so the summary is not decoded again.
+    """
 
 
 class PeerImports:
-    """The accepted resources of one peer, and the refused ones with reasons."""
+    """The accepted resources of one peer, and the reasons why its other resources were refused."""
 
     def __init__(self) -> None:
         self.bytes = 0
@@ -65,7 +71,7 @@ class PeerImports:
         }
 
     def changes(self, peer: ObjectKey) -> Iterator[Change]:
-        """Yield everything as changes for derivation."""
+        """Yield the imported services and workloads as changes for derivation."""
         for resources in self._resources.values():
             for name, resource in resources.items():
                 if (change := change_of(peer, name, resource.record)) is not None:
@@ -91,7 +97,7 @@ class PeerImports:
         return ""
 
     def too_many_parts(self, type_url: str, name: str, record: ImportedRecord | None) -> str:
-        """Return why a decoded resource has too many parts, or the empty string."""
+        """Return an error if *record* takes the peer over its quota of parts, or else the empty string."""
         parts = _parts(record)
         previous = self.of_type(type_url).get(name)
         if parts and self._parts - _parts(previous.record if previous else None) + parts > PEER_PARTS.value:
@@ -124,8 +130,8 @@ class PeerImports:
     def pop(self, limit: int) -> list[tuple[str, str]]:
         """Remove up to *limit* resources; return the type and name of each.
 
-        Workloads are removed first: a service may have thousands, which would otherwise all disappear with it
-        at once.
+        Workloads are removed before services, because a service may have thousands of workloads. If the
+        service were removed first, all its workloads would disappear in one batch.
         """
         removed: list[tuple[str, str]] = []
         while self._resources and len(removed) < limit:
@@ -150,7 +156,10 @@ class PeerImports:
         return reason
 
     def refused(self) -> tuple[tuple[str, str], ...]:
-        """Return names and reasons. Except for a FederatedService, a name has the form `<type> <name>`."""
+        """Return the name and the reason of each refused resource.
+
+        The name has the form `<type> <name>`, but a FederatedService has no `<type>` prefix.
+        """
         return tuple(sorted((_label(*key), reason) for key, reason in self._refused.items()))
 
     def _count(self, resource: ImportedResource, sign: int) -> None:
@@ -159,14 +168,14 @@ class PeerImports:
 
 
 def change_of(peer: ObjectKey, name: str, record: ImportedRecord | None) -> Change | None:
-    """Return the change that passes an imported record to derivation, or None if none is needed."""
+    """Return the change that passes a record to derivation, or None if derivation does not use the record."""
     if isinstance(record, Workload):
         return ImportedWorkloadChange(peer, name, record)
     return ImportChange(peer, name, record) if isinstance(record, FederatedService) else None
 
 
 def withdrawals(peer: ObjectKey, names: Iterable[tuple[str, str]]) -> list[Change]:
-    """Return the changes that remove resources, given by type and name, from derivation."""
+    """Return the changes that remove resources from derivation. *names* has their types and names."""
     changes: list[Change] = []
     for type_url, name in names:
         if type_url == FEDERATED_SERVICE:
@@ -177,7 +186,10 @@ def withdrawals(peer: ObjectKey, names: Iterable[tuple[str, str]]) -> list[Chang
 
 
 def _parts(record: ImportedRecord | None) -> int:
-    """Return the derived size of a service: each place becomes an endpoint with all ports and names."""
+    """Estimate the size of a service after derivation.
+
+    Each entry in `capacity` becomes an endpoint, which lists every port under every name of the service.
+    """
     if not isinstance(record, FederatedService):
         return 0
     names = 2 + len(record.aliases)

@@ -1,7 +1,7 @@
 """Decides which clusters to link to automatically (decision D48).
 
-Other clusters only announce addresses. The cluster that answers there must prove its identity, and must be on
-the allow list.
+An announcement from another cluster is trusted only as an address to dial. The cluster that answers at this
+address must prove its identity, and must be on the allow list.
 """
 
 from collections import Counter, defaultdict
@@ -12,10 +12,10 @@ from peerd.model.federation import Member, RemotePeer
 from peerd.model.record import Record
 
 FIRST_ANSWER = 60.0
-"""A new link must connect within this many seconds if no peer announces its cluster any more."""
+"""Seconds after which a link that never connected is dropped, if no peer still announces its cluster."""
 
 SHORT_BREAK = 60.0
-"""Seconds for which a silent cluster stays the owner of its CA."""
+"""How many seconds a cluster stays the owner of its CA after it stops answering (see `_owners`)."""
 
 _ANY = "*"
 
@@ -43,17 +43,20 @@ class Link(Record, frozen=True):
     cluster: str
     remote: RemotePeer
     member: Member | None = None
-    """The peer's description and proven identity; None without a current connection in sync."""
+    """The peer's description and proven identity; None unless the link is connected and in sync."""
     takes_part: bool = True
     """Whether the connected peer links automatically, too."""
     answered: bool = False
     """Whether the peer ever answered."""
     silent: float = 0.0
-    """Seconds since the last answer, or since peerd knows the link."""
+    """Seconds since the peer's last answer or, if it never answered, since peerd first saw the link."""
 
 
 class Announced(Record, frozen=True):
-    """Announcements of other clusters: about themselves, when they connect to us, and about each other."""
+    """What other clusters announce about themselves (`introduced`) and about each other (`reported`).
+
+    A cluster introduces itself when it connects to us.
+    """
 
     introduced: Sequence[Member] = ()
     reported: Sequence[Member] = ()
@@ -63,13 +66,13 @@ class Choice(Record, frozen=True):
     """The automatic links that should exist, by cluster, and why other clusters are refused."""
 
     links: Mapping[str, Member | None]
-    """None: the link stays as it is."""
+    """A value of None means that the existing link stays as it is."""
     refused: Mapping[str, str]
-    """By cluster. If two clusters have one id, the id is both here and in `links`."""
+    """Reasons by cluster id. If two clusters have the same id, that id is both here and in `links`."""
 
 
 def allow_list(entries: Iterable[str], trust_domain: str) -> tuple[Allowed, ...]:
-    """Read `CLUSTER[=TRUST-DOMAIN[=ISSUER]]`. The default trust domain is our own, *trust_domain*."""
+    """Read `CLUSTER[=TRUST-DOMAIN[=ISSUER]]`. The trust domain defaults to *trust_domain*, which is ours."""
     allowed = []
     for entry in entries:
         cluster, domain, issuer = (*entry.split("="), "", "")[:3]
@@ -83,7 +86,8 @@ def choose_links(
     """Return the automatic links that cluster *own* should have.
 
     A silent peer is forgotten after *expire_after* seconds (0: never), unless another peer is connected to
-    it. If no member is connected, no peer is forgotten, because our own connection may be broken.
+    it. If we are connected to no member at all, no peer is forgotten, because the fault may be in our own
+    network.
     """
     links = sorted(links, key=lambda link: (link.remote.automatic, link.remote.created, link.remote.key))
     issuers = _owners(links, announced)
@@ -91,7 +95,7 @@ def choose_links(
     written = {link.cluster for link in links if not link.remote.automatic}
     working = {link.cluster for link in links if not link.remote.automatic and link.member is not None}
     excluded = {own, *(link.cluster for link in links if not link.takes_part)}
-    # Skip clusters that we are connected to: in a complete mesh, peers repeat them thousands of times.
+    # Skip reports about connected clusters, because a full mesh produces thousands of such reports.
     connected = {link.cluster for link in links if link.member is not None}
     reported = [member for member in announced.reported if member.cluster not in connected]
     announced = Announced(announced.introduced, reported)
@@ -99,7 +103,7 @@ def choose_links(
     refused: dict[str, str] = {}
     for member, keep in _candidates(links, announced, expire_after):
         cluster = member.cluster
-        # A link that a user wrote replaces ours once it works.
+        # Once a link that a user wrote is working, it replaces the automatic link to the same cluster.
         replaced = cluster in working or (cluster in written and cluster not in present)
         if cluster in chosen or cluster in excluded or replaced:
             continue
@@ -126,8 +130,8 @@ def choose_links(
 def _owners(links: Iterable[Link], announced: Announced) -> dict[str, str]:
     """Return the owner of each CA: the first cluster that proves it has a certificate from that CA.
 
-    Otherwise a member could announce clusters that do not exist, and answer in their names. A cluster keeps
-    its CA during a short disconnection, so that no other cluster can take the CA meanwhile.
+    Without this rule, a member could announce clusters that do not exist, and answer in their names. A
+    cluster keeps its CA during a short disconnection, so that no other cluster can take the CA meanwhile.
     """
     owners: dict[str, str] = {}
     introduced: dict[str, list[Member]] = defaultdict(list)
@@ -147,15 +151,16 @@ def _owners(links: Iterable[Link], announced: Announced) -> dict[str, str]:
 
 
 def _is_renamed(link: Link, member: Member) -> bool:
-    """Return whether a silent link's cluster was renamed: *member* has the same address but another id."""
+    """Return whether the link's cluster was renamed: *member* has the link's address but a different id."""
     places = {each.value for each in member.addresses if each.control_port in {0, link.remote.port}}
     return member.cluster != link.cluster and not places.isdisjoint(link.remote.addresses)
 
 
 def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
-    """Return each id that two connected clusters share, with a message. Only one of the two is linked.
+    """Return a message for each id that two connected clusters share. Only one of the two is linked.
 
-    If only the CA or only the address differs, the two count as one cluster that has changed.
+    If only the CA or only the address differs, peerd assumes that there is one cluster and that it has
+    changed.
     """
     known = {link.cluster: link.member for link in links if link.member is not None}
     problems: dict[str, str] = {}
@@ -173,7 +178,10 @@ def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
 def _candidates(
     links: Iterable[Link], announced: Announced, expire_after: int
 ) -> Iterator[tuple[Member, bool]]:
-    """Yield each cluster, and whether its link stays unchanged. The most reliable data comes first."""
+    """Yield each candidate cluster, and whether its link stays unchanged.
+
+    Candidates from the most reliable sources come first.
+    """
     present = {link.cluster: link for link in links if link.remote.automatic}
     alone = not announced.introduced and not any(
         link.member is not None and link.takes_part for link in links
@@ -197,7 +205,7 @@ def _candidates(
 
 
 def _most_reported(records: Sequence[Member]) -> Member:
-    """Return the most often announced record of a cluster. Usually all peers announce the same record."""
+    """Return the record that the most peers announce for a cluster. Usually all peers agree."""
     if all(record is records[0] for record in records):
         return records[0]
     counts = Counter(records)

@@ -1,4 +1,4 @@
-"""Announcements of automatically linked clusters about each other (api/peering/v1/README.md, §8.4)."""
+"""What automatically linked clusters announce about each other (api/peering/v1/README.md, §8.4)."""
 
 import re
 from base64 import b64decode, b64encode
@@ -10,7 +10,7 @@ from peerd.model.resource import DecodeError
 from peerd.peering.core.resources import decode_member, member_payload
 
 CAPABILITY = "linking"
-"""A cluster lists this in `PeerInfo.capabilities` if it links automatically. Only then is it a member."""
+"""A cluster lists this capability in its PeerInfo if it links automatically, and so is a member."""
 
 VIEW_CAPABILITY = "view"
 """A cluster lists this capability if it shows its state to operators of other clusters."""
@@ -31,9 +31,9 @@ _OPTIONAL_FORMS = (
 
 
 def member_error(name: str, member: Member) -> str:
-    """Return the fault in a peer's data about another cluster; empty if there is none."""
+    """Return what is wrong with a peer's data about another cluster, or the empty string."""
     if name != member.cluster:
-        return "the resource name must be the cluster's, as in its content"
+        return "the resource name must be the cluster id that the resource contains"
     for field, form in (*_FORMS, *_OPTIONAL_FORMS):
         value = getattr(member, field)
         optional = (field, form) in _OPTIONAL_FORMS
@@ -42,7 +42,7 @@ def member_error(name: str, member: Member) -> str:
     if not _SHA256.fullmatch(member.issuer):
         return "issuer is no SHA-256"
     if not 0 < len(member.addresses) <= TOLD_GATEWAYS.value:
-        return f"it has {len(member.addresses)} addresses, not 1 to {TOLD_GATEWAYS.value}"
+        return f"it has {len(member.addresses)} addresses, but must have 1 to {TOLD_GATEWAYS.value}"
     return next((f"{each.value!r:.80} is no address" for each in member.addresses if not _valid(each)), "")
 
 

@@ -17,7 +17,10 @@ HEARTBEAT_METHOD = "/peerd.peering.v1.PeeringService/Heartbeat"
 SYNC_TYPE = "type.googleapis.com/peerd.peering.v1.Sync"
 
 RESERVED = "@"
-"""Names with this prefix belong to the protocol. Ignore unknown ones: a later version may send them (§2)."""
+"""Names with this prefix belong to the protocol.
+
+Ignore such a name if it is unknown, because a later version may add names (api/peering/v1/README.md, §2).
+"""
 SYNC_NAME = "@sync"
 DIGEST_NAME = "@digest"
 
@@ -33,15 +36,16 @@ _MEMBER_KEY = "peering-member"
 
 
 class PeerProtocolError(Exception):
-    """The peer broke the protocol. The message says how, for the owners of both clusters."""
+    """The peer broke the protocol. The message explains the fault to the operators of both clusters."""
 
 
 class Hello(Record, frozen=True):
     """The request metadata by which a dialler introduces itself.
 
-    `instance` is one replica. It should keep its name over restarts (a Pod's name), so that its newest stream
-    replaces older ones. An empty `segment` is the default segment. A cluster on the same `network` also sends
-    its workloads. `member` says how to link back; a cluster that links by hand has none.
+    `instance` names one replica. The name should stay the same over restarts, as a Pod's name does, so that
+    the replica's newest stream replaces its older streams. An empty `segment` is the default segment. If the
+    server is on the same `network` as the dialler, the server also sends its workloads. `member` tells the
+    server how to link back to the dialler. It is None if the dialler does not link automatically.
     """
 
     cluster: str
@@ -153,7 +157,7 @@ def offer(lineage: str, digest: str) -> dict[str, str]:
 
 
 def parse_offer(value: str) -> tuple[str, str]:
-    """Return lineage and digest of an offer. For a malformed offer, the results match nothing."""
+    """Return the lineage and the digest in an offer. If the offer is malformed, they will not match ours."""
     lineage, _, digest = value.rpartition("/")
     return lineage, digest
 

@@ -42,11 +42,14 @@ _SCOPES_BY_VALUE = {wire: scope for scope, wire in _SCOPES.items()}
 _APP_PROTOCOLS = frozenset(AppProtocol)
 _SUMMARY_TAG = pb.FederatedService.SUMMARY_FIELD_NUMBER << 3 | 2
 _SHARED_BYTES = 512
-"""The size limit for the cache of `shared`. Nearly all summaries fit; large ones would fill the memory."""
+"""Only payloads up to this size put their values into the cache of `shared`.
+
+Nearly all summaries are this small. Caching large summaries would fill the memory.
+"""
 
 
 def encode_federated_service(service: FederatedService) -> Resource:
-    """Encode the resource `<namespace>/<name>`. Equal records have equal bytes, so equal versions."""
+    """Encode the resource `<namespace>/<name>`. Equal records get equal bytes and equal versions."""
     message = pb.FederatedService(
         summary=pb.Summary(
             name=service.name,
@@ -116,9 +119,10 @@ def decode_federated_service(payload: bytes) -> FederatedService:
 
 
 def split_summary(payload: bytes) -> tuple[bytes, bytes]:
-    """Return the encoded summary of a FederatedService, and the rest.
+    """Split the payload of a FederatedService into its encoded summary and the remaining bytes.
 
-    The returned summary is empty if it is very long or is not the first field. peerd always writes it first.
+    The returned summary is empty if the payload's summary is very long or is not the first field. peerd
+    always writes the summary first.
     """
     if len(payload) > 3 and payload[0] == _SUMMARY_TAG and not payload[1] & payload[2] & 0x80:
         size, start = payload[1], 2
@@ -130,12 +134,15 @@ def split_summary(payload: bytes) -> tuple[bytes, bytes]:
 
 
 def has_summary(rest: bytes) -> bool:
-    """Whether *rest*, from `split_summary`, has a second part of the summary. Protobuf allows that."""
+    """Return whether *rest*, a result of `split_summary`, contains more of the summary.
+
+    Protobuf allows a message field to be split into several parts.
+    """
     return _parse_service(rest).HasField("summary")
 
 
 def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | None:
-    """Return the service *known* with the capacity in *rest*, from `split_summary`.
+    """Return a copy of *known* with the capacity that is encoded in *rest*, a result of `split_summary`.
 
     Returns None if `has_summary` is true for *rest*.
 
@@ -244,7 +251,7 @@ def _decode_trust(message: pb.Trust) -> Trust:
 
 
 def encode_segment(segment: Segment) -> Resource:
-    """Encode a segment. The resource has its name."""
+    """Encode a segment as a resource that is named after the segment."""
     message = pb.Segment(name=segment.name, domain=segment.domain)
     return _resource(segment.name, SEGMENT, message.SerializeToString(deterministic=True))
 
@@ -264,7 +271,7 @@ def decode_segment(payload: bytes) -> Segment:
 
 
 def member_payload(member: Member) -> bytes:
-    """Encode a Member without its name and version."""
+    """Encode only the payload of a Member, without a resource name and version."""
     message = pb.Member(
         cluster=member.cluster,
         network=member.network,
@@ -280,7 +287,7 @@ def member_payload(member: Member) -> bytes:
 
 
 def encode_member(member: Member) -> Resource:
-    """Encode a Member. The resource has the name of its cluster."""
+    """Encode a Member as a resource that is named after the member's cluster."""
     return _resource(member.cluster, MEMBER, member_payload(member))
 
 
@@ -405,7 +412,7 @@ def _port(port: pb.Port) -> FederatedPort:
         name=port.name,
         protocol=port.protocol or "TCP",
         app_protocol=AppProtocol(port.app_protocol) if known else AppProtocol.UNKNOWN,
-        # Optional, so an invalid port is treated as missing.
+        # The target port is optional, so an invalid value is treated as missing.
         target=port.target if port.target < 65_536 else 0,
     )
 

@@ -18,10 +18,10 @@ from peerd.peering.core.validation import (
 def restore_imports(
     stored: StoredPeer, local: LocalCluster, remote: RemotePeer | None = None
 ) -> tuple[PeerInfo | None, PeerImports]:
-    """Return a peer's stored imports that are still valid for its current Gateway (None: not known yet).
+    """Return a peer's stored imports that are still valid for its current Gateway, *remote*.
 
-    A resource that cannot be read was written by a newer version. The peer sends all omitted resources again,
-    including that one.
+    *remote* is None if the Gateway is not known yet. A resource that cannot be read is left out; this happens
+    when a newer version of peerd wrote it. Once we connect, the peer sends every missing resource again.
     """
     imports = PeerImports()
     info = _restore_info(stored, local, remote)

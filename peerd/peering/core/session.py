@@ -11,13 +11,13 @@ from peerd.peering.core.messages import Hello, PeerProtocolError
 from peerd.peering.core.subscription import Delivery, PeerSubscription, Phase, Settled
 from peerd.xds.core.messages import MalformedMessageError, Node, delta_response_steps
 
-# Requested after PeerInfo, which says who the peer is.
+# These types are requested after PeerInfo, which says who the peer is.
 _REST = (FEDERATED_SERVICE, SEGMENT, ADDRESS)
 _OPTIONAL = {SEGMENT, ADDRESS}  # older servers do not know these types
 
 
 class ResumeState(Record, frozen=True):
-    """The imports that a new connection can resume from: the lineage, and versions by type and name."""
+    """What a new connection can resume from: the peer's lineage and the versions of our imports."""
 
     lineage: str = ""
     versions: Mapping[str, Mapping[str, str]] = {}
@@ -40,13 +40,16 @@ class PeerSession:
         return len(self._types) > 1 and all(each.phase is Phase.SYNCED for each in self._types.values())
 
     def open(self) -> list[bytes]:
-        """Return the first request, for PeerInfo. Once it is in sync, `settle` requests the other types."""
+        """Return the first request, which asks for PeerInfo.
+
+        Once PeerInfo is in sync, `settle` requests the other types.
+        """
         requests = [self._types[PEER_INFO].open(self._node())]
         self._count(requests)
         return requests
 
     def follow(self, type_url: str) -> list[bytes]:
-        """Return the request for a type that the peer offers as a capability, unless already requested."""
+        """Return the request for a type that the peer offers as a capability. Request each type only once."""
         if type_url in self._types:
             return []
         self._types[type_url] = self._subscription(type_url)
@@ -55,7 +58,7 @@ class PeerSession:
         return requests
 
     def receive(self, message: bytes) -> Generator[None, None, Delivery]:
-        """Read one response in slices; the generator returns the delivery.
+        """Read one response, yielding regularly so that other tasks can run. Return the delivery.
 
         Raises:
             PeerProtocolError: the response is malformed, or its type was not requested.
@@ -84,7 +87,7 @@ class PeerSession:
             rest = {type_url: self._subscription(type_url) for type_url in _REST}
             self._types |= rest
             later = {type_url: self._resume.versions.get(type_url, {}) for type_url in (MEMBER, VIEW)}
-            self._resume = ResumeState(self._resume.lineage, later)  # free the versions of other types
+            self._resume = ResumeState(self._resume.lineage, later)  # keep only the versions still needed
             opening = tuple(subscription.open() for subscription in rest.values())
             settled = msgspec.structs.replace(settled, requests=(*settled.requests, *opening))
         self._count(settled.requests)
@@ -98,7 +101,7 @@ class PeerSession:
         self.sent_bytes += sum(map(len, requests))
 
     def _node(self) -> Node:
-        # The four parts of an Envoy node id. The address is unused, and the rest is in the Hello.
+        # An Envoy node id has four parts. Its address part is unused. The Hello carries all other details.
         name = f"{self._hello.instance}.{self._namespace}"
         return Node(f"peerd~0.0.0.0~{name}~{self._hello.cluster}")
 
@@ -113,7 +116,7 @@ class PeerState(StrEnum):
     LIVE = "live"
     """Connected and in sync."""
     STALE = "stale"
-    """Not connected, and no heartbeat for 45 s: imports get a tenth of the weight of fresh ones (D21)."""
+    """Not connected, and no heartbeat for 45 s. Stale imports get a tenth of the normal weight (D21)."""
     EXPIRED = "expired"
     """Disconnected for so long that the imports expired and were withdrawn."""
     REFUSED = "refused"
@@ -128,10 +131,10 @@ class PeerEvent(StrEnum):
     OPENED = "opened"  # both streams are open, and the certificate is the expected one
     SYNCED = "synced"  # every type is in sync
     LOST = "lost"  # the connection ended or failed
-    REFUSED = "refused"  # either side refused identity, protocol version or content
+    REFUSED = "refused"  # one side refused the other side's identity, protocol version or data
     SELF = "self"  # the peer is our own cluster
     GREW_STALE = "grew stale"  # no heartbeat for 45 s
-    EXPIRED = "expired"  # no heartbeat for as long as the Gateway allows
+    EXPIRED = "expired"  # no heartbeat within the expiry time that the Gateway sets
     CHANGED = "changed"  # the Gateway was edited, so the state may be outdated
 
 
@@ -169,7 +172,8 @@ TRANSITIONS: dict[tuple[PeerState, PeerEvent], PeerState] = {
     (_S.REFUSED, _E.OPENED): _S.SYNCING,
     (_S.REFUSED, _E.LOST): _S.REFUSED,
     (_S.REFUSED, _E.REFUSED): _S.REFUSED,
-    # Stay REFUSED, so that people see the refusal. The counts show that the imports were withdrawn.
+    # Stay REFUSED, so that people see the refusal. The import counts still show that the imports were
+    # withdrawn.
     (_S.REFUSED, _E.EXPIRED): _S.REFUSED,
     (_S.REFUSED, _E.CHANGED): _S.CONNECTING,
     (_S.SELF, _E.CHANGED): _S.CONNECTING,
@@ -180,7 +184,10 @@ CONNECTED = frozenset({PeerState.SYNCING, PeerState.LIVE})
 
 
 class PeerStatus(Record, frozen=True):
-    """A state, when it began (wall-clock seconds), and the last error, which stays until the next sync."""
+    """A peer's state, the time when it began (wall-clock seconds), and the last error.
+
+    The error is kept until the next sync.
+    """
 
     state: PeerState = PeerState.CONNECTING
     since: float = 0.0
@@ -192,7 +199,9 @@ class ImpossibleTransitionError(Exception):
 
 
 def next_status(status: PeerStatus, event: PeerEvent, now: float, error: str = "") -> PeerStatus:
-    """Return the status after *event*. An unchanged state keeps its `since`; SYNCED clears the error.
+    """Return the status after *event*.
+
+    `since` changes only if the state changes. The event SYNCED clears the last error.
 
     Raises:
         ImpossibleTransitionError: the table has no such transition.

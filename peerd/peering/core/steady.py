@@ -1,8 +1,11 @@
 """Delays small changes of capacity, so that exports stay steady while Pods come and go (decision D20).
 
-These changes since the last announcement are sent at once: a new or removed service, any field other
-than capacity, capacity from 0 or to 0, and a loss of a quarter or more. Any other change waits until the
-capacity has been stable for 5 s, but at most 30 s after the first delayed change.
+A service is compared with its last announcement. A change is sent at once if the service is new or removed,
+or if a field other than the capacity has changed. It is also sent at once if the capacity rises from 0 or
+falls by a quarter or more.
+
+Any other change waits until the capacity has been stable for 5 s, but at most 30 s after the first delayed
+change.
 """
 
 import heapq
@@ -18,7 +21,7 @@ ExportChange = tuple[str, FederatedService | None]
 class SteadyRules(Record, frozen=True):
     """A change waits until the capacity is stable for `quiet` seconds, but at most `longest` seconds.
 
-    A drop by `loss` or more never waits.
+    If the capacity drops by the fraction `loss` or more, the change is sent at once.
     """
 
     quiet: float = 5.0
@@ -76,7 +79,7 @@ class SteadyExports:
         return due
 
     def next_due(self) -> float | None:
-        """Return when to call `due` next, or None."""
+        """Return when to call `due` next, or None if no timer is set."""
         return self._timers[0][0] if self._timers else None
 
     def _delay(self, name: str, service: FederatedService, now: float) -> None:
@@ -93,7 +96,7 @@ class SteadyExports:
 
     def _is_urgent(self, announced: FederatedService | None, service: FederatedService) -> bool:
         if announced is None or announced == service:
-            return True  # if equal, a delayed change is cancelled
+            return True  # a return to the announced value cancels the delayed change
         if _without_capacity(announced) != _without_capacity(service):
             return True
         return any(

@@ -26,7 +26,10 @@ class StoredPeer(Record, frozen=True):
 
 
 class ImportStorage:
-    """Stores nothing; subclasses override every method. `peer` is the key of the peer's Gateway."""
+    """This base class stores nothing; subclasses override every method.
+
+    `peer` is the key of the peer's Gateway.
+    """
 
     def put(self, resource: StoredResource, *, replaces: bool) -> None:
         """Store a resource; *replaces* says whether an older version is stored."""
@@ -38,7 +41,7 @@ class ImportStorage:
         """Store the time of the last heartbeat, in wall-clock seconds."""
 
     def set_complete(self, peer: ObjectKey, *, complete: bool) -> None:
-        """Store whether the stored resources are everything that the peer exported at some moment."""
+        """Record whether the storage holds a complete copy of the peer's exports, as of some moment."""
 
     def set_history(self, peer: ObjectKey, history: GatewayHistory) -> None:
         """Store the address history of the peer's gateway."""

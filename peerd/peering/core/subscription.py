@@ -1,4 +1,4 @@
-"""One subscription to a type of a peer's resources: full sync, resume, then updates (decision D18).
+"""A subscription to one resource type of a peer: full sync, resume, then updates (decision D18).
 
 | phase | the request contains | at `@sync` COMPLETE |
 |---|---|---|
@@ -7,8 +7,9 @@
 | DIFFERENCE | the version of each import | the peer has named what to remove |
 | SYNCED | | updates follow |
 
-OFFERED becomes DIFFERENCE if the peer wants versions. If the digest is wrong after DIFFERENCE, the
-subscription starts again with FULL. If it is wrong after FULL, the peer is at fault and the stream ends.
+OFFERED becomes DIFFERENCE if the peer asks for the version of each import. If the digest is wrong after
+DIFFERENCE, the subscription starts again with FULL. If the digest is wrong after FULL, the peer is at fault
+and the stream ends.
 """
 
 from collections.abc import Iterable, Mapping
@@ -28,7 +29,7 @@ from peerd.peering.core.messages import (
 )
 from peerd.xds.core.messages import DeltaResponse, Node, delta_ack, delta_request
 
-_ENTRY_BYTES = 250  # memory for a name and a version, beyond their characters
+_ENTRY_BYTES = 250  # memory overhead of one name and its version, in addition to their characters
 
 
 class Phase(Enum):
@@ -49,7 +50,7 @@ class Put(Record, frozen=True):
 
 
 class Delivery(Record, frozen=True):
-    """One response. Check its resources, then pass it to `settle` with the refused ones."""
+    """One response. Check its resources, then call `settle` with this delivery and the refusals."""
 
     type_url: str
     nonce: str
@@ -68,9 +69,9 @@ class Settled(Record, frozen=True):
 
 
 class PeerSubscription:
-    """Follows one type. *versions* are those of our imports, by name.
+    """Follows one resource type. *versions* has the version of each of our imports, by name.
 
-    Older servers may not know an *optional* type. They send an empty first answer, without `@sync`.
+    Older servers may not know an *optional* type. Such a server sends an empty first answer, without `@sync`.
     """
 
     def __init__(
@@ -81,12 +82,13 @@ class PeerSubscription:
         self.versions: dict[str, str] = dict(versions)  # empty once in sync
         self.phase = Phase.OFFERED if self.versions and lineage else Phase.FULL
         self._lineage = lineage
-        self._refused: dict[str, str] = {}  # versions by name; the peer's digest includes them
+        # The versions of refused resources, by name. They are kept because the peer's digest includes them.
+        self._refused: dict[str, str] = {}
         self._refused_bytes = 0
         self._confirmed: set[str] = set()  # names that the present full sync contained
 
     def open(self, node: Node | None = None) -> bytes:
-        """Return the first request. The first one on a stream carries the *node*."""
+        """Return the first request for this type. Pass *node* if no request was sent on the stream yet."""
         offered = self.phase is Phase.OFFERED
         return self._subscribe(offer(self._lineage, digest(self.versions.items())) if offered else {}, node)
 
@@ -152,7 +154,10 @@ class PeerSubscription:
         return self._complete(delivery.sync, answer)
 
     def _unknown(self, answer: bytes) -> Settled:
-        """End the sync of a type that is unknown to the server. It has no such exports (specification §2)."""
+        """End the sync of a type that the server does not know.
+
+        Such a server exports no resources of this type (api/peering/v1/README.md, §2).
+        """
         swept, self.versions, self.phase = tuple(sorted(self.versions)), {}, Phase.SYNCED
         return Settled((answer,), swept, synced=True)
 
@@ -169,7 +174,7 @@ class PeerSubscription:
                 )
             return Settled((answer, self._request_all()))
         self.phase = Phase.SYNCED
-        # Free these: only a sync needs them, and this stream will not sync again.
+        # Free these collections: only a sync needs them, and this stream will not sync again.
         self.versions = {}
         self._confirmed = set()
         self._refused = {}

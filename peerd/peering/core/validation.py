@@ -35,7 +35,8 @@ from peerd.peering.core.resources import (
 from peerd.transport.base import PeerCertificate
 from peerd.xds.core.address import decode_address
 
-# A name with dots could reach into another namespace or domain: `<name>.<namespace>.<domain>`.
+# Host names have the form `<name>.<namespace>.<domain>`. So a name with dots could produce a host name in
+# another namespace or domain.
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _DNS = re.compile(rf"{_LABEL.pattern}(\.{_LABEL.pattern})*")
 
@@ -63,7 +64,7 @@ def check_certificate(peer: RemotePeer, certificate: PeerCertificate | None) -> 
     """Check the peer's certificate against its Gateway.
 
     Raises:
-        PeerRefusedError: it proves another identity, or its issuer is not the pinned one.
+        PeerRefusedError: the certificate has an unexpected identity, or its issuer is not the pinned one.
     """
     expected = expected_identity(peer)
     if certificate is None:
@@ -83,8 +84,9 @@ def check_info(peer: RemotePeer, info: PeerInfo, local: LocalCluster) -> None:
     """Check a peer's PeerInfo against its Gateway and our own cluster.
 
     Raises:
-        PeerIsSelfError: cluster and lineage are ours.
-        PeerRefusedError: it contradicts the Gateway, its certificate's trust domain, or our own names.
+        PeerIsSelfError: the PeerInfo has our own cluster id and lineage.
+        PeerRefusedError: the PeerInfo contradicts the Gateway or the trust domain of the peer's certificate,
+            or it conflicts with our cluster id or cluster domain.
     """
     if info.cluster == local.cluster:
         if info.lineage == local.lineage:
@@ -134,7 +136,10 @@ def describe(info: PeerInfo) -> str:
 
 
 class CheckedResource(Record, frozen=True):
-    """The record of a resource, or why it is refused. A Segment has no record: PeerInfo says the same."""
+    """The decoded record of a resource, or why the resource is refused.
+
+    A Segment has no record, because PeerInfo contains the same data.
+    """
 
     record: ImportedRecord | None = None
     error: str = ""
@@ -150,7 +155,7 @@ def check_resource(  # noqa: PLR0911 (a return for each type)
     *,
     known: ImportedResource | None = None,
 ) -> CheckedResource:
-    """Decode and check a resource of the peer *info*. For PeerInfo itself, use `check_info`.
+    """Decode and check a resource of the peer that *info* describes. For PeerInfo itself, use `check_info`.
 
     *known* is the previous version of the resource, if that version was accepted from the same peer.
     """
@@ -160,7 +165,7 @@ def check_resource(  # noqa: PLR0911 (a return for each type)
         if type_url == ADDRESS:
             workload = decode_address(payload)
             if not isinstance(workload, Workload):
-                return CheckedResource(error="an Address between peers is a Workload, never a Service")
+                return CheckedResource(error="an Address from a peer must be a Workload, never a Service")
             return CheckedResource(workload, workload_error(name, workload, info, local))
         if type_url == MEMBER:
             return _check_member(name, payload)
@@ -178,7 +183,7 @@ def check_resource(  # noqa: PLR0911 (a return for each type)
 def _check_service(
     name: str, payload: bytes, info: PeerInfo, local: LocalCluster, known: ImportedResource | None
 ) -> CheckedResource:
-    """Check a service. If only its capacity has changed, the rest of the *known* one is not read again."""
+    """Check a service. If it differs from *known* only in its capacity, decode only the capacity."""
     encoded, rest = split_summary(payload)
     checked_against = f"{info.trust_domain} {info.segment_domain}".encode()
     summary = xxhash.xxh64_intdigest(encoded + checked_against) if encoded else 0
@@ -206,7 +211,7 @@ def _check_member(name: str, payload: bytes) -> CheckedResource:
 
 @lru_cache(maxsize=2 * MEMBERS.value)
 def _read_member(name: str, payload: bytes) -> CheckedResource:
-    """Decode a member once and share the record: all peers send the same data about a cluster."""
+    """Decode a Member. The result is cached, because all peers send the same data about a cluster."""
     member = decode_member(payload)
     return CheckedResource(member, member_error(name, member))
 
@@ -278,8 +283,8 @@ def _capacity_error(capacity: int) -> str:
 def workload_error(name: str, workload: Workload, info: PeerInfo, local: LocalCluster) -> str:
     """Return why the workload in resource *name* is refused, or the empty string (decision D31).
 
-    It must be an endpoint in the peer's own cluster, on the network that we share. It is reached directly, by
-    HBONE, at its own address, and has an identity in the peer's trust domain.
+    The workload must be an endpoint in the peer's own cluster, on the network that we share with the peer. It
+    must be directly reachable by HBONE at its own address. Its identity must be in the peer's trust domain.
     """
     return (
         _workload_name_error(name, workload, info, local)
