@@ -16,7 +16,7 @@ FEDERATED = "peering.peerd.io/Federated"
 REACHABLE = "peering.peerd.io/Reachable"
 TAKEOVER = "peering.peerd.io/Takeover"
 CONFLICT = "Conflict"
-"""Type and reasons are those of the Multi-Cluster Services API (decision D32)."""
+"""This condition type and its reasons come from the Multi-Cluster Services API (decision D32)."""
 
 SERVICE_TYPES = (FEDERATED, REACHABLE, TAKEOVER, CONFLICT)
 
@@ -39,15 +39,15 @@ def service_conditions(
     external: bool = False,
     waypoints_help: bool = True,
 ) -> tuple[Condition, ...]:
-    """Return all conditions of one Service; nothing for a service without global names and problems.
+    """Return all conditions of one Service. A Service with neither global names nor problems has none.
 
     Args:
         cluster: the id of this cluster.
         names: the global names of the Service.
-        diagnostics: its problems, by derivation's keys.
+        diagnostics: the problems of the Service, each under the key that derivation gave it.
         stale: clusters that are marked as stale.
-        external: the Service has the type ExternalName.
-        waypoints_help: other clusters reach Pods with a sidecar through a waypoint.
+        external: whether the Service has the type ExternalName.
+        waypoints_help: whether a waypoint lets other clusters reach Pods that have a sidecar.
     """
     topics = _by_topic(diagnostics)
     conditions: list[Condition] = []
@@ -69,9 +69,9 @@ def export_conditions(
     diagnostics: Mapping[str, Diagnostic],
     stale: Collection[str],
 ) -> tuple[Condition, ...]:
-    """Return the conditions of a ServiceExport, in the words of the Multi-Cluster Services API.
+    """Return the conditions of a ServiceExport, as defined by the Multi-Cluster Services API.
 
-    *names* are the global names of its Service. The other arguments are as in `service_conditions`.
+    *names* are the global names of the exported Service. The other arguments are as in `service_conditions`.
     """
     topics = _by_topic(diagnostics)
     for topic, reason in ((MISSING, "NoService"), (TYPE, "InvalidServiceType")):
@@ -90,7 +90,10 @@ def export_conditions(
 
 
 def serving_clusters(name: FederatedName, stale: Collection[str] = ()) -> list[str]:
-    """Return the other clusters that serve *name*, with stale ones marked. A long list ends with "N more"."""
+    """Return the other clusters that serve *name*, and mark the stale ones.
+
+    A long list is shortened and ends with "N more".
+    """
     others = [f"{cluster} (stale)" if cluster in stale else cluster for cluster in name.clusters]
     if name.others > len(others):
         hit(STATUS_NAMES)
@@ -106,11 +109,14 @@ def _by_topic(diagnostics: Mapping[str, Diagnostic]) -> dict[str, list[Diagnosti
 
 
 def _topic(key: str, diagnostic: Diagnostic) -> str:
-    """Return the condition that shows a diagnostic; empty for PROBLEM."""
+    """Return the topic of a diagnostic, which decides the condition that shows it.
+
+    The empty string stands for the general condition PROBLEM.
+    """
     if "service-takeover" in diagnostic.field:
         return "takeover"
     word = key.partition(" ")[0]
-    # REACHABLE shows problems of "export", without the names of Pods.
+    # The topic "export" is kept out of PROBLEM, because REACHABLE shows the same problems without Pod names.
     return word if word in {"conflict", "export", "waypoint", MISSING, TYPE, FAILED} else ""
 
 

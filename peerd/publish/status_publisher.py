@@ -1,8 +1,8 @@
 """Keep the statuses of Gateways, GatewayClasses, Services and ServiceExports current.
 
-The publisher stores the known state of each object. A change marks the objects that it affects, and `flush`
-requests their new statuses from the writer. Their conditions are made in gateway_conditions.py and
-service_conditions.py.
+The publisher stores the known state of each object. After a change, it marks the affected objects, and
+`flush` asks the writer to write their new statuses. The conditions in a status are computed in
+gateway_conditions.py and service_conditions.py.
 """
 
 from collections.abc import Callable, Iterable
@@ -37,24 +37,28 @@ _WithConditions = Gateway | GatewayClass | Service | ServiceExport
 PEERD_CONDITIONS = frozenset(
     {CONNECTED, SUCCEEDED, DATA_PLANE, PROBLEM} | {type_ for type_ in SERVICE_TYPES if "/" in type_}
 )
-"""Condition types that only peerd writes. After a restart, peerd recognises its statuses by them."""
+"""Condition types that only peerd writes. After a restart, they show which statuses peerd wrote."""
 
-_MESSAGE_SECONDS = 60.0  # between two writes of a condition if only its message changes, as with failed dials
-_START_SECONDS = 15.0  # for this long after `start`, a peer with no result yet keeps its old conditions
+# The shortest time between two writes of a condition when only its message changes, for example after each
+# failed dial.
+_MESSAGE_SECONDS = 60.0
+# For this long after `start`, a link keeps its old conditions until peerd has a result for its peer.
+_START_SECONDS = 15.0
 
 
 class StatusPublisher:
-    """Call from one event loop.
+    """Publishes statuses. Call all methods from the same event loop.
 
     Args:
         clock: only its monotonic time is used.
         cluster: the id of this cluster.
         peer: returns the connection behind an istio-remote Gateway; None if peerd does not dial it.
-        path: returns the path to that peer's endpoints.
-        beside: istiod writes the other conditions of Gateways (decision D33).
-        peering: peerd dials peers.
+        path: returns the state of the path to the endpoints behind an istio-remote Gateway.
+        beside: whether peerd runs beside istiod, which then writes its own conditions on Gateways (decision
+            D33).
+        peering: whether peerd dials peers.
         gateway: returns the state of a Gateway that peerd runs.
-        settings: name the namespaces where Gateways have an effect.
+        settings: peerd's settings, which list the namespaces where Gateways have an effect.
     """
 
     def __init__(
@@ -94,12 +98,12 @@ class StatusPublisher:
         self._conditions: dict[
             tuple[ObjectKey, str], tuple[Condition, float]
         ] = {}  # the conditions of links, each with the time when it was set
-        self._recheck: dict[ObjectKey, float] = {}  # Gateways that need a new status at that time
+        self._recheck: dict[ObjectKey, float] = {}  # when the status of each Gateway must be computed again
 
     # -- what is known -----------------------------------------------------------------------------------
 
     def update_object(self, kind: str, key: ObjectKey, value: KubeObject | None) -> None:
-        """Receive an object of one of STATUS_KINDS from the source; None: it is gone."""
+        """Receive an object whose kind is in STATUS_KINDS. *value* is None if the object was deleted."""
         if kind == "ServiceExport" and not self._settings.service_exports:
             return
         ref = _ref(kind, key)
@@ -131,7 +135,7 @@ class StatusPublisher:
     def update_diagnostics(
         self, key: str, previous: Iterable[Diagnostic], current: Iterable[Diagnostic]
     ) -> None:
-        """Receive the diagnostics of derivation under *key*, about objects of any kind."""
+        """Receive the diagnostics that derivation stores under *key*. They may concern any kind of object."""
         for diagnostic in previous:
             _remove(self._diagnostics, diagnostic.object, key)
             self._mark_name(diagnostic.object)
@@ -141,7 +145,7 @@ class StatusPublisher:
                 self._mark_name(diagnostic.object)
 
     def update_peer(self, key: ObjectKey) -> None:
-        """Ask `peer` and `path` again for a Gateway."""
+        """Mark a Gateway, so that the next `flush` calls `peer` and `path` for it again."""
         self._mark("Gateway", key)
 
     def update_stale(self, clusters: frozenset[str]) -> None:
@@ -153,7 +157,7 @@ class StatusPublisher:
                 self._mark("Service", _key(name.service))
 
     def shows(self, diagnostic: Diagnostic) -> bool:
-        """Return whether a condition shows the diagnostic. Others become Events."""
+        """Return whether a condition shows the diagnostic. Other diagnostics become Events."""
         kind, _, name = diagnostic.object.partition("/")
         value = self._objects.get(kind, {}).get(_key(name))
         if isinstance(value, Gateway):
@@ -163,11 +167,14 @@ class StatusPublisher:
     # -- what is published -------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Allow `flush` to write: everything that existed at the start is known, so statuses are complete."""
+        """Allow `flush` to write.
+
+        Call this once all objects that existed at the start are known, so that the statuses are complete.
+        """
         self._started = self._clock.monotonic()
 
     def flush(self) -> None:
-        """Request the statuses of changed objects from the writer."""
+        """Ask the writer to write the statuses of the changed objects."""
         if self._started is None:
             return
         now = self._clock.monotonic()
@@ -235,19 +242,20 @@ class StatusPublisher:
         )
         steady = (self._steady(gateway, condition, now) for condition in conditions)
         present = [condition for condition in steady if condition is not None]
-        # A peerd that has just started may write before it dials. Other replicas still need the record.
+        # Just after its start, peerd may write this status before it dials the peer. It then keeps the
+        # gateway addresses that the status already records, because other replicas still need them.
         record = recorded_entrances(gateway) if peer is None else peer.record
         return gateways.remote_status(gateway, present, beside=self._beside, record=record)
 
     def _steady(self, gateway: Gateway, condition: Condition, now: float) -> Condition | None:
-        """Return *condition*. If it is premature, or only its message is new, return the old one for now.
+        """Return *condition*, or the old condition if the new one is premature or has only a new message.
 
         Return None if the Gateway should not get this condition yet.
         """
         key = gateway.key
         live = next((each for each in gateway.status.conditions if each.type == condition.type), None)
-        # After a restart, Stale only means that peerd has not dialled yet. So do not publish it then, even if
-        # the Gateway has no such condition yet.
+        # After a restart, Stale only means that peerd has not dialled yet. So do not publish Stale at that
+        # time, even if the Gateway has no older condition of this type.
         if (live is not None or condition.reason == "Stale") and self._is_premature(key, condition, now):
             self._recheck_at(key, now + 1.0)
             return None if live is None else Condition(live.type, live.status, live.reason, live.message)
@@ -261,7 +269,7 @@ class StatusPublisher:
         ):
             self._recheck_at(key, since + _MESSAGE_SECONDS)
             return previous
-        # The first message may be replaced at once.
+        # Backdate the first condition of each type, so that its message can be replaced without waiting.
         self._conditions[key, condition.type] = (
             condition,
             now if previous is not None else now - _MESSAGE_SECONDS,
@@ -272,7 +280,10 @@ class StatusPublisher:
         self._recheck[key] = min(self._recheck.get(key, time), time)
 
     def _is_premature(self, key: ObjectKey, condition: Condition, now: float) -> bool:
-        """Return whether this process still lacks a result that another process may have written."""
+        """Return whether *condition* only says that this process has no result yet.
+
+        Another peerd process may already have written a result into the status.
+        """
         if condition.reason == gateways.PENDING:
             return True
         if condition.type == DATA_PLANE:
@@ -297,7 +308,7 @@ class StatusPublisher:
 
 
 def _remove(tables: dict[str, dict[str, _T]], name: str, key: str) -> None:
-    """Remove *key* from the table of *name*. Remove the table too if it becomes empty."""
+    """Remove *key* from the table `tables[name]`. Remove that table too if it becomes empty."""
     table = tables.get(name)
     if table is not None:
         table.pop(key, None)

@@ -3,10 +3,11 @@
 Both sources send the same records to a sink (`base.py`). An object becomes a record in these steps:
 
 1. `directory.py` scans a directory; `files.py` lists and reads its files. For a cluster, `kubernetes.py`
-   follows the API server and continues at step 4.
+   watches the API server instead, and its objects go directly to step 4.
 2. `manifests.py` parses a file into single objects.
 3. `validation.py` checks the fields of an object; `fields.py` has the fields that an API server knows.
-4. `decode.py` turns the object into a record. `faulty_policies.py` makes a policy with faults safe first.
+4. `decode.py` turns the object into a record. If the object is a faulty policy, `faulty_policies.py` first
+   makes it safe.
 5. `defaults.py` fills in what an API server would have set, for objects from files.
 
 `istiod.py` is not a source of objects: it watches the settings of an istiod in the same cluster.

@@ -2,14 +2,15 @@
 
 A source sends the objects of the local cluster to a sink, as frozen records. Rules:
 
-1. `apply` receives a batch of changes that took effect together. A batch has each object once.
-2. All objects that existed when the source started are applied before the only call of `synced`.
+1. `apply` receives a batch of changes that took effect together. No object appears twice in a batch.
+2. All objects that existed when the source started are applied first. Then `synced` is called, and only once.
 3. A deletion (`ObjectChange.object` None) is sent only if the source knows that the object is gone, never
    because it could not read the object.
-4. `report` replaces the earlier problems of the same `where`; an empty tuple removes them.
-5. Generated objects of the kinds that derivation reads go to `apply_generated` and not to `apply`, also
-   before `synced` (decision D5).
-6. `run` ends only if it is cancelled, or raises `SourceError` if the source cannot work at all.
+4. `report` replaces the problems that were reported earlier with the same `where`; an empty tuple removes
+   them.
+5. If derivation reads the kind of a generated object, that object goes to `apply_generated` instead of
+   `apply`. This also holds before `synced` (decision D5).
+6. `run` continues until it is cancelled. If the source cannot work at all, `run` raises `SourceError`.
 """
 
 from collections.abc import Sequence
@@ -43,4 +44,4 @@ class Source(Protocol):
     """A stream of objects."""
 
     async def run(self, sink: Sink) -> None:
-        """Send objects to *sink* until cancelled; raises SourceError."""
+        """Send objects to *sink* until cancelled. Raises SourceError if the source cannot work at all."""

@@ -1,4 +1,4 @@
-"""Creates the source that `--source` names, unless that is the API server."""
+"""Creates the source that `--source` names, unless that source is the API server."""
 
 import re
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -17,7 +17,7 @@ from peerd.sources.joined import JoinedSource
 _NEXT = re.compile(",(?=(?:dir|https?|plugin):)")
 
 PLUGINS = "peerd.sources"
-"""The group of entry points. Each is a function that takes the text after `plugin:NAME:`."""
+"""The entry point group of plug-ins. A plug-in is a function that takes the text after `plugin:NAME:`."""
 
 
 def choose(text: str) -> Source:
@@ -58,11 +58,11 @@ def _choose(text: str) -> Source:
 
 
 def _check_url(text: str) -> str:
-    """Return a URL as diagnostics show it: without password and query, which may be secret."""
+    """Return a URL as diagnostics show it: without its password and query, because they may be secret."""
     shown = re.sub("//[^/?#]*@", "//", text).partition("?")[0]
     try:
         url = urlsplit(text)
-        valid = url.hostname and url.port != 0  # a port that is no number raises ValueError
+        valid = url.hostname and url.port != 0  # `url.port` raises ValueError if it is not a number
     except ValueError:
         valid = False
     if not valid:

@@ -1,6 +1,7 @@
-"""Turn one object, as JSON or as a parsed tree, into a record. Errors name the field and its type.
+"""Turn one object, given as JSON or as a parsed tree, into a record. Errors name the field and its type.
 
-Objects from an API server are already checked. Objects from files, and all policies, are checked here first.
+An API server has already checked the objects that it sends. This module checks objects from files before it
+decodes them. It also checks all policies, whatever their source.
 """
 
 import re
@@ -57,10 +58,10 @@ def decode_checked(
 
     Returns:
         The object, the faults of its fields, and a problem if the object is a policy that could not be read
-        in full. Such a policy allows only callers that the intended policy allows, too.
+        in full. Such a policy never allows a caller that its author meant to refuse.
 
     Raises:
-        DecodeError: a field that peerd reads has the wrong type; never for a policy.
+        DecodeError: a field that peerd reads has the wrong type. A policy never causes this error.
     """
     tree, faults = check_fields(kind.name, tree)
     effect = ""
@@ -117,7 +118,7 @@ def _explain(kind: Kind, tree: object, error: str, where: str) -> Diagnostic:
 
 
 def _insert_key(tree: object, path: str, expected: str) -> str:
-    """Return *path* with the first key that has the wrong type, where msgspec writes only `[...]`."""
+    """Replace msgspec's placeholder `[...]` in *path* with the first key whose value has the wrong type."""
     if "[...]" not in path or expected not in _PYTHON_TYPES:
         return path
     head, _, tail = path.partition("[...]")

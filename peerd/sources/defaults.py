@@ -1,4 +1,4 @@
-"""Fill in fields that an API server or controller sets and hand-written manifests lack (decision D7)."""
+"""Complete hand-written manifests with fields that an API server or a controller would set (decision D7)."""
 
 import ipaddress
 from collections.abc import Callable
@@ -16,7 +16,10 @@ Warn = Callable[[str, str, str], None]
 
 
 def complete(kind: Kind, value: KubeObject, where: str) -> tuple[KubeObject, tuple[Diagnostic, ...]]:
-    """Return an object as an API server would, and warnings about addresses that nothing will assign."""
+    """Return the object with an API server's defaults, and a warning if it lacks an IP address.
+
+    Without an API server, nothing will assign that address.
+    """
     warnings: list[Diagnostic] = []
 
     def warn(field: str, message: str, fix: str) -> None:
@@ -76,7 +79,7 @@ def _families(addresses: tuple[str, ...]) -> tuple[str, ...]:
         try:
             family = f"IPv{ipaddress.ip_address(text).version}"
         except ValueError:
-            continue  # "None", or an error that derivation reports with the field
+            continue  # the text is "None", or an invalid address that derivation reports later
         if family not in families:
             families.append(family)
     return tuple(families)

@@ -1,8 +1,8 @@
 """Watch a directory of manifests (decision D7).
 
 The directory is scanned up to ten times a second. This is cheap for hundreds of files and works on every file
-system. A file is read once it has settled, and its objects replace its earlier ones. The objects of a file
-that cannot be read stay as they are.
+system. A file is read once it has stopped changing. The objects in it then replace those from the previous
+read. The objects of a file that cannot be read stay as they are.
 """
 
 import asyncio
@@ -30,16 +30,19 @@ from peerd.sources.files import (
 from peerd.sources.manifests import FileKey, Manifest, UnknownKind, parse, with_last_good_objects
 
 SETTLE_SECONDS = 0.2
-"""A file is read when it has not changed for this long. A deleted file must be gone for this long (D7)."""
+"""A file is read when it has not changed for this long.
+
+A missing file counts as deleted after the same time (D7).
+"""
 MAX_SETTLE_SECONDS = 1.0
 """A file that keeps changing is read this long after its first change (D7)."""
 WRITER_SECONDS = 30.0
 """A file that a program has open for writing is read this long after its last change."""
 _REPORT_WRITER_SECONDS = 5.0
-"""After this time, peerd reports that it waits for such a program."""
+"""After waiting this long for a program to close a file, peerd reports a problem."""
 SCAN_SECONDS = 0.1
 _MAX_SCAN_SECONDS = 0.5
-"""The pause between scans grows to this if scanning a large directory would take more than 1 % of a core."""
+"""The longest pause between scans. The pause grows when scanning would take more than 1 % of a core."""
 _THREAD_BYTES = 64 * 1024
 """Files of this size or more are parsed in a thread, so that streams and heartbeats continue."""
 
@@ -54,10 +57,10 @@ class _File:
     def __init__(self) -> None:
         self.fingerprint: Fingerprint | None = None  # from the last scan; None: the file does not exist
         self.changed_at = 0.0  # when the fingerprint last changed
-        self.unread_since: float | None = None  # the first change since the file was read
+        self.unread_since: float | None = None  # when the file first changed after the last read
         self.was_read = False  # read, or tried, at least once
         self.manifest = Manifest({})
-        self.content = b""  # the compressed bytes of `manifest`
+        self.content = b""  # the compressed file content that `manifest` was parsed from
         self.problems: tuple[Diagnostic, ...] = ()
 
     def update(self, fingerprint: Fingerprint | None, now: float, wall_time: float) -> None:
@@ -70,7 +73,7 @@ class _File:
         if self.unread_since is None:
             self.unread_since = now
         if is_new and fingerprint is not None and wall_time - fingerprint[0] / 1e9 >= SETTLE_SECONDS:
-            self.changed_at = now - MAX_SETTLE_SECONDS  # it settled before the first scan
+            self.changed_at = now - MAX_SETTLE_SECONDS  # the file stopped changing before the first scan
 
     def is_due(self, now: float) -> bool:
         if self.unread_since is None:
@@ -100,8 +103,9 @@ class DirectorySource:
         self._clock = clock
         self._sleep = sleep
         self._files: dict[str, _File] = {}
-        self._paths: dict[FileKey, list[str]] = {}  # the files with an object, sorted; the first one is used
-        self._objects: dict[FileKey, KubeObject] = {}  # as the sink has them
+        # For each object, the sorted paths of the files that contain it. The first file is used.
+        self._paths: dict[FileKey, list[str]] = {}
+        self._objects: dict[FileKey, KubeObject] = {}  # the objects that were sent to the sink
         self._reader = Reader()
         self._unreadable: Mapping[str, str] = {}  # folders and files that could not be scanned, and why
         self._synced = False
@@ -155,7 +159,7 @@ class DirectorySource:
         self._report_no_objects(sink)
 
     def _current_files(self, listing: Listing, sink: Sink) -> dict[str, Fingerprint]:
-        """Return the present files. Those that could not be scanned stay as they were, and are reported."""
+        """Return the present files. A path that cannot be scanned is reported, and counts as unchanged."""
         files = dict(listing.files)
         for path, reason in listing.unreadable.items():
             for known, file in self._files.items():
@@ -190,7 +194,7 @@ class DirectorySource:
             sink.report(where, (diagnostic,) if problem else ())
 
     async def _read(self, path: str, sink: Sink) -> set[FileKey]:
-        """Read one file, and return the objects that may have changed."""
+        """Read one file, and return the keys of the objects that may have changed."""
         file = self._files[path]
         if file.fingerprint is None:
             del self._files[path]
@@ -199,7 +203,7 @@ class DirectorySource:
         now = self._clock.monotonic()
         fingerprint, unread_since = file.fingerprint, file.unread_since
         patient = self._clock.time() - fingerprint[0] / 1e9 < WRITER_SECONDS
-        # A file that keeps changing is read again when it settles.
+        # A file that keeps changing is read again when the changes stop.
         file.unread_since = now if now - file.changed_at < SETTLE_SECONDS else None
         try:
             if fingerprint[2] < _THREAD_BYTES:
@@ -239,7 +243,7 @@ class DirectorySource:
         return parse(path, raw, fingerprint[0] / 1e9, file.manifest.created), zlib.compress(raw, 1)
 
     def _replace_manifest(self, path: str, file: _File, manifest: Manifest) -> set[FileKey]:
-        """Store the new manifest of a file, and return its old and new objects."""
+        """Store the new manifest of a file, and return the keys of its old and new objects."""
         for key in file.manifest.objects.keys() - manifest.objects.keys():
             paths = self._paths[key]
             paths.remove(path)
@@ -254,7 +258,7 @@ class DirectorySource:
         return keys
 
     def _send(self, keys: set[FileKey], due: list[str], sink: Sink) -> None:
-        """Send the objects of *keys* that changed, and the problems of all files concerned."""
+        """Send each object in *keys* that has changed, then report the problems of all affected files."""
         changes: list[ObjectChange] = []
         concerned = set(due)
         for key in sorted(keys):
@@ -277,7 +281,7 @@ class DirectorySource:
         sink.report(_UNKNOWN_KINDS, self._unknown_kinds())
 
     def _duplicates(self, path: str, file: _File) -> Iterator[Diagnostic]:
-        """Report the objects of a file that another file has too."""
+        """Yield a problem for each object of this file that is also in a file that sorts earlier."""
         for key in sorted(file.manifest.objects):
             first = self._paths[key][0]
             if first != path:

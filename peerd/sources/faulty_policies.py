@@ -1,8 +1,8 @@
 """Read a faulty policy safely: it must never allow a caller that the intended policy would refuse.
 
-The intended content of a faulty field is unknown: it may be another selector, another action, or one more
-condition. So the rest of the policy is read in the way that allows the fewest callers. The policy is marked
-`doubtful`, so that derivation follows the same rule.
+The intended content of a faulty field is unknown: the author may have meant a selector, an action or an
+additional condition. So the rest of the policy is read in the way that allows the fewest callers. The policy
+is marked `doubtful`, so that derivation also chooses the reading that allows the fewest callers.
 """
 
 import re
@@ -21,12 +21,12 @@ Tree = dict[str, Any]
 
 
 def restrict(kind: str, tree: Tree, faults: Iterable[Fault]) -> tuple[Tree, str]:
-    """Return the part of a policy that is safe to use, and a text about its effect.
+    """Return the part of a policy that is safe to use, and a text that says what this part does.
 
     The text is empty if the faults change nothing.
     """
     serious = [fault for fault in faults if fault.kind is not FaultKind.CORRECTED]
-    for fault in reversed(serious):  # later items of a list first
+    for fault in reversed(serious):  # backwards, so that a removal does not shift other list indexes
         if fault.kind is FaultKind.INVALID and fault.path[0] != "spec":
             tree = _without(tree, fault.path)
     faults = [fault for fault in serious if fault.path[0] not in {"metadata", "status"}]
@@ -34,7 +34,8 @@ def restrict(kind: str, tree: Tree, faults: Iterable[Fault]) -> tuple[Tree, str]
         return tree, ""
     spec = tree.get("spec")
     spec = spec if isinstance(spec, dict) else {}
-    # Drop each field that contains a fault, because its meaning is unknown. Rules are checked one by one.
+    # Drop each field that contains a fault, because its meaning is unknown. `rules` is an exception: a fault
+    # inside one rule affects only that rule.
     faulty = {_faulty_field(fault.path) for fault in faults}
     spec = {name: value for name, value in spec.items() if name not in faulty}
     if kind == PEER_AUTHENTICATION.name:
@@ -46,13 +47,14 @@ def restrict(kind: str, tree: Tree, faults: Iterable[Fault]) -> tuple[Tree, str]
 
 
 def restriction(label: str, effect: str, where: str = "") -> Diagnostic:
-    """Return the problem of a restricted policy. Its faults are reported separately.
+    """Return the diagnostic for a policy that `restrict` has changed. Its faults are reported separately.
 
-    For a file (*where*), the policy's last good state is used first (peerd/sources/directory.py).
+    If the policy comes from a file (*where*) and has a last good state, that state is used instead
+    (peerd/sources/directory.py).
     """
     kept = "its last good state stays, or, if there is none, " if where else ""
     message = f"cannot be read in full: {kept}{effect}"
-    return Diagnostic(label, "spec", message, "correct the fields that are reported with it", where=where)
+    return Diagnostic(label, "spec", message, "correct the fields reported for this policy", where=where)
 
 
 def _restrict_authorization(spec: Tree, faults: list[Fault]) -> tuple[Tree, str]:
@@ -72,14 +74,14 @@ def _restrict_authorization(spec: Tree, faults: list[Fault]) -> tuple[Tree, str]
             return {**selector, "action": "DENY", "rules": widened}, effect
         return {**selector, "action": "DENY", "rules": [{}]}, f"every caller is refused {_affected(spec)}"
     if action == "DENY":
-        return {**spec, "rules": widened}, "the rules with these fields deny all callers they might match"
+        return {**spec, "rules": widened}, "rules with faulty fields deny all callers they might match"
     faulty = {fault.path[2] for fault in faults}
     good = [rule for index, rule in enumerate(rules) if index not in faulty]
-    return {**spec, "rules": good}, "the rules with these fields allow no caller"
+    return {**spec, "rules": good}, "rules with faulty fields allow no caller"
 
 
 def _faulty_field(path: Path) -> str:
-    """Return the field of `spec` that has the fault, or the empty string if it is inside one rule."""
+    """Return the field of `spec` that has the fault, or the empty string if the fault is inside a rule."""
     if path[0] != "spec" or len(path) < 2:
         return str(path[0])
     return "" if path[1] == "rules" and len(path) > 2 else str(path[1])
@@ -102,7 +104,7 @@ def _has_selector(spec: Tree) -> bool:
 def _affected(spec: Tree) -> str:
     if _has_selector(spec):
         return "by the workloads that it selects"
-    return "in its whole namespace, or the mesh if that is the root namespace"
+    return "in its whole namespace, or in the whole mesh if the policy is in the root namespace"
 
 
 def _without(value: Any, path: Path) -> Any:
@@ -122,7 +124,7 @@ _ATTRIBUTES = re.compile(
     r"|connection\.sni|request\.auth\.(principal|audiences|presenter)"
     r"|(request\.headers|request\.auth\.claims|experimental\.envoy\.filters\.[^\[]*)\[.+)"
 )
-"""The keys of `when` (Istio's reference of authorization policy conditions)."""
+"""The valid keys in a `when` entry, from Istio's reference page on authorization policy conditions."""
 
 
 def check_policy(kind: str, tree: Tree) -> Iterator[Fault]:
@@ -149,7 +151,10 @@ def check_policy(kind: str, tree: Tree) -> Iterator[Fault]:
 
 
 def _check_entry(path: Path, entry: Tree, part: str, *, denies: bool) -> Iterator[Fault]:
-    """Check one entry of `from`, `to` or `when`. Its conditions are in the field *part*, or in the entry."""
+    """Check one entry of `from`, `to` or `when`.
+
+    The conditions are in the entry's field *part*. If *part* is empty, they are in the entry itself.
+    """
     conditions = entry.get(part, {}) if part else entry
     if not isinstance(conditions, dict):
         return
@@ -163,7 +168,7 @@ def _check_entry(path: Path, entry: Tree, part: str, *, denies: bool) -> Iterato
         yield Fault((*path, "key"), FaultKind.INVALID, message, "see Istio's conditions")
     for name, values in conditions.items():
         if name.startswith("not") == denies or not isinstance(values, list) or not values:
-            continue  # without this condition the policy allows fewer callers
+            continue  # skip it: an invalid value here cannot make the policy allow more callers
         is_valid, expected = _value_check(name, key)
         if not any(isinstance(value, str) and is_valid(value) for value in values):
             field = (*path, part, name) if part else (*path, name)

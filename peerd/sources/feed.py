@@ -1,7 +1,7 @@
-"""Objects of any other inventory (docs/inventories.md).
+"""Read objects from an inventory other than an API server or a directory (docs/inventories.md).
 
-A *feed* yields all manifests of the inventory, and does so again after each change. This source finds the
-differences, and checks the objects like those of files.
+A *feed* yields all manifests of the inventory, and does so again after each change. This source finds what
+has changed since the previous list, and checks the objects in the same way as objects from files.
 """
 
 import asyncio
@@ -16,13 +16,13 @@ from peerd.sources.base import Sink
 from peerd.sources.manifests import Manifest, collect, with_last_good_objects
 
 Feed = Callable[[], AsyncIterator[Sequence[Any]]]
-"""Starts to read an inventory. Each item is a list with all present manifests, as dicts."""
+"""Starts reading an inventory. Each item that it yields is a list of all present manifests, as dicts."""
 
 RETRY_SECONDS = 5.0
 
 
 class FeedSource:
-    """The objects of *feed*; *name* names the inventory in diagnostics.
+    """A source of the objects that *feed* yields. Diagnostics call the inventory *name*.
 
     If the inventory cannot be read, or is suddenly empty, the last good objects stay.
     """
@@ -55,14 +55,15 @@ class FeedSource:
             await self._sleep(RETRY_SECONDS)
 
     async def _take(self, documents: Sequence[Any], sink: Sink) -> None:
-        """Send the differences from the last answer."""
+        """Send the differences between *documents* and the previous list of manifests."""
         collected, after, changes = await asyncio.to_thread(self._compare, documents)
         unknown = (each.diagnostic(self._name) for each in collected.unknown)
         problems = (*collected.diagnostics, *unknown)
         if self._manifest.objects and not after.objects:
-            self._report(sink, "has no objects any more; if that is right, restart peerd", *problems)
+            self._report(sink, "has no objects any more; if this is intended, restart peerd", *problems)
             return
-        if collected.diagnostics and not after.objects:  # probably an error message: keep the old objects
+        # The inventory probably sent an error message, so keep the old objects.
+        if collected.diagnostics and not after.objects:
             self._report(sink, "has no objects that peerd reads", *problems)
             return
         if changes:
@@ -74,7 +75,7 @@ class FeedSource:
             sink.synced()
 
     def _compare(self, documents: Sequence[Any]) -> tuple[Manifest, Manifest, list[ObjectChange]]:
-        """Return the manifest of *documents*, a copy with the last good objects added, and the changes."""
+        """Return the manifest of *documents*, a copy of it with the last good objects, and the changes."""
         before = self._manifest
         collected = collect(self._name, documents, self._clock.time(), before.created)
         after = with_last_good_objects(collected, before)
@@ -88,6 +89,6 @@ class FeedSource:
     def _report(self, sink: Sink, problem: str, *others: Diagnostic) -> None:
         if self._manifest.objects:
             problem += "; the last good objects stay"
-        fix = "look at the inventory, and at --source"
+        fix = "check the inventory and the value of --source"
         diagnostic = Diagnostic("(inventory)", "(all objects)", problem, fix, Severity.ERROR, self._name)
         sink.report(self._name, (diagnostic, *others))

@@ -52,9 +52,10 @@ def specifications() -> dict[str, dict[str, str]]:
 
 
 def object_type(name: str) -> ObjectType:
-    """Return the type of a kind, or of an object within one."""
+    """Return the type of a kind, or of an object that is nested in a kind."""
     if name not in _object_types:
-        result = _object_types[name] = ObjectType()  # before its fields: some types contain themselves
+        # Register the type before building its fields, because some types contain themselves.
+        result = _object_types[name] = ObjectType()
         specification = specifications()[name]
         result.fields.update({field.removesuffix("!"): _field(text) for field, text in specification.items()})
         result.required = tuple(field.removesuffix("!") for field in specification if field.endswith("!"))
@@ -74,7 +75,7 @@ def _field(specification: str) -> Field:
 
 @cache
 def field_parents(kind: str) -> dict[str, str]:
-    """Return, for every field name in *kind*, the path of the outermost object that has it."""
+    """Return, for every field name in *kind*, the path of the outermost object with such a field."""
     parents: dict[str, str] = {}
     seen = set()
     level = [("", kind)]

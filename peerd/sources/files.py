@@ -14,7 +14,10 @@ SUFFIXES = (".yaml", ".yml", ".json")
 """The suffixes of manifests, in upper or lower case."""
 
 Fingerprint = tuple[int, int, int, int]
-"""mtime and ctime in ns, size, and inode. One of them changes when a file or its permissions change."""
+"""A file's mtime (ns), ctime (ns), size and inode.
+
+The fingerprint changes whenever the file's content or permissions change.
+"""
 
 
 class Listing(Record, frozen=True):
@@ -48,7 +51,7 @@ def list_files(root: Path) -> Listing:
                     try:
                         _add(entry, files, folders, linked)
                     except FileNotFoundError:
-                        continue  # deleted since it was listed, or a dangling link
+                        continue  # the entry was deleted after it was listed, or is a dangling link
                     except OSError as error:
                         unreadable[entry.path] = error.strerror or str(error)
         except OSError as error:
@@ -82,8 +85,9 @@ def _add(
 class Reader:
     """Reads files that no program is writing.
 
-    On Linux, a lease shows whether a program has a file open for writing. Network file systems refuse leases
-    for other reasons too, so a refusal means something only after a lease was granted once.
+    On Linux, a lease shows whether a program has a file open for writing. The kernel refuses the lease in
+    that case. Network file systems refuse leases for other reasons too, so this class trusts a refusal only
+    after it has obtained at least one lease.
     """
 
     def __init__(self) -> None:
@@ -108,7 +112,8 @@ class Reader:
         if not hasattr(fcntl, "F_SETLEASE"):
             return False  # not Linux
         try:
-            # If a program opens the file now, the kernel sends a signal. The default, SIGIO, would end peerd.
+            # If a program opens the file now, the kernel sends a signal. Ask for SIGURG, because the default
+            # signal, SIGIO, would end peerd.
             fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGURG)
             fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_RDLCK)
         except OSError as error:
@@ -120,9 +125,10 @@ class Reader:
 
 
 def find_truncation(raw: bytes, previous: bytes) -> str | None:
-    """Return why *raw* looks like an incomplete write of a file with the content *previous*, or None.
+    """Return why *raw* looks incompletely written, or None. *previous* is the file's earlier content.
 
-    Half a YAML file is often valid YAML: a Pod without its status would disappear from the mesh.
+    This check is needed because half a YAML file is often valid YAML. For example, a Pod whose status was cut
+    off would disappear from the mesh.
     """
     if not previous.strip():
         return None

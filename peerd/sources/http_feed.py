@@ -23,8 +23,7 @@ async def read_http(url: str) -> AsyncIterator[list[Any]]:
     """Poll *url*, and yield its manifests whenever they have changed.
 
     Raises:
-        HttpFeedError: there is no answer in time, or it has another status than 200 and 304, is empty or too
-            large.
+        HttpFeedError: the answer is late, empty or too large, or its status is neither 200 nor 304.
         UnreadableFileError: the answer is not JSON.
         aiohttp.ClientError: there is no connection.
     """
@@ -39,7 +38,7 @@ async def read_http(url: str) -> AsyncIterator[list[Any]]:
                     body = await _read(response)
             except TimeoutError as error:
                 raise HttpFeedError(f"there is no complete answer after {_SECONDS:.0f} s") from error
-            except aiohttp.TooManyRedirects as error:  # its text has the whole URL, which may be secret
+            except aiohttp.TooManyRedirects as error:  # hide its text: the URL in it may be secret
                 raise HttpFeedError("the answers redirect to each other") from error
             if response.status == 200:
                 tag = response.headers.get("ETag", "")
@@ -50,7 +49,7 @@ async def read_http(url: str) -> AsyncIterator[list[Any]]:
 
 
 def _manifests(body: bytes) -> list[Any]:
-    """Return the JSON values of *body*, and the items of a plain array."""
+    """Return the JSON values in *body*. A top-level array is replaced by its items."""
     values = read_json(body)
     return [item for value in values for item in (value if isinstance(value, list) else [value])]
 

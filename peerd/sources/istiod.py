@@ -23,8 +23,8 @@ class _Event(msgspec.Struct, frozen=True, gc=False):
 class IstiodWatch:
     """Calls *changed* with istiod's flags when all Deployments are known, and whenever the flags change.
 
-    It is a `peerd.kube.reflector.Handler` for the Deployments of the system namespace. A Deployment that
-    cannot be decoded changes nothing.
+    This class is a `peerd.kube.reflector.Handler` for the Deployments of the system namespace. It ignores a
+    Deployment that cannot be decoded.
     """
 
     def __init__(
@@ -72,7 +72,7 @@ class IstiodWatch:
         self._update()
 
     def trouble(self, problem: str) -> None:
-        """`Handler.trouble`. Only a missing right is a problem; other failures may be temporary."""
+        """`Handler.trouble`. Report only a missing permission, because other failures may be temporary."""
         if " 403 " in problem and self.flags is None:
             message = f"peerd may not read Deployments, so istiod's flags are unknown: {problem}"
             self.flags = IstiodFlags(False, message, f"Namespace/{self._namespace}")

@@ -1,4 +1,4 @@
-"""Several sources as one: an inventory, and a directory with the objects that the inventory lacks."""
+"""Join several sources into one, for example an inventory and a directory of additional objects."""
 
 import asyncio
 from collections.abc import Sequence
@@ -12,13 +12,13 @@ _Key = tuple[str, ObjectKey]
 
 
 class JoinedSource:
-    """The objects of all *sources*. If two have the same object, the earlier source wins."""
+    """The objects of all *sources*. If two sources have the same object, the first in the list wins."""
 
     def __init__(self, sources: Sequence[Source]) -> None:
         self._sources = sources
 
     async def run(self, sink: Sink) -> None:
-        """Send objects to *sink* until cancelled; raises SourceError."""
+        """Send objects to *sink* until cancelled. Raises SourceError if one of the sources does."""
         joined = _Joined(sink, len(self._sources))
         tasks = [
             asyncio.ensure_future(source.run(_Part(joined, number)))
@@ -41,7 +41,7 @@ class _Joined:
         self._values: dict[_Key, dict[int, KubeObject]] = {}
 
     def put(self, number: int, change: ObjectChange) -> ObjectChange | None:
-        """Note a change of one source. Return the resulting change for the sink, if any."""
+        """Record a change from one source. Return the resulting change for the sink, if any."""
         key = change.kind, change.key
         values = self._values.get(key, {})
         before = values[min(values)] if values else None
@@ -57,7 +57,7 @@ class _Joined:
         return None if after == before else ObjectChange(change.kind, change.key, after)
 
     def synced(self, number: int) -> None:
-        """Note that one source has synced, and report it when all have."""
+        """Record that one source has synced. When all sources have synced, tell the sink."""
         self._unsynced.discard(number)
         if not self._unsynced:
             self.sink.synced()
@@ -82,5 +82,6 @@ class _Part:
         self._joined.synced(self._number)
 
     def report(self, where: str, diagnostics: tuple[Diagnostic, ...]) -> None:
-        # Two sources may have the same name for a place, and must not clear each other's problems.
+        # Add the source's number, so that two sources with the same *where* do not clear each other's
+        # problems.
         self._joined.sink.report(f"{self._number}/{where}", diagnostics)

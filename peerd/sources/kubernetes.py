@@ -1,7 +1,8 @@
 """Follow the objects of the cluster's API server.
 
-Each kind has a reflector of its own (peerd/kube/reflector.py). Pods are read at once, but passed on last:
-then everything that derivation looks up for them is present, and 50,000 Pods are derived only once.
+Each kind has a reflector of its own (peerd/kube/reflector.py). Pods are read from the start, but sent to the
+sink after all other kinds. By then derivation has every object that it looks up for a Pod, so it processes
+each of up to 50,000 Pods only once.
 """
 
 import asyncio
@@ -35,9 +36,10 @@ class KubernetesSource:
 
     Args:
         transport: the API server.
-        system_namespace: has the mesh configuration. Its uid identifies the cluster.
-        revision: peerd watches the ConfigMap of this revision and the default one (decision D6).
-        random: spreads time-outs and retries.
+        system_namespace: the namespace with the mesh configuration. Its uid identifies the cluster.
+        revision: an Istio revision. peerd watches its ConfigMap as well as the default ConfigMap (decision
+            D6).
+        random: adds jitter to time-outs and retries.
         events: receives a counter of events for each kind.
         installed: receives the names of the kinds that the server has.
     """
@@ -86,7 +88,8 @@ class KubernetesSource:
                 return handlers
 
             pods = follow([POD])
-            # Read required kinds first. Once that works, a refusal of an optional kind is not temporary.
+            # Read required kinds first. If the API server allows those but refuses an optional kind, the
+            # refusal is not temporary.
             for kinds in (required, optional):
                 for handler in follow(kinds):
                     await handler.complete.wait()
@@ -112,7 +115,7 @@ class KubernetesSource:
 class Batcher:
     """Collects changes until the next turn of the event loop, and keeps the latest change of each object.
 
-    It keeps Pods until `release_pods`.
+    Pods are held back until `release_pods` is called.
     """
 
     def __init__(self, sink: Sink) -> None:
@@ -133,7 +136,7 @@ class Batcher:
             self.flush()
 
     def put(self, kind: str, key: ObjectKey, value: KubeObject | None) -> None:
-        """Add a changed object, or None for a deleted one."""
+        """Add a change to the batch. *value* is None if the object was deleted."""
         kept = self._pods if self._pods is not None and kind == POD.name else self._changes
         kept[kind, key] = ObjectChange(kind, key, value)
         self._pending.set()
@@ -156,7 +159,7 @@ class Batcher:
         self._pods = None
 
     def synced(self) -> None:
-        """Send everything now, then `Sink.synced`. Later batches are sent without delay."""
+        """Send everything now, then call `Sink.synced`. Later batches are sent without delay."""
         self._synced = True
         self.flush()
         self._sink.synced()
@@ -193,7 +196,7 @@ class KindObjects:
         self._event: msgspec.json.Decoder[Any] = msgspec.json.Decoder(event)
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        """Receive one object. *raw* is its JSON or, with *event*, the watch event that contains it."""
+        """Receive one object. *raw* is its JSON, or the whole watch event if *event* is true."""
         key = head.key
         problems: tuple[Diagnostic, ...] = ()
         try:
@@ -233,7 +236,8 @@ class KindObjects:
     def _put_generated(self, key: ObjectKey, tree: dict[str, Any]) -> None:
         if key not in self._generated:
             self._generated.add(key)
-            self._batcher.put(self._kind.name, key, None)  # it may have been a user's object before
+            # The sink may still have a user's object under this key, so send a deletion.
+            self._batcher.put(self._kind.name, key, None)
         tree["metadata"].pop("managedFields", None)
         self._batcher.put_generated(GeneratedChange(self._kind.name, key, tree))
 
@@ -268,7 +272,10 @@ def _parse(raw: bytes | msgspec.Raw, *, event: bool) -> dict[str, Any]:
 
 
 def _may_be_generated(value: KubeObject) -> bool:
-    """Return whether peerd may have generated the object. A user can remove its label, but not its name."""
+    """Return whether peerd may have generated the object.
+
+    The name is checked as well as the label, because a user can remove the label but cannot change the name.
+    """
     meta = value.metadata
     return GENERATED_LABEL in meta.labels or meta.name.startswith(GENERATED_PREFIX)
 
@@ -312,14 +319,14 @@ class _Handler:
 
 
 class _Failures:
-    """Reports why kinds cannot be followed. The same failure of several kinds is one problem."""
+    """Reports why kinds cannot be followed. A failure that affects several kinds is reported once."""
 
     def __init__(self, batcher: Batcher) -> None:
         self._batcher = batcher
         self._current: dict[Target, str] = {}
 
     def put(self, target: Target, problem: str) -> None:
-        """Set the current problem of *target*; empty if there is none."""
+        """Set the current problem of *target*. An empty *problem* clears it."""
         if problem:
             self._current[target] = problem
         else:

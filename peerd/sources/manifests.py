@@ -1,4 +1,4 @@
-"""Parse one file of manifests: YAML or JSON, with several documents and `List` objects (decision D7)."""
+"""Parse a YAML or JSON file of manifests. It may have several documents and `List` objects (decision D7)."""
 
 import datetime as dt
 import difflib
@@ -25,7 +25,7 @@ FileKey = tuple[str, ObjectKey]
 
 
 class UnknownKind(Record, frozen=True, order=True):
-    """A kind in a file that peerd does not read."""
+    """A kind that appears in a file but is not one of the kinds that peerd reads."""
 
     api_version: str
     kind: str
@@ -33,7 +33,7 @@ class UnknownKind(Record, frozen=True, order=True):
     fix: str = "nothing to do, unless apiVersion or kind is misspelt"
 
     def diagnostic(self, where: str) -> Diagnostic:
-        """Return the warning that the object in *where* is left out."""
+        """Return a warning that peerd ignores this object in the file *where*."""
         text = f"{self.api_version} {self.kind} is not a kind that peerd reads; it is left out"
         return Diagnostic(self.object, "kind", text, self.fix, Severity.WARNING, where)
 
@@ -42,8 +42,8 @@ class Manifest(Record, frozen=True):
     """The content of one file."""
 
     objects: dict[FileKey, KubeObject]
-    # Objects that could not be read in full, so their last good state stays. Policies among them are also in
-    # `objects`, and are used if there is no good state.
+    # Objects that could not be read in full, so their last good state stays. A broken policy is also in
+    # `objects`, in a restricted form that is used if it has no last good state.
     broken: tuple[FileKey, ...] = ()
     unknown: tuple[UnknownKind, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
@@ -57,7 +57,8 @@ def parse(path: str, raw: bytes, modified: float, created: Mapping[FileKey, str]
     Args:
         path: names the file in diagnostics. Its suffix distinguishes JSON from YAML.
         raw: the content.
-        modified: when the file was modified, in seconds since 1970: the creation time of objects without one.
+        modified: when the file was modified, in seconds since 1970. Objects that have no creation time get
+            this time.
         created: the creation times from the last parse, so that an edit does not make an object younger.
 
     Raises:
@@ -72,7 +73,7 @@ def parse(path: str, raw: bytes, modified: float, created: Mapping[FileKey, str]
     manifest = collect(path, documents, modified, created)
     if raw.strip():
         return manifest
-    # A failed `kubectl get > file` leaves such a file.
+    # Warn about an empty file, because a failed `kubectl get > file` leaves one behind.
     fix = "write it again, or delete it"
     warning = Diagnostic("(no object)", "(whole file)", "is empty", fix, Severity.WARNING, path)
     return msgspec.structs.replace(manifest, diagnostics=(warning,))
@@ -96,7 +97,7 @@ def collect(
 
 
 def with_last_good_objects(manifest: Manifest, previous: Manifest) -> Manifest:
-    """Return *manifest* with each broken object replaced by its last good state, if it has one."""
+    """Return *manifest* with each broken object replaced by its last good state, if *previous* has one."""
     good = {
         key: previous.objects[key]
         for key in manifest.broken
@@ -118,7 +119,7 @@ class _Parser:
         self.broken: set[FileKey] = set()
         self.unknown: dict[tuple[str, str], UnknownKind] = {}
         self.diagnostics: list[Diagnostic] = []
-        self._faults: dict[tuple[object, ...], list[Diagnostic]] = {}  # similar faults of several objects
+        self._faults: dict[tuple[object, ...], list[Diagnostic]] = {}  # groups of similar faults
 
     def warnings(self) -> Iterator[Diagnostic]:
         """Return one warning for each group of similar faults."""
@@ -127,7 +128,10 @@ class _Parser:
             yield msgspec.structs.replace(first, message=first.message + more)
 
     def add(self, tree: object, place: str, item_type: tuple[str, str] | None = None) -> None:
-        """Add one document or one item of a list. *item_type* is the default apiVersion and kind of items."""
+        """Add one document or one item of a list.
+
+        *item_type* is the apiVersion and kind to use if the item has no kind.
+        """
         if tree is None:
             return  # an empty document: a comment, or a trailing separator
         if not isinstance(tree, dict):
@@ -217,7 +221,7 @@ class _Parser:
 
 
 def _unknown_kind_fix(tree: dict[Any, Any], kind_name: str) -> str:
-    """Return a better fix than the default of `UnknownKind`, or the empty string."""
+    """Return more specific advice than the default `UnknownKind.fix`, or else the empty string."""
     if kind_name in KINDS_BY_NAME:
         kind = KINDS_BY_NAME[kind_name]
         version = f"{kind.group}/{kind.versions[0]}".lstrip("/")

@@ -1,7 +1,8 @@
 """Check an object's fields as an API server would: names, types, enums, and required fields.
 
-A value with a clear meaning is corrected and reported: an enum's value in another case, a number in quotes, a
-time without a zone. Everything else is reported and left as it is.
+If a value is wrong but its meaning is clear, it is corrected and reported. Examples are an enum value in the
+wrong letter case, a number in quotes, and a time without a zone. Other wrong values are reported but not
+corrected.
 """
 
 import datetime as dt
@@ -25,13 +26,13 @@ class FaultKind(Enum):
     """How a fault affects the rest of the object."""
 
     CORRECTED = auto()
-    """The meaning of the value was clear."""
+    """The value was wrong but its meaning was clear, so the rest of the object is not affected."""
     UNKNOWN = auto()
-    """The kind has no such field: it is newer than peerd, or misspelt."""
+    """The kind has no such field. The field is either newer than peerd or misspelt."""
     MISPLACED = auto()
     """The kind has this field in another place."""
     INVALID = auto()
-    """The field is missing or duplicate, or its value is not usable."""
+    """The field is missing, is written twice, or has an unusable value."""
 
 
 class Fault(Record, frozen=True):
@@ -44,7 +45,7 @@ class Fault(Record, frozen=True):
 
     @property
     def field(self) -> str:
-        """The path as in diagnostics."""
+        """The path as text, in the form that diagnostics show."""
         return path_text(self.path)
 
     def diagnostic(self, label: str, where: str) -> Diagnostic:
@@ -89,9 +90,9 @@ def check_fields(kind: str, tree: dict[Any, Any]) -> tuple[dict[str, Any], list[
 
 
 def without_nulls(tree: object) -> Any:
-    """Return *tree* without null fields and with text as keys, as in JSON.
+    """Return *tree* without its null fields, and with all keys as strings, as in JSON.
 
-    YAML parses the key in `9090:` under `portLevelMtls` as a number; kubectl sends it as a string.
+    For example, YAML parses the key `9090` under `portLevelMtls` as a number, but kubectl sends a string.
     """
     if isinstance(tree, dict):
         return {
@@ -119,7 +120,7 @@ class _Checker:
         self.faults: list[Fault] = []
 
     def check_object(self, tree: dict[Any, Any], type_: ObjectType, path: Path) -> dict[str, Any]:
-        """Check an object with named fields, and return it as corrected."""
+        """Check an object with named fields, and return the corrected object."""
         changed: dict[Any, Any] | None = None
         fields = type_.fields
         for key, value in tree.items():
@@ -167,7 +168,8 @@ class _Checker:
             quotes = field.type_name == "a string" and type(value) in {int, float, bool}
             fix = 'write it in quotes: "…"' if quotes else f"write {expected}"
             self._report_invalid(path, f"is {actual}, not {expected}", fix)
-            return None if field.type_name == TIME else value  # without a time, the file's time is used
+            # Drop an invalid time. A missing creation time is later replaced by the file's modification time.
+            return None if field.type_name == TIME else value
         if parsed.message:
             self.faults.append(Fault(path, FaultKind.CORRECTED, parsed.message, parsed.fix))
         return parsed.value
@@ -257,7 +259,7 @@ def _parse_integer(value: Any, _words: tuple[str, ...]) -> _Parsed | None:
 
 
 def _parse_port(value: Any, words: tuple[str, ...]) -> _Parsed | None:
-    """Parse a number or a name. A name has at least one letter."""
+    """Parse a port number or a port name. A name has at least one letter."""
     if type(value) is str and _PORT_NAME.fullmatch(value):
         return _Parsed(value)
     return _parse_integer(value, words)
@@ -288,7 +290,7 @@ _KUBERNETES_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[-+]\d\
 
 
 def _parse_time(value: Any, _words: tuple[str, ...]) -> _Parsed | None:
-    """Return a time in UTC and whole seconds, so that times compare as text."""
+    """Convert a time to UTC and to whole seconds, so that times can be compared as text."""
     if type(value) is not str:
         return None
     if _USUAL_TIME.fullmatch(value):

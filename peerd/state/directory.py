@@ -1,7 +1,7 @@
 """The state directory. It has mode 0700, and one process uses it at a time.
 
-Its files are `lock` (the id of the process that uses it), `lineage` (the permanent identity of the cluster's
-exports), `replica`, and one journal for each kind of state.
+Its files are `lock` (the id of the process that uses the directory), `lineage` (the permanent identity of the
+cluster's exports), `replica`, and one journal for each kind of state.
 """
 
 import contextlib
@@ -32,7 +32,9 @@ def prepare(path: Path) -> None:
 
 
 def lineage(directory: Path, make: Callable[[], uuid.UUID] = uuid.uuid4) -> str:
-    """Return the lineage in *directory*. The first call creates it; several processes get the same one.
+    """Return the lineage that is stored in *directory*.
+
+    The first call creates the lineage. Processes that call this at the same time all get the same lineage.
 
     Raises StateError: the file cannot be read or written, or does not hold a UUID.
     """
@@ -40,9 +42,9 @@ def lineage(directory: Path, make: Callable[[], uuid.UUID] = uuid.uuid4) -> str:
 
 
 def replica(directory: Path, make: Callable[[], uuid.UUID] = uuid.uuid4) -> str:
-    """Return the id that distinguishes this replica from others of its cluster (decision D16).
+    """Return the id that distinguishes this replica from the other replicas in its cluster (decision D16).
 
-    Raises StateError: as `lineage`.
+    Raises StateError in the same cases as `lineage`.
     """
     return _stored_uuid(directory / "replica", make)
 
@@ -65,7 +67,8 @@ def _stored_uuid(path: Path, make: Callable[[], uuid.UUID]) -> str:
 
 
 def _create(path: Path, value: uuid.UUID) -> None:
-    # A hard link appears with its whole content, and never replaces the file of a faster process.
+    # Write a draft and hard-link it to *path*. The file then appears with its whole content, and cannot
+    # replace a file that another process created first.
     draft = path.with_name(f".{path.name}.{os.getpid()}.{value.hex}")
     descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
@@ -83,9 +86,10 @@ def _create(path: Path, value: uuid.UUID) -> None:
 
 
 class StateLock:
-    """Holds a lock on `<state directory>/lock` until closed. The kernel releases it if the process dies.
+    """Holds a lock on `<state directory>/lock` until `close` is called or the process dies.
 
-    Raises StateError: another process holds the lock (the message has its id), or the file cannot be created.
+    Raises StateError: another process holds the lock (the message has its process id), or the lock file
+    cannot be created.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -109,12 +113,13 @@ class StateLock:
             raise StateError(
                 self._path, f"cannot be locked: {error.strerror}", "use a file system with locks"
             ) from error
-        with contextlib.suppress(OSError):  # the pid is only for the message above: ignore a full disk
+        # Ignore a full disk, because the pid is needed only for the error message above.
+        with contextlib.suppress(OSError):
             os.ftruncate(self._descriptor, 0)
             os.write(self._descriptor, f"{os.getpid()}\n".encode())
 
     def close(self) -> None:
-        """Release the lock. The file stays: deleting it would race with the next holder."""
+        """Release the lock. The file stays, because deleting it would race with the next lock holder."""
         if self._descriptor >= 0:
             os.close(self._descriptor)
             self._descriptor = -1

@@ -1,12 +1,14 @@
 """An append-only file of records with checksums (decision D22).
 
-Layout, little-endian: a first line (`_MAGIC`), then for each record a header of 16 bytes and the payload. The
-header has the payload's length (u32), the xxh32 of these four bytes (u32) and the xxh64 of the payload (u64).
-The length has its own checksum, so that a damaged length is not mistaken for an incomplete record.
+The file starts with one line (`_MAGIC`). Each record then consists of a 16-byte header and the payload.
+Numbers are little-endian. The header has the payload's length (u32), the xxh32 of that length (u32) and
+the xxh64 of the payload (u64). The length has its own checksum, so that a damaged length is not mistaken for
+an incomplete record.
 
-*Torn tail*: a crash can leave an incomplete last record, or one with a wrong checksum and only zeros after
-it. It is cut off when the file is opened. Any other wrong checksum is corruption and prevents the start,
-because cutting there would lose durable records.
+A crash can leave a *torn tail*: a last record that is incomplete, or that has a wrong checksum and is
+followed only by zeros. The torn tail is ignored when the file is opened, and cut off before the next write.
+Any other wrong checksum means that the file is corrupt. peerd then refuses to start, because cutting the file
+there would lose durable records.
 """
 
 import errno
@@ -30,7 +32,7 @@ class StateError(Exception):
 
 
 def failed(path: Path, doing: str, error: OSError, fix: str) -> StateError:
-    """Return the error for a failed operation. *doing* describes it, such as "cannot be opened"."""
+    """Return the error for a failed operation. *doing* says what went wrong, such as "cannot be opened"."""
     if error.errno in _FULL:
         fix = "free some space on its disk"
     return StateError(path, f"{doing}: {error.strerror or error}", fix)
@@ -44,7 +46,7 @@ class Disk:
         return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | flags, 0o600)
 
     def write(self, descriptor: int, data: bytes, place: int) -> None:
-        """Write all of *data* at the byte *place*. A crash of the machine may lose it until `sync`."""
+        """Write all of *data* at the offset *place*. The data is not durable until `sync` is called."""
         view = memoryview(data)
         while view:
             written = os.pwrite(descriptor, view, place)
@@ -76,7 +78,7 @@ DISK = Disk()
 _MAGIC = b"peerd-journal 1\n"
 _HEADER = struct.Struct("<IIQ")
 _LENGTH = struct.Struct("<I")
-_CHECKED = 2 * _LENGTH.size  # bytes of a header: the length and its checksum
+_CHECKED = 2 * _LENGTH.size  # the header bytes that hold the length and its checksum
 _CHUNK = 1 << 20  # bytes read at once by `scan`
 
 
@@ -93,7 +95,7 @@ class Journal:
         self.path = path
         self.disk = disk
         self.torn = 0
-        """How many bytes of a torn tail the file had when it was opened."""
+        """The size in bytes of the torn tail that was found when the file was opened."""
         self._loaded: list[bytes] = []
         try:
             self._descriptor = disk.open(path)
@@ -113,11 +115,11 @@ class Journal:
 
     @property
     def size(self) -> int:
-        """Bytes of complete records in the file."""
+        """The size of the file in bytes, up to the end of its last complete record."""
         return self._end
 
     def append(self, records: Iterable[bytes], *, sync: bool = True) -> None:
-        """Append *records*; with *sync* they survive a crash of the machine.
+        """Append *records*. If *sync* is true, they survive a crash of the machine.
 
         Raises StateError: nothing was appended; the journal is unchanged.
         """
@@ -134,7 +136,8 @@ class Journal:
             if sync:
                 self.disk.sync(self._descriptor)
         except OSError as error:
-            # Truncate now: after a restart, complete records in the torn part would look durable.
+            # Truncate now. The failed write may have left complete records, which would look durable after a
+            # restart.
             with suppress(OSError):
                 self.disk.cut(self._descriptor, self._end)
                 self._clean = True
@@ -143,7 +146,7 @@ class Journal:
         self._clean = True
 
     def scan(self, end: int) -> Iterator[tuple[int, bytes]]:
-        """Read the records before the byte *end* from the disk. Yield each with its position.
+        """Read the file up to the offset *end*, and yield each record with its offset.
 
         Raises StateError: a record cannot be read, or is damaged.
         """
@@ -161,7 +164,7 @@ class Journal:
             place += _HEADER.size + len(record)
 
     def adopt(self, descriptor: int, end: int) -> None:
-        """Continue with the new file that has replaced the old one (`Rewrite`)."""
+        """Switch to the new file after `Rewrite` has replaced the old file with it."""
         self.disk.close(self._descriptor)
         self._descriptor, self._end, self._clean = descriptor, end, True
 
@@ -185,7 +188,9 @@ class Journal:
         record = _record(self._pread(place, _HEADER.size + length), 0)
         if not isinstance(record, bytes) or len(record) != length:
             raise StateError(
-                self.path, f"is damaged at byte {place}", "see what else writes it; a restart replaces it"
+                self.path,
+                f"is damaged at byte {place}",
+                "check whether another program writes to it, then restart peerd",
             )
         return record
 
@@ -235,7 +240,7 @@ class Rewrite:
         self._journal = journal
         self._disk = journal.disk
         self._path = journal.path.with_name(f".{journal.path.name}.new")
-        self._start = journal.size or len(_MAGIC)  # records from here on are copied at the end
+        self._start = journal.size or len(_MAGIC)  # `finish` copies the records after this offset
         self._descriptor = -1
         self._end = len(_MAGIC)
         with self._abandoning():
@@ -293,7 +298,10 @@ def _frame(record: bytes) -> bytes:
 
 
 def _record(data: bytes, position: int) -> bytes | str | None:
-    """Return the record at *position*. Return None for a torn tail, and an error string if it is corrupt."""
+    """Return the record at *position*.
+
+    Return None instead for a torn tail, and an error string for a corrupt record.
+    """
     if len(data) - position < _HEADER.size:
         return None
     length, check, digest = _HEADER.unpack_from(data, position)

@@ -1,8 +1,8 @@
 """Durable maps in a journal, for large state that is read only at startup.
 
-The values are not kept in memory. The caller says whether a new value replaces an old one, so that the log
-can count outdated records and knows when to compact. Names belong to groups, which can be deleted as a
-whole. `Table` is a log without groups.
+The log counts outdated records to decide when to compact. It does not keep the values in memory, so the
+caller must say whether a new value replaces an old one. Each value has a name, and each name belongs to a
+group. A whole group can be deleted at once. `Table` is a log without groups.
 """
 
 import asyncio
@@ -30,8 +30,8 @@ _UNGROUPED = msgspec.msgpack.Decoder(tuple[str, bytes | None])
 class KeyedLog:
     """A durable map that can be loaded only once, at startup. Changes are on disk after `flush`.
 
-    If a flush fails, the next one writes its changes, too. Without *groups* there is one group, "", and
-    records do not contain it.
+    If a flush fails, its changes are written by the next flush. If *groups* is false, all names are in the
+    group "", and records have no group field.
 
     Raises StateError: the journal cannot be opened or is corrupt.
     """
@@ -69,17 +69,17 @@ class KeyedLog:
         return loaded
 
     def put(self, group: str, name: str, value: bytes, *, replaces: bool) -> None:
-        """Set a value; *replaces* says whether the name had one."""
+        """Set the value of *name*. *replaces* says whether the name already had a value."""
         self._change(group, name, value)
         self._superseded += replaces
 
     def delete(self, group: str, name: str) -> None:
         """Delete a name that had a value."""
         self._change(group, name, None)
-        self._superseded += 2  # the value and this record
+        self._superseded += 2  # the old value and the deletion record are both outdated
 
     def forget(self, group: str, held: int) -> None:
-        """Delete a group. *held* is the number of names that it had."""
+        """Delete a group. *held* is the number of names that were in the group."""
         for key in [key for key in self._pending if key[0] == group]:
             del self._pending[key]
         self._pending[group, None] = None
@@ -110,10 +110,10 @@ class KeyedLog:
     def compacting(self) -> Generator[None, None, "Compaction"]:
         """Write a compacted copy of the journal, in slices. `flush` still works meanwhile.
 
-        The caller must sync and finish the returned Compaction before it starts another.
+        The caller must sync and finish the returned Compaction before starting another compaction.
 
         Raises StateError: the copy cannot be written. Nothing is lost, and `mostly_history` is false until
-        the journal has doubled.
+        the journal has doubled in size.
         """
         self._compact_at = max(_COMPACT_AT, 2 * self._journal.size)
         compaction = Compaction(self, self._journal)
@@ -125,7 +125,7 @@ class KeyedLog:
         return compaction
 
     def compact(self) -> bool:
-        """Compact at once. Return whether it succeeded; a failure loses nothing."""
+        """Compact at once. Return whether the compaction succeeded; a failure loses no data."""
         try:
             compaction = run_to_end(self.compacting())
             compaction.sync()
@@ -135,7 +135,10 @@ class KeyedLog:
         return True
 
     def compacted(self, live: int, late: int) -> None:
-        """Update the counts after a compaction: *live* records, and *late* ones written since its start."""
+        """Update the counts after a compaction.
+
+        The compaction kept *live* records, and *late* more records were written while it ran.
+        """
         self._records, self._superseded = live + late, min(late, self._superseded)
         self._compact_at = _COMPACT_AT
 
@@ -152,7 +155,8 @@ class KeyedLog:
         self._journal.close()
 
     def _change(self, group: str, name: str, value: bytes | None) -> None:
-        # Move a repeated change to the end: it must come after a deletion of its whole group.
+        # If this name already has a pending change, move it to the end of the queue. The new change must be
+        # written after any pending deletion of the whole group.
         self._pending.pop((group, name), None)
         self._pending[group, name] = value
 
@@ -214,7 +218,7 @@ class Compaction:
         self._draft.sync()
 
     def finish(self) -> None:
-        """Replace the old file. Records that were flushed meanwhile are included."""
+        """Replace the old file. The new file includes the records that were flushed during compaction."""
         self._draft.finish()
         self._log.compacted(self._live, self._log.records - self._records_at_start)
 
@@ -224,9 +228,9 @@ class Compaction:
 
 
 class Table:
-    """A durable map that can be loaded only once, at startup; its user keeps the values in memory.
+    """A durable map that can be loaded only once, at startup. The caller keeps the values in memory.
 
-    Changes are on disk after `flush`. If a flush fails, the next one writes its changes, too.
+    Changes are on disk after `flush`. If a flush fails, its changes are written by the next flush.
 
     Raises StateError: the journal cannot be opened or is corrupt.
     """
@@ -246,15 +250,15 @@ class Table:
         return self._log.dirty
 
     def load(self) -> dict[str, bytes]:
-        """Return the table's content from when it was opened. A second call returns nothing."""
+        """Return the content that the table had when it was opened. A second call returns nothing."""
         return self._log.load().get("", {})
 
     def put(self, name: str, value: bytes, *, replaces: bool) -> None:
-        """Set *name*, on disk after the next `flush`; *replaces* says whether it had a value."""
+        """Set the value of *name*. *replaces* says whether the name already had a value."""
         self._log.put("", name, value, replaces=replaces)
 
     def delete(self, name: str) -> None:
-        """Delete *name*, which had a value; on disk after the next `flush`."""
+        """Delete *name*, which must have a value. The next `flush` writes the deletion to disk."""
         self._log.delete("", name)
 
     def flush(self, *, sync: bool = True) -> None:
@@ -274,7 +278,7 @@ class Table:
             self._moved = False
 
     async def flush_until_written(self, report: Callable[[StateError], None]) -> None:
-        """Flush in another thread. Report each failure, and try again."""
+        """Flush in another thread. After a failure, pass the error to *report* and try again."""
         while self.dirty:
             try:
                 await asyncio.to_thread(self.flush)

@@ -1,5 +1,6 @@
-"""Carries streams of bytes with metadata and a peer certificate. `base.py` has the contract.
+"""Transports carry streams of bytes, with metadata and a peer certificate. `base.py` has the contract.
 
-Our own HTTP/2 serves all ports and connects peers; other clients use grpc.aio. Tests also have a transport
-in memory. One conformance suite (tests/conformance/test_transport.py) checks them all.
+peerd's own HTTP/2 implementation serves all gRPC ports and dials peers. peerd's other gRPC clients use
+grpc.aio. Tests also use an in-memory transport. One conformance suite (tests/conformance/test_transport.py)
+checks all three transports.
 """

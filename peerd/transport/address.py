@@ -1,4 +1,4 @@
-"""Addresses as text: `host:port`, IPv6 hosts in brackets; an empty host means all interfaces."""
+"""Addresses in the form `host:port`. An IPv6 host is in brackets, and an empty host means all interfaces."""
 
 import ipaddress
 
@@ -12,7 +12,7 @@ def split_address(text: str) -> tuple[str, int]:
         host = host[1:-1]
         ipaddress.IPv6Address(host)
     elif ":" in host:
-        raise ValueError(f"{text!r}: an IPv6 host is written in brackets")
+        raise ValueError(f"{text!r}: an IPv6 host must be written in brackets")
     return host, int(port)
 
 

@@ -2,27 +2,31 @@
 
 A *method path* names the called method (`/package.Service/Method`). A *stream* carries whole messages of
 bytes in both directions at once; a unary call is a stream with one message in each direction. A server runs
-one handler per stream, in its own task. When the handler returns, the stream ends with status OK. If it
-raises `StreamClosed`, the stream ends with that status. Any other exception is logged and ends the stream
-with INTERNAL. If the client goes away while the handler neither receives nor sends, it may be cancelled.
+one handler per stream, each in a separate task. When the handler returns, the stream ends with status OK. If
+the handler raises `StreamClosed`, the stream ends with the status in that exception. Any other exception is
+logged and ends the stream with INTERNAL. If the client disconnects while the handler is neither receiving nor
+sending, the handler may be cancelled.
 
 Rules for an implementation (tests/conformance/test_transport.py checks them):
 
-1. Messages arrive whole, in order, or not at all.
+1. Messages arrive in order. A message arrives whole or not at all.
 2. `receive()` returns None once the far end has half-closed cleanly, or has ended the call with OK. If the
-   stream or its connection ended otherwise, it raises `StreamClosed` with the far end's status, or
-   UNAVAILABLE with the cause. Messages that arrived earlier are received first. On the server a cancelled
-   stream is CANCELLED or UNAVAILABLE. Further calls give the same result.
-3. `send()` returns when flow control has taken the message. It waits while the far end does not read, so at
-   most one message per stream is in memory here. It raises `StreamClosed` once the stream has ended.
-4. One task may receive while another sends. Cancelling either leaves no task behind. On the client it may
-   also end the stream. To stop waiting but keep the stream, keep the task and await it later.
-5. `metadata` is the ASCII metadata of the request, with keys in lower case, without pseudo headers and binary
-   keys.
-6. `certificate` is the far end's *verified* certificate, or None if none was requested.
+   stream or its connection ended in any other way, `receive()` raises `StreamClosed`. The exception has the
+   far end's status if there is one, and otherwise UNAVAILABLE with the cause. Messages that arrived before
+   the end are returned first. On the server, a cancelled stream has the status CANCELLED or UNAVAILABLE. Once
+   the stream has ended, every call of `receive()` gives the same result.
+3. `send()` returns when flow control has let the whole message through. It waits while the far end does not
+   read, so the sender holds at most one message per stream in memory. It raises `StreamClosed` once the
+   stream has ended.
+4. One task may receive while another sends. Cancelling either task leaves no background task running. On the
+   client, the cancellation may also end the stream. To stop waiting but keep the stream, keep the task and
+   await it later.
+5. `metadata` is the ASCII metadata of the request, with keys in lower case. Pseudo headers and binary keys
+   are left out.
+6. `certificate` is the far end's *verified* certificate, or None if no certificate was requested.
 7. A message larger than the configured limit ends the stream with RESOURCE_EXHAUSTED.
-8. `Server.close(grace)` stops accepting, sends GOAWAY, waits up to *grace* seconds for handlers to end, then
-   cancels them.
+8. `Server.close(grace)` stops accepting connections and sends GOAWAY. It waits up to *grace* seconds for the
+   handlers to end, then cancels the remaining ones.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -54,7 +58,7 @@ class StatusCode(IntEnum):
 
 
 class StreamClosed(Exception):  # noqa: N818 (a close is not always an error)
-    """The stream ended with a status. A handler raises it to end its stream."""
+    """The stream ended with a status. A handler raises this exception to end its stream."""
 
     def __init__(self, code: StatusCode, message: str = "") -> None:
         super().__init__(f"{code.name}: {message}")
@@ -66,9 +70,9 @@ class StreamClosed(Exception):  # noqa: N818 (a close is not always an error)
 class PeerCertificate:
     """The verified certificate of the far end: its URI SANs, its issuer, and when it expires.
 
-    `issuer_key_sha256` is the lower-case hex SHA-256 of the DER SubjectPublicKeyInfo of the CA certificate
-    that signed the leaf. It distinguishes clusters that share a trust domain (decision D14). `not_after` is
-    in seconds since 1970.
+    `issuer_key_sha256` identifies the public key of the CA that signed the leaf. It is the SHA-256 of that
+    key's DER SubjectPublicKeyInfo, in lower-case hex. This hash distinguishes clusters that share a trust
+    domain (decision D14). `not_after` is in seconds since 1970.
     """
 
     uris: tuple[str, ...]
@@ -77,7 +81,7 @@ class PeerCertificate:
 
 
 Shortcut = Callable[[bytes], bool]
-"""Handles a message at once and returns True, or leaves it alone and returns False. It never raises."""
+"""A function that tries to handle a message at once, and returns whether it did. It never raises."""
 
 
 class Call(Protocol):
@@ -105,7 +109,8 @@ class Stream(Call, Protocol):
     async def receive(self, shortcut: Shortcut | None = None) -> bytes | None:
         """Return the next message, or None after a clean half-close. Raises StreamClosed.
 
-        While it waits, the transport may offer messages to *shortcut*, which saves a task switch for each.
+        While this call waits, the transport may offer messages to *shortcut*. Each message that *shortcut*
+        handles saves a task switch.
         """
 
     def try_send(self, message: bytes) -> bool:
@@ -132,14 +137,14 @@ class Server(Protocol):
     """Listens on one address and runs one handler per stream."""
 
     async def start(self) -> str:
-        """Bind and serve; return `host:port` as bound. Raises OSError if the address is not available."""
+        """Start serving, and return the bound `host:port`. Raises OSError if the address is not available."""
 
     async def close(self, grace: float) -> None:
         """Stop serving (rule 8)."""
 
 
 class Channel(Protocol):
-    """One connection to a server, shared by several streams. The first stream opens it."""
+    """One connection to a server, shared by several streams. It connects when the first stream is opened."""
 
     async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> ClientStream:
         """Open a stream. Raises StreamClosed(UNAVAILABLE) if there is no connection."""

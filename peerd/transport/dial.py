@@ -1,4 +1,4 @@
-"""Dial a server of HTTP/2 over mutual TLS once, and report the step that failed."""
+"""Dial an HTTP/2 server once with mutual TLS. If the attempt fails, report which step failed."""
 
 import asyncio
 import os
@@ -41,7 +41,8 @@ class DialError(Exception):
 async def dial(ip: str, port: int, material: TlsMaterial, check: Callable[[PeerCertificate], str]) -> None:
     """Connect to an IP address, get one answer, and hang up.
 
-    *check* returns why a certificate does not belong to the expected server, or an empty string.
+    *check* returns an empty string if the certificate belongs to the expected server. Otherwise it returns
+    the reason for refusing the certificate.
 
     Raises DialError: a step failed.
     """
@@ -50,7 +51,7 @@ async def dial(ip: str, port: int, material: TlsMaterial, check: Callable[[PeerC
             problem = check(peer_certificate(writer.get_extra_info("ssl_object"), material))
         if problem:
             raise DialError(Step.IDENTITY, problem)
-        # Under TLS 1.3 a client notices only now that the server refuses its certificate.
+        # Under TLS 1.3 the client learns only in this step whether the server refuses its certificate.
         with _step(Step.ANSWER):
             async with asyncio.timeout(SECONDS):
                 writer.write(_PREFACE)
@@ -63,7 +64,7 @@ async def dial(ip: str, port: int, material: TlsMaterial, check: Callable[[PeerC
 async def connected(
     host: str, port: int, material: TlsMaterial
 ) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
-    """Yield a connection with mutual TLS, and drop it at the end. Raises DialError."""
+    """Yield a connection with mutual TLS, and abort it when the block ends. Raises DialError."""
     with _step(Step.TCP):
         async with asyncio.timeout(SECONDS):
             reader, writer = await asyncio.open_connection(host, port)

@@ -5,7 +5,8 @@ import os
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
-# gRPC reads this variable once, at import. No thread forks, so fork handlers are not needed.
+# gRPC reads this variable once, at import. peerd's threads never fork, so gRPC's fork handlers are not
+# needed.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 
 import grpc
@@ -20,7 +21,8 @@ _FAILURES = (grpc.aio.BaseError, grpc.RpcError, asyncio.InvalidStateError)
 class GrpcChannel:
     """One connection to `host:port`, for clients of the ztunnel port and the CA.
 
-    With *roots* (PEM) the server's certificate must be valid for the host's name, or for *server_name*.
+    If *roots* (PEM) is given, the channel uses TLS. The server's certificate must then be valid for
+    *server_name*, which defaults to the host's name.
     """
 
     def __init__(self, target: str, *, roots: bytes | None = None, server_name: str = "") -> None:

@@ -36,7 +36,7 @@ FOR_ZTUNNELS = Http2Options(
     max_streams=1_000,
     keepalive=15.0,  # a dead ztunnel is noticed within 40 s
     keepalive_timeout=10.0,
-    max_age=1800.0,  # as in istiod's chart: ztunnels spread over new replicas
+    max_age=1800.0,  # as in istiod's chart; ztunnels reconnect and so spread over new replicas
     mutual_tls=False,
 )
 
@@ -61,14 +61,14 @@ class Http2Server:
         self._options = options
         self._server: asyncio.Server | None = None
         self._connections: set[Http2Connection] = set()
-        # Includes connections in their TLS handshake, which `_connections` does not have yet.
+        # Unlike `_connections`, this set includes connections that are still in their TLS handshake.
         self._accepted: WeakSet[TlsConnection] = WeakSet()
         self._handshakes: dict[asyncio.Future[None], TlsConnection] = {}  # the oldest first
         self._turns = Turns()
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def start(self) -> str:
-        """Bind and serve; return `host:port` as bound.
+        """Start serving, and return the bound `host:port`.
 
         Raises:
             OSError: the address is not available.
@@ -76,7 +76,7 @@ class Http2Server:
         """
         mutual = self._options.mutual_tls
         context = None if self._tls is None else server_context(self._tls, self._log_refusal, mutual=mutual)
-        # For ztunnels, `0.0.0.0` and `::` each listen on both IPv4 and IPv6, as in istiod.
+        # On a port for ztunnels, the hosts `0.0.0.0` and `::` each mean both IPv4 and IPv6, as in istiod.
         host = "" if not mutual and self._host in {"::", "0.0.0.0"} else self._host  # noqa: S104
         self._server = await asyncio.get_running_loop().create_server(
             lambda: self._protocol(context), host, self._port, backlog=socket.SOMAXCONN
@@ -84,7 +84,10 @@ class Http2Server:
         return join_address(self._host, self._server.sockets[0].getsockname()[1])
 
     async def close(self, grace: float) -> None:
-        """Rule 8: stop accepting, GOAWAY, wait up to *grace* seconds for handlers, then cancel them."""
+        """Stop accepting connections and send GOAWAY (rule 8 in `base.py`).
+
+        Handlers that are still running after *grace* seconds are cancelled.
+        """
         if self._server is None:
             return
         await stop_listening(self._server)
@@ -99,7 +102,8 @@ class Http2Server:
         for connection in list(self._connections):
             connection.end(StreamClosed(StatusCode.UNAVAILABLE, "the server has stopped"))
         await asyncio.gather(*map(_wait_closed, self._connections))
-        # With a timeout: an event loop may drop an accepted connection without telling its protocol.
+        # The wait below has a timeout, because an event loop may drop an accepted connection without telling
+        # the connection's protocol object.
         accepted = list(self._accepted)
         for tls in accepted:
             tls.abort()
@@ -134,7 +138,7 @@ class Http2Server:
 
     def _end_handshake(self, done: asyncio.Future[None]) -> None:
         self._handshakes.pop(done, None)
-        done.exception()  # it is logged already; this call keeps asyncio from logging it again
+        done.exception()  # the error is already logged; this call keeps asyncio from logging it again
 
     def _identify(self, transport: asyncio.BaseTransport) -> PeerCertificate | None:
         try:
@@ -158,7 +162,7 @@ class Http2Server:
 class Http2Channel:
     """One connection to `host:port`. `open` connects if there is no connection.
 
-    The server's host name is not checked. The caller must check its identity in `stream.certificate`
+    The server's host name is not checked. The caller must check the server's identity in `stream.certificate`
     (decision D14).
     """
 
@@ -235,9 +239,9 @@ class Http2Channel:
 
 
 async def _wait_closed(connection: Http2Connection) -> None:
-    """Wait until the socket is closed; abort if the far end does not read the end of TLS."""
+    """Wait until the socket is closed. Abort the connection if the TLS shutdown takes more than a second."""
     try:
-        # Not `wait_for`: before Python 3.12 it may swallow a cancellation that comes at the wrong moment.
+        # Avoid `wait_for`, because before Python 3.12 it may swallow a cancellation.
         async with asyncio.timeout(1.0):
             await connection.closed.wait()
     except TimeoutError:
@@ -246,7 +250,10 @@ async def _wait_closed(connection: Http2Connection) -> None:
 
 
 def identify(transport: asyncio.BaseTransport, tls: TlsSource | None) -> PeerCertificate | None:
-    """Return the far end's certificate, or None on plaintext. Raises TlsError if it is refused."""
+    """Return the far end's certificate, or None if *tls* is None.
+
+    Raises TlsError if the certificate is refused.
+    """
     if tls is None:
         return None
     connection = transport.get_extra_info("ssl_object")

@@ -17,14 +17,16 @@ from peerd.transport.http2_frames import DATA, HEAD, MAX_NUMBER, Code, Http2Erro
 from peerd.transport.http2_stream import Http2Stream
 from peerd.transport.tasks import Turns
 
-_TURN_US = 1000  # after this much estimated work (µs) within a second, a connection lets others go first
+# After this much estimated work (in µs) within one second, a connection pauses so that other connections get
+# a turn.
+_TURN_US = 1000
 _HEAD_BYTES = HEAD.size
 _REQUIRED = (":method", ":scheme", ":path")
 
 
 @dataclass(frozen=True, slots=True)
 class Http2Options:
-    """Windows and limits, in bytes and seconds. The defaults are for peers."""
+    """Flow-control windows and limits, in bytes and seconds. The defaults are for connections to peers."""
 
     stream_window: int = 1 << 20
     connection_window: int = 16 << 20
@@ -33,17 +35,17 @@ class Http2Options:
     max_headers: int = 64 << 10
     max_streams: int = 100
     keepalive: float = 30.0
-    """A PING is sent after this many seconds of silence. Its answer may take `keepalive_timeout`."""
+    """A PING is sent after this many seconds of silence. The answer is due within `keepalive_timeout`."""
     keepalive_timeout: float = 20.0
     handshake_timeout: float = 10.0
     max_age: float = 0.0
-    """A connection of about this age gets a GOAWAY, and is closed after `age_grace`. 0 means never."""
+    """At about this age a connection gets a GOAWAY, and it is closed `age_grace` later. 0 means no limit."""
     age_grace: float = 10.0
     mutual_tls: bool = True
 
 
 class Http2Connection(asyncio.Protocol):
-    """The protocol of one connection.
+    """The asyncio protocol that handles one HTTP/2 connection.
 
     A server passes *accept* and *turns*. *accept* receives each new stream with its headers. All connections
     of the server share *turns*. A connection is in *registry* from its handshake until its end.
@@ -72,21 +74,22 @@ class Http2Connection(asyncio.Protocol):
         self._registry = set() if registry is None else registry
         self._transport: asyncio.Transport | None = None
         self._timers: dict[str, asyncio.TimerHandle] = {}
-        self._last_id = 0  # of the newest stream
+        self._last_id = 0  # the id of the newest stream
         # Sending.
         self.socket_full = False
         self.send_window = frames.FIRST_WINDOW
         self.far_settings: dict[int, int] = {}
         """Empty until the far end's first SETTINGS frame."""
         # Receiving.
-        self._preface = b"" if self.is_client else frames.PREFACE  # the part that has not arrived yet
+        self._preface = b"" if self.is_client else frames.PREFACE  # the part that is still expected
         self._unread = b""
         self._work = 0  # estimated microseconds of work in this turn; -1 while waiting for the next turn
         self._turn_began = time.monotonic()
         self._receive_window = options.connection_window
-        self._consumed = 0  # bytes that the next WINDOW_UPDATE returns
+        self._consumed = 0  # bytes that the next WINDOW_UPDATE gives back to the far end
         self._decoder = Decoder(options.max_headers)
-        self._block: tuple[int, int, bytes] | None = None  # stream, flags and start of unfinished headers
+        # An unfinished header block: its stream id, its flags, and the bytes received so far.
+        self._block: tuple[int, int, bytes] | None = None
         self._allowed_frames = CONTROL_FRAMES.value
         self._silent_checks = 1
 
@@ -139,10 +142,11 @@ class Http2Connection(asyncio.Protocol):
         self._wake_senders()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """End every stream with the reason."""
-        self._transport = None  # it refers to us, and would keep its buffers until a garbage collection
+        """End every stream with an error that says why the connection was lost."""
+        # Break the reference cycle, or the transport's buffers would stay until the next garbage collection.
+        self._transport = None
         if self.is_client:
-            self._take_turn()  # the server's last frames may say why
+            self._take_turn()  # read the server's last frames: they may say why the connection ended
         cause = f": {exc}" if exc is not None else ""
         if self.is_client and self.certificate is not None and not self.far_settings:
             # With TLS 1.3, the server checks our certificate only after our side has finished the handshake.
@@ -155,7 +159,10 @@ class Http2Connection(asyncio.Protocol):
     # For streams, server and channel.
 
     def request(self, method: str, authority: str, scheme: str, metadata: Mapping[str, str]) -> Http2Stream:
-        """Open a stream on a client. Raises StreamClosed if the connection has ended or is full."""
+        """Open a stream on a client.
+
+        Raises StreamClosed if the connection has ended, or if the server allows no more streams.
+        """
         if self.failure is not None:
             raise self.failure
         if len(self.streams) >= self.far_settings.get(frames.MAX_CONCURRENT_STREAMS, MAX_NUMBER):
@@ -192,7 +199,7 @@ class Http2Connection(asyncio.Protocol):
         self.write(frame(frames.GOAWAY, 0, 0, MAX_NUMBER.to_bytes(4) + bytes(4)))
 
     def end(self, reason: StreamClosed) -> None:
-        """Close the connection and end every stream with *reason*. Only the first reason is kept."""
+        """Close the connection and end every stream with *reason*. Later calls keep the first reason."""
         if self.failure is None:
             self.failure = reason
             if self._transport is not None:
@@ -200,7 +207,7 @@ class Http2Connection(asyncio.Protocol):
         while self._timers:
             self._timers.popitem()[1].cancel()
         if self._transport is not None:
-            self._later(self.options.keepalive, self.abort)  # the far end may never read the rest
+            self._later(self.options.keepalive, self.abort)  # the far end may never read the unsent data
         for stream in list(self.streams.values()):
             stream.interrupt(self.failure)
 
@@ -212,7 +219,7 @@ class Http2Connection(asyncio.Protocol):
     # Received frames.
 
     def _read_frames(self) -> None:
-        """Handle complete frames until this turn is over."""
+        """Handle complete frames until this connection has used up its turn."""
         data, start = self._unread, 0
         if self._preface:
             start = min(len(data), len(self._preface))
@@ -228,7 +235,8 @@ class Http2Connection(asyncio.Protocol):
             if len(data) < end:
                 break
             cost = 4 + size // 500 if kind == DATA else 10 + size // 3 + len(self.streams) // 10
-            is_call = kind == frames.HEADERS and not self.is_client  # all ztunnels may call at once
+            # A new call waits for a new turn, because all ztunnels may call at the same time.
+            is_call = kind == frames.HEADERS and not self.is_client
             if self._work and (is_call or self._work + cost > _TURN_US) and self._transport is not None:
                 if not is_call and time.monotonic() > self._turn_began + 1:
                     self._work, self._turn_began = 1, time.monotonic()
@@ -250,7 +258,7 @@ class Http2Connection(asyncio.Protocol):
 
     def _frame(self, kind: int, flags: int, stream_id: int, payload: bytes) -> None:
         size, stream = len(payload), self.streams.get(stream_id)
-        # Nearly all frames are plain data of an open stream.
+        # Nearly all frames are plain DATA frames of an open stream, and skip these checks.
         if kind != DATA or flags or not size or stream is None or self._block:
             payload = frames.content_of(kind, flags, stream_id, payload)
             self._check(kind, stream_id, counts=kind != DATA or not payload or stream is None)
@@ -297,7 +305,9 @@ class Http2Connection(asyncio.Protocol):
             raise StreamError("data of a stream that has ended", Code.STREAM_CLOSED)
         stream.data(data, size)
         if self._consumed >= self._receive_window:
-            self.consume(0)  # unread data of this stream has used the window that others need
+            # Refill the connection's window, because this stream's unread data has used the space that other
+            # streams need.
+            self.consume(0)
         if flags & frames.END_STREAM:
             stream.far_end_closed()
 
@@ -311,7 +321,7 @@ class Http2Connection(asyncio.Protocol):
             return
         is_new, ends = stream_id > self._last_id, bool(first_flags & frames.END_STREAM)
         self._last_id = max(self._last_id, stream_id)
-        self._work += 100 + min(len(block), 300)  # one byte can stand for a whole header
+        self._work += 100 + min(len(block), 300)  # with HPACK, one byte can stand for a whole header
         self._allowed_frames -= len(block) // 1000
         pseudo = (":status",) if self.is_client else (*_REQUIRED, ":authority")
         headers = frames.read_headers(self._decoder, block, pseudo)
@@ -365,7 +375,7 @@ class Http2Connection(asyncio.Protocol):
         self._timers[method.__name__] = asyncio.get_running_loop().call_later(seconds, method)
 
     def _check_alive(self) -> None:
-        """Send a PING after silence, and end a connection that does not answer it."""
+        """Send a PING if the far end has been silent, and end the connection if no answer comes."""
         options = self.options
         if not self.socket_full:
             self._allowed_frames = max(CONTROL_FRAMES.value, self._allowed_frames // 2)
@@ -388,7 +398,7 @@ class Http2Connection(asyncio.Protocol):
 
 
 def _increment(payload: bytes, error: type[Http2Error]) -> int:
-    """Return the bytes that a WINDOW_UPDATE adds, or raise *error*."""
+    """Return the number of bytes that a WINDOW_UPDATE adds. Raise *error* if that number is 0."""
     if increment := int.from_bytes(payload) & MAX_NUMBER:
         return increment
     raise error("a window update of 0 bytes")

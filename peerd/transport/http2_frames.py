@@ -1,4 +1,4 @@
-"""HTTP/2 frames and headers (RFC 9113): how they are written, and which are malformed. No I/O."""
+"""Encode and validate HTTP/2 frames and headers (RFC 9113). This module does no I/O."""
 
 import logging
 import re
@@ -12,7 +12,7 @@ logging.getLogger("hpack").setLevel(logging.INFO)  # its debug log would show to
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 HEAD = Struct(">IBI")
-"""The start of a frame: length and type in one number, flags, stream id."""
+"""The header of a frame: one number that holds both length and type, then the flags and the stream id."""
 SETTING = Struct(">HI")
 MAX_PAYLOAD = 16_384
 FIRST_WINDOW = 65_535
@@ -59,7 +59,7 @@ class Http2Error(Exception):
 
 
 class StreamError(Http2Error):
-    """This ends only one stream."""
+    """A protocol error that ends only one stream."""
 
 
 def code_name(number: int) -> str:
@@ -109,7 +109,10 @@ def checked_window(window: int, error: type[Http2Error] = Http2Error) -> int:
 
 
 def header_frames(stream_id: int, headers: Mapping[str, str], *, end: bool) -> Iterator[bytes]:
-    """Yield the frames of *headers*. They are not compressed, so a connection keeps no table for them."""
+    """Yield the frames that carry *headers*.
+
+    The headers are not compressed, so a connection needs no HPACK table for sending.
+    """
     encoder = Encoder()
     encoder.header_table_size = 0
     fields = [NeverIndexedHeaderTuple(name.encode(), value.encode()) for name, value in headers.items()]
@@ -131,7 +134,7 @@ def read_headers(decoder: Decoder, block: bytes, pseudo: tuple[str, ...]) -> dic
     try:
         fields = decoder.decode(block, raw=True)
     except (HPACKError, ValueError) as error:
-        # Only the name of the error: its text may contain a token.
+        # Report only the name of the error, because its text may contain a token.
         raise Http2Error(f"unreadable headers ({type(error).__name__})", Code.COMPRESSION_ERROR) from None
     headers: dict[str, str] = {}
     for raw_name, raw_value in fields:

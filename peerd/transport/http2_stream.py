@@ -1,4 +1,7 @@
-"""One gRPC stream over HTTP/2, for client and server: reads messages from data, and statuses from headers."""
+"""One gRPC stream over HTTP/2, for client and server.
+
+The stream reads messages from DATA frames, and the gRPC status from headers.
+"""
 
 import asyncio
 import zlib
@@ -16,8 +19,8 @@ from peerd.transport.http2_frames import Code, Http2Error, StreamError, frame
 if TYPE_CHECKING:
     from peerd.transport.http2_connection import Http2Connection
 
-_PREFIX = Struct(">BI")  # of a message: whether it is compressed, and its length
-_PIECE = frames.MAX_PAYLOAD - frames.HEAD.size  # so that a frame fills one TLS record
+_PREFIX = Struct(">BI")  # precedes each message: a compression flag and the message's length
+_PIECE = frames.MAX_PAYLOAD - frames.HEAD.size  # the payload size at which a frame fills one TLS record
 _PIECES_AT_ONCE = 16  # other tasks run after this many pieces
 _RESPONSE = {":status": "200", "content-type": "application/grpc"}
 _UNQUOTED_CHARACTERS = "".join(chr(c) for c in range(0x20, 0x7F) if c != ord("%"))
@@ -67,7 +70,7 @@ class Http2Stream:
         self._buffer = bytearray()
         self._received = 0  # bytes of all data
         self._held = 0  # bytes that use up the window until they are read
-        self._consumed = 0  # bytes that the next WINDOW_UPDATE returns
+        self._consumed = 0  # bytes that the next WINDOW_UPDATE gives back to the far end
         self._receiver: asyncio.Future[None] | None = None
         self._shortcut: Shortcut | None = None
         self._headers_received = not connection.is_client
@@ -96,7 +99,7 @@ class Http2Stream:
             async with self._sending:
                 if not self._headers_sent:
                     self.send_headers(_RESPONSE)
-                # Only the start is copied: many streams may send the same large message.
+                # Copy only the start of the message, because many streams may send the same large message.
                 start = _PIECE - _PREFIX.size
                 await self._write(_PREFIX.pack(0, len(message)) + message[:start])
                 await self._write(memoryview(message)[start:])
@@ -127,7 +130,7 @@ class Http2Stream:
             self._connection.write(b"".join(frames.header_frames(self._id, headers, end=end)))
 
     def finish(self, code: StatusCode, message: str) -> None:
-        """End the stream with a status, on a server."""
+        """End the stream with a status. Only a server calls this."""
         trailers = {"grpc-status": str(code.value)}
         if message:
             trailers["grpc-message"] = quote(message.strip(" "), _UNQUOTED_CHARACTERS, errors="replace")
@@ -135,7 +138,7 @@ class Http2Stream:
         self._reset(Code.NO_ERROR, StreamClosed(code, message))
 
     async def answer_plain_http(self) -> None:
-        """Answer a request that is not gRPC, on a server. Wait at most 3 s for the request's end."""
+        """Answer a request that is not gRPC. The server waits at most 3 s for the request to end."""
         with suppress(TimeoutError):
             async with asyncio.timeout(3):
                 while not self._far_end_done and self._closed is None:
@@ -148,7 +151,7 @@ class Http2Stream:
     # Called by the connection.
 
     def headers(self, headers: Mapping[str, str], *, ends: bool) -> None:
-        """Read the headers of a response, or trailers."""
+        """Read response headers or trailers."""
         if self._far_end_done:
             raise StreamError("headers after the end of the stream", Code.STREAM_CLOSED)
         if self._headers_received and (not ends or any(name.startswith(":") for name in headers)):
@@ -176,12 +179,13 @@ class Http2Stream:
         _wake(self._receiver)
 
     def far_end_closed(self) -> None:
-        """Note that the far end sends no more."""
+        """Record that the far end will send no more data."""
         if self.metadata.get("content-length") not in {None, str(self._received)}:
             raise StreamError("the header content-length is wrong")
         self._far_end_done = True
         if self._connection.is_client:
-            # The status ends the whole stream: nothing more can be sent, but received messages can be read.
+            # The server's status ends the stream in both directions. The client can send nothing more, but it
+            # can still read the messages that it has received.
             self._release()
         _wake(self._receiver)
 
@@ -198,7 +202,10 @@ class Http2Stream:
         self.interrupt(StreamClosed(status, f"the far end reset the stream ({frames.code_name(code)})"))
 
     def interrupt(self, reason: StreamClosed) -> None:
-        """End the stream. A handler that neither receives nor sends would not notice, so it is cancelled."""
+        """End the stream.
+
+        A handler that is neither receiving nor sending would not notice the end, so it is cancelled.
+        """
         receives = self._receiver is not None and not self._receiver.done()
         if self.handler is not None and not receives and not self._senders:
             self.handler.cancel()
@@ -271,7 +278,8 @@ class Http2Stream:
     def _refuse(self, code: StatusCode, message: str) -> NoReturn:
         if not self._connection.is_client:
             self.finish(code, message)
-        reason = self._status or StreamClosed(code, message)  # an HTTP error's body is not a gRPC message
+        # Prefer the server's status, because the body of an HTTP error is not a gRPC message.
+        reason = self._status or StreamClosed(code, message)
         self._reset(Code.CANCEL, reason)
         raise reason
 
@@ -298,7 +306,7 @@ def _wake(waiter: asyncio.Future[None] | None) -> None:
 
 
 def _status_of(headers: Mapping[str, str]) -> StreamClosed | None:
-    """Return the error that the headers of a response name, if any."""
+    """Return the error that is reported in the response headers, or None."""
     status, text = headers.get(":status", ""), headers.get("grpc-status", "0")
     if status != "200":
         code = _STATUS_OF_HTTP.get(status, StatusCode.UNKNOWN)

@@ -11,7 +11,8 @@ T = TypeVar("T")
 async def first_of(tasks: Sequence[asyncio.Task[None]]) -> None:
     """Wait until one of *tasks* ends, then cancel the others and wait for them.
 
-    Raises the error of that task. If several ended at once, the error of the first in *tasks* is raised.
+    If the task that ended has failed, its error is raised. If several tasks failed at once, the one that
+    comes first in *tasks* decides the error.
     """
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -35,15 +36,15 @@ async def run_in_turns(steps: Generator[None, None, T]) -> T:
         await asyncio.sleep(0)
 
 
-_ACCEPT_TURNS = 3  # turns of the loop from accepting a connection until its handler begins
+_ACCEPT_TURNS = 3  # turns of the event loop between accepting a connection and starting its handler
 
 
 async def stop_listening(server: asyncio.Server) -> None:
     """Stop accepting connections. Return when every accepted connection has been given to its protocol.
 
     asyncio accepts a connection in one turn of the loop, and sets it up in a task of the next turn. If the
-    server were closed between the two, that task would fail and the socket would stay open until it is
-    collected.
+    server were closed between these two turns, that task would fail, and the socket would stay open until it
+    is garbage-collected.
     """
     loop = asyncio.get_running_loop()
     for listener in server.sockets:
@@ -54,7 +55,10 @@ async def stop_listening(server: asyncio.Server) -> None:
 
 
 class Turns:
-    """Runs one waiting callback per loop turn, so many busy connections cause no more delay than one does."""
+    """Runs one waiting callback in each turn of the event loop.
+
+    As a result, many busy connections delay other tasks no more than a single busy connection does.
+    """
 
     def __init__(self) -> None:
         self._waiting: deque[Callable[[], None]] = deque()

@@ -10,7 +10,7 @@ Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]
 
 
 class TcpServer:
-    """Calls *handle* for each connection, and closes the connection when that returns."""
+    """Calls *handle* for each connection, and closes the connection when *handle* returns."""
 
     def __init__(self, handle: Handler) -> None:
         self._handle = handle
@@ -24,7 +24,7 @@ class TcpServer:
         return len(self._connections)
 
     async def start(self, host: str | None, port: int, *, limit: int = 64 * 1024) -> tuple[str, int]:
-        """Listen; return the address as bound. *limit* is for `StreamReader`. Raises OSError."""
+        """Start listening, and return the bound address. *limit* is for `StreamReader`. Raises OSError."""
         self._server = await asyncio.start_server(self._accept, host, port, limit=limit)
         address: tuple[str, int] = self._server.sockets[0].getsockname()[:2]
         return address
@@ -47,7 +47,9 @@ class TcpServer:
         except asyncio.CancelledError:
             if not self._closing:
                 raise
-            return  # asyncio 3.11 logs a cancelled connection as an error, and no code waits for this task
+            # Do not re-raise, because asyncio in Python 3.11 would log the cancellation as an error. No code
+            # depends on this task's result.
+            return
         finally:
             self._connections.discard(task)
             writer.close()

@@ -1,9 +1,9 @@
-"""TLS for every transport: certificates and roots, contexts that follow them, and checks of the far end.
+"""TLS for every transport: load certificates and roots into SSL contexts, and check the far end.
 
-A `TlsSource` returns the present certificates as PEM texts, and nothing keeps a copy. So a rotated
-certificate serves the next handshake, and open streams continue (decision D42). Between control planes host
-names are not checked: the identity is the URI SAN, and the caller decides which identities it accepts
-(decision D14).
+A `TlsSource` returns the present certificates as PEM texts, and it is asked again for every handshake. So the
+next handshake uses a rotated certificate, while open streams continue (decision D42). Between control planes,
+host names are not checked. Instead, the identity is the URI SAN, and the calling code decides which
+identities it accepts (decision D14).
 """
 
 import asyncio
@@ -37,10 +37,10 @@ class TlsError(Exception):
 class TlsMaterial:
     """Our certificate, its key and the trusted roots, all PEM.
 
-    `certificate_chain` is the leaf, then its intermediates. `private_key` is the leaf's, unencrypted. `roots`
-    are trusted for any trust domain. If `roots_by_trust_domain` is not empty, it includes our own domain. A
-    URI SAN is then valid only under the roots of its own trust domain. So the CA of one domain cannot issue
-    certificates for another.
+    `certificate_chain` is the leaf, then its intermediates. `private_key` is the leaf's unencrypted key.
+    `roots` are trusted for any trust domain. If `roots_by_trust_domain` is not empty, it includes our own
+    domain. A URI SAN is then valid only under the roots of its own trust domain. So the CA of one domain
+    cannot issue certificates for another domain.
     """
 
     certificate_chain: bytes
@@ -54,7 +54,7 @@ class TlsMaterial:
 
 
 class TlsSource(Protocol):
-    """Returns the present material: the same object until it changes."""
+    """Provides the present `TlsMaterial`. It returns the same object until the material changes."""
 
     def current(self) -> TlsMaterial:
         """Return the material for the next handshake."""
@@ -73,12 +73,12 @@ class FixedTls:
 def server_context(
     source: TlsSource, refused: Callable[[str], None], *, mutual: bool = True
 ) -> ssl.SSLContext:
-    """Return a server context that follows *source* without a restart.
+    """Return a server context that uses the newest material from *source*, without a restart.
 
-    With *mutual*, clients need a certificate. The context uses ALPN h2 and no session tickets: a resumed
-    session would skip the checks that a rotation changes. *refused* receives the reason of each failed
-    handshake, because event loops do not report it. It also receives the error if later material is invalid;
-    the last valid material then stays.
+    With *mutual*, clients need a certificate. The context uses ALPN h2. It issues no session tickets, because
+    a resumed session would not be checked against rotated certificates and roots. *refused* receives the
+    reason for each failed handshake, because event loops do not report these failures. If *source* later
+    returns invalid material, *refused* receives that error too, and the last valid material stays in use.
 
     Raises TlsError: the present material cannot be loaded.
     """
@@ -123,7 +123,9 @@ _contexts: list[tuple[TlsMaterial, ssl.SSLContext]] = []
 
 
 def shared_client_context(material: TlsMaterial) -> ssl.SSLContext:
-    """Return one context for all connections with *material*. Otherwise each of 1,000 links needs 100 KiB.
+    """Return a context that is shared by all connections that use *material*.
+
+    Without sharing, every link would need 100 KiB for its own context, and there may be 1,000 links.
 
     Raises TlsError: the material cannot be loaded.
     """
@@ -139,11 +141,11 @@ def shared_client_context(material: TlsMaterial) -> ssl.SSLContext:
 def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMaterial) -> PeerCertificate:
     """Check and return the far end's certificate on an established connection.
 
-    The issuer comes from the chain that OpenSSL *verified*. The chain that the far end sent may contain
-    certificates that were not verified.
+    The issuer comes from the chain that OpenSSL *verified*. The chain that the far end sent is not used,
+    because it may contain unverified certificates.
 
-    Raises TlsError: no certificate, a CA certificate as leaf, several URI SANs, or a root that is not trusted
-    for the leaf's trust domain.
+    Raises TlsError if the leaf certificate is missing, is a CA, has several URI SANs, or was issued under a
+    root that is not trusted for its trust domain.
     """
     chain = [x509.load_der_x509_certificate(der) for der in _chain(connection, "get_verified_chain")]
     if len(chain) < 2:
@@ -154,7 +156,8 @@ def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMat
     names = extension(leaf, x509.SubjectAlternativeName)
     uris = () if names is None else tuple(names.get_values_for_type(x509.UniformResourceIdentifier))
     if len(uris) > 1:
-        # An X.509 SVID has exactly one URI. With several, a check of one URI would miss the others.
+        # An X.509 SVID has exactly one URI. If a certificate had several URIs, a check of one URI would miss
+        # the others.
         raise TlsError(f"the far end's certificate names several identities: {', '.join(uris)}")
     if material.roots_by_trust_domain:
         for uri in uris:
@@ -167,7 +170,7 @@ def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMat
 
 
 def public_key_sha256(certificate: x509.Certificate) -> str:
-    """Return the lower-case hex SHA-256 of the certificate's DER SubjectPublicKeyInfo (decision D14)."""
+    """Return the SHA-256 of the certificate's DER SubjectPublicKeyInfo, in lower-case hex (decision D14)."""
     spki = certificate.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     return sha256(spki).hexdigest()
 
@@ -222,14 +225,15 @@ class _CurrentContext:
 
 def _load(context: ssl.SSLContext, material: TlsMaterial) -> None:
     mutual = context.verify_mode is ssl.CERT_REQUIRED
-    # Istio's programs speak only TLS 1.2 if they follow FIPS 140-2.
+    # Allow TLS 1.2 where TLS is not mutual, because Istio's programs speak only that version in FIPS 140-2
+    # mode.
     context.minimum_version = ssl.TLSVersion.TLSv1_3 if mutual else ssl.TLSVersion.TLSv1_2
     context.set_ciphers("ECDHE+AESGCM")  # of TLS 1.2
     context.set_alpn_protocols(["h2"])
     # Trust every certificate in root-cert.pem, self-signed or not, as ztunnel does.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
-        if mutual:  # as DER: OpenSSL silently skips unreadable parts of a PEM text
+        if mutual:  # load the roots as DER, because OpenSSL silently skips unreadable parts of PEM
             context.load_verify_locations(cadata=b"".join(_roots_der(material.all_roots())))
         with _as_file(material.certificate_chain + b"\n" + material.private_key) as path:
             context.load_cert_chain(path)
@@ -248,7 +252,8 @@ def _roots_der(pem: bytes) -> list[bytes]:
 def _as_file(content: bytes) -> Iterator[str]:
     """Yield a path where OpenSSL can read *content*: Python's ssl loads certificates only from files.
 
-    On Linux this is an anonymous file in memory; elsewhere it is a file that only we can read.
+    On Linux the path names an anonymous file in memory. Elsewhere it names a temporary file that only peerd's
+    user can read.
     """
     if hasattr(os, "memfd_create"):
         descriptor = os.memfd_create("peerd-tls")
@@ -273,7 +278,7 @@ def shown_chain(connection: ssl.SSLObject | ssl.SSLSocket) -> tuple[x509.Certifi
 def _chain(connection: ssl.SSLObject | ssl.SSLSocket, method: str) -> list[bytes]:
     if hasattr(connection, method):  # Python 3.13 made these methods public
         return list(getattr(connection, method)())
-    # Older versions have them on an inner object, and return objects instead of DER.
+    # In older Python versions, the methods are on an inner object and return certificate objects, not DER.
     inner: Any = connection._sslobj  # type: ignore[union-attr]  # noqa: SLF001
     return [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in getattr(inner, method)() or ()]
 
@@ -305,13 +310,16 @@ def _check_anchor(uri: str, anchor: x509.Certificate, material: TlsMaterial) -> 
 
 
 async def explain(error: ssl.SSLCertVerificationError, host: str, port: int, material: TlsMaterial) -> str:
-    """Return why a server's certificate is refused. Connect once more to learn the name of its root."""
+    """Return why a server's certificate is refused.
+
+    If the server's root is not trusted, this function connects once more to learn the name of that root.
+    """
     issuer = await _root_of(host, port, material) if error.verify_code in NO_TRUSTED_ROOT else ""
     return refusal(error, material, issuer)
 
 
 async def _root_of(host: str, port: int, material: TlsMaterial) -> str:
-    """Return the name of the root above the certificate of the server at `host:port`, or the empty string."""
+    """Return the name of the root CA of the server at `host:port`, or the empty string if it is unknown."""
     try:
         context = client_context(material)
         context.verify_mode = ssl.CERT_NONE

@@ -1,4 +1,4 @@
-"""TLS between a TCP connection and a protocol, for thousands of connections that are mostly idle (D2)."""
+"""A TLS layer between TCP and an asyncio protocol, made for thousands of mostly idle connections (D2)."""
 
 import asyncio
 import ssl
@@ -8,16 +8,17 @@ from typing import Any, cast
 from peerd.limits import PEER_UNREAD_BYTES, hit
 
 _SLICE = 4 << 10
-"""How many received bytes OpenSSL gets at once. Keep it small, because OpenSSL's buffer never shrinks."""
+"""How many received bytes OpenSSL gets at once. Keep this small: OpenSSL's buffer never shrinks."""
 _RECORD = 16 << 10
-"""Bytes of the longest TLS record. Records are written and read whole."""
+"""The size of the longest TLS record, in bytes. Records are written and read whole."""
 _CLOSE_SECONDS = 30.0
 
 
 class TlsConnection(asyncio.Protocol, asyncio.Transport):
     """Acts as the protocol of a TCP connection and, after the handshake, as the transport of *protocol*.
 
-    asyncio's own class needs more processor time for each message, and uvloop's keeps up to 256 KiB.
+    This class replaces the TLS layers of asyncio and uvloop. The layer of asyncio needs more processor time
+    for each message, and the layer of uvloop keeps up to 256 KiB for each connection.
     """
 
     def __init__(
@@ -36,7 +37,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         self._timeout = handshake_timeout
         self._done = done
         self._tcp: asyncio.Transport | None = None
-        self._timer: asyncio.TimerHandle | None = None  # for the handshake, later for the shutdown
+        self._timer: asyncio.TimerHandle | None = None  # limits the handshake, and later the shutdown
         self._established = False
         self._closing = False
         self._socket_full = False
@@ -134,7 +135,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         self._end_tls()
 
     def abort(self) -> None:
-        """Drop the TCP connection, in any state of TLS."""
+        """Drop the TCP connection at once, without a TLS shutdown."""
         self._closing = True
         if self._tcp is not None:
             self._tcp.abort()
@@ -181,11 +182,12 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
     def _end_tls(self) -> None:
         """Send close_notify. A far end that does not answer, or does not read, is disconnected later."""
-        # `unwrap` also reads. Unread data would leave an error in OpenSSL's queue and break the next context.
+        # `unwrap` also reads, so take the unread data out first. That data would leave an error in OpenSSL's
+        # error queue, and the next SSL context that is created would then fail.
         unread = self._incoming.read()
         with suppress(ssl.SSLError):  # usually SSLWantReadError: the answer is not here yet
             self._tls.unwrap()
-        self._incoming.write(unread)  # without it, the next record could not be decrypted
+        self._incoming.write(unread)  # put the data back, or the next record could not be decrypted
         self._flush()
         self._timer = asyncio.get_running_loop().call_later(_CLOSE_SECONDS, self.abort)
 
@@ -197,7 +199,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
             self._tcp.close()
 
     def _fail(self, error: Exception) -> None:
-        """Drop the connection after an error, without an alert: the other side receives no reason."""
+        """Drop the connection after an error. No TLS alert is sent, so the far end does not learn why."""
         self._failure = self._failure or error
         self.abort()
 
@@ -221,6 +223,6 @@ async def connect(
         await loop.create_connection(lambda: tls, host, port)
         await done
     except BaseException:
-        done.cancel()  # else asyncio logs the end of the connection, which nobody awaits now
+        done.cancel()  # nobody awaits `done` now, so asyncio would otherwise log its exception
         tls.abort()
         raise

@@ -1,4 +1,4 @@
-"""Limits for new streams: how many a second, how many at once, memory, and first answers in flight."""
+"""Limits on new streams: their rate, their number, the memory in use, and the first answers being sent."""
 
 import asyncio
 import resource
@@ -23,7 +23,11 @@ _PATIENCE = 1.0  # seconds that a new stream may wait for its turn, as in istiod
 
 @dataclass(frozen=True, slots=True)
 class AdmissionLimits:
-    """The limits. Above `memory` bytes of resident size no stream is accepted; 0 = no limit."""
+    """The limits for new streams.
+
+    No stream is accepted while the process's resident size is above `memory` bytes. If `memory` is 0, the
+    resident size is not checked.
+    """
 
     streams_per_second: float = NEW_STREAMS_PER_S.value
     streams: int = STREAMS.value
@@ -35,8 +39,8 @@ class AdmissionLimits:
 class Admission:
     """Accepts or refuses new streams.
 
-    *ready* returns why streams are not served yet, or the empty string. *resident* returns the memory in use.
-    *counts_as* is the limit that is reported when `limits.streams` is reached.
+    *ready* returns the reason why streams are not served yet, or the empty string once they are. *resident*
+    returns the memory in use. *counts_as* is the limit that is reported when `limits.streams` is reached.
     """
 
     def __init__(
@@ -55,14 +59,16 @@ class Admission:
         self._resident = resident
         self._draining = False
         self._streams = 0
-        self._next_turn = 0.0  # time of the last slot given out; a burst may use one second's slots
+        # The start time that was given to the newest stream. After a pause, a burst of up to
+        # `streams_per_second` streams may start without waiting.
+        self._next_turn = 0.0
 
     def drain(self) -> None:
         """Refuse all new streams from now on."""
         self._draining = True
 
     def check(self) -> None:
-        """Raise StreamClosed (UNAVAILABLE) while not ready or draining."""
+        """Raise StreamClosed (UNAVAILABLE) if this replica is draining or is not ready."""
         if self._draining:
             raise StreamClosed(StatusCode.UNAVAILABLE, "draining: this replica is stopping, use another")
         if reason := self._ready():
@@ -72,7 +78,8 @@ class Admission:
         """Accept a stream, after up to a second of waiting. Call `leave` when it ends.
 
         Raises:
-            StreamClosed: UNAVAILABLE while not ready or draining, RESOURCE_EXHAUSTED if a limit is reached.
+            StreamClosed: UNAVAILABLE if this replica is draining or is not ready; RESOURCE_EXHAUSTED if a
+                limit is reached.
         """
         self.check()
         limits = self._limits
@@ -100,7 +107,10 @@ class Admission:
 
 
 class FirstAnswers:
-    """Limits the bytes of first answers in flight (decision D9). Further answers wait in order."""
+    """Limits the total size of the first answers that are being sent (decision D9).
+
+    Answers that do not fit within the limit wait in a queue.
+    """
 
     def __init__(self, limits: AdmissionLimits) -> None:
         self._limit = limits.first_answer_bytes
@@ -114,7 +124,7 @@ class FirstAnswers:
         return self._used
 
     async def take(self, size: int) -> None:
-        """Wait until *size* bytes may be written. A single answer may exceed the limit.
+        """Wait until *size* bytes may be written. An answer that is sent alone may exceed the limit.
 
         Raises:
             StreamClosed: RESOURCE_EXHAUSTED if too many answers are waiting.
@@ -157,7 +167,9 @@ def _exhausted(reason: str) -> StreamClosed:
 
 _STATM = Path("/proc/self/statm")
 _CGROUP = Path("/sys/fs/cgroup/memory.max")
-_SHARE = 0.9  # of the container's limit; close to the limit the kernel kills the process
+# The share of the container's memory limit that peerd may use before it refuses streams. The rest is a
+# margin, because the kernel kills the process at the limit.
+_SHARE = 0.9
 
 
 def resident_bytes(statm: Path = _STATM) -> int:
@@ -169,7 +181,10 @@ def resident_bytes(statm: Path = _STATM) -> int:
 
 
 def memory_bound(maximum: Path = _CGROUP) -> int:
-    """Return the resident size above which no stream is accepted: 90 % of the container's limit, or 0."""
+    """Return the resident size above which no stream is accepted.
+
+    This is 90 % of the container's memory limit, or 0 if no such limit is known.
+    """
     try:
         return int(int(maximum.read_text()) * _SHARE)
     except (OSError, ValueError):  # no cgroup v2, or "max"

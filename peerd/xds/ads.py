@@ -1,4 +1,7 @@
-"""The aggregated discovery service: delta for ztunnels, state of the world for istioctl's debug types."""
+"""The aggregated discovery service.
+
+It serves delta xDS to ztunnels, and serves istioctl's debug types over state-of-the-world xDS.
+"""
 
 import asyncio
 import itertools
@@ -31,8 +34,10 @@ log = structlog.get_logger("peerd.ads")
 Authenticate = Callable[[Stream], Awaitable[Caller]]
 Allowed = Callable[[Caller, str], bool]
 
-_SWEEP_SECONDS = 5.0  # an ACK is overdue after 30 s; more frequent sweeps would cost as much as a push
-_LARGE_ANSWER = 64 * 1024  # bytes; smaller first answers are not limited
+# How often to check for slow clients. This is often enough, because an ACK is overdue only after 30 s. More
+# frequent checks would cost as much as a push.
+_SWEEP_SECONDS = 5.0
+_LARGE_ANSWER = 64 * 1024  # first answers below this many bytes do not count against `FirstAnswers`
 
 
 def _own_pods(node: Node) -> tuple[str, ...]:
@@ -41,13 +46,14 @@ def _own_pods(node: Node) -> tuple[str, ...]:
 
 
 def ztunnel_rules(withheld: Withheld = NOTHING_WITHHELD) -> dict[str, TypeRules]:
-    """Return how ztunnel's two types are served (decisions D8, D10, D12).
+    """Return the rules for serving ztunnel's two resource types (decisions D8, D10, D12).
 
-    *withheld* selects addresses that ztunnels do not receive for now (decision D13). It is not needed for
-    policies: they come from this cluster alone.
+    *withheld* selects addresses that ztunnels do not receive for now (decision D13). Policies are never
+    withheld, because they all come from this cluster.
     """
     return {
-        # Policies go first: ztunnel ignores a policy that it does not have yet, and lets every caller in.
+        # Policies are sent before addresses. If a workload names a policy that ztunnel does not have yet,
+        # ztunnel ignores that policy and lets every caller in.
         AUTHORIZATION: TypeRules(waits_for_ack=False, removals_after=ADDRESS),
         ADDRESS: TypeRules(
             puts_after=AUTHORIZATION,
@@ -66,18 +72,19 @@ class AdsService:
     """Serves the resources of a store on any transport.
 
     Args:
-        store: the resources; this service closes its merge windows.
-        rules: how each type of the store is served.
+        store: holds the resources. This service closes the store's merge windows.
+        rules: how each resource type in the store is served.
         authenticate: returns the caller of a stream, or raises StreamClosed.
-        allowed: whether a caller may have a type.
+        allowed: returns whether a caller may receive a resource type.
         registry: the list of open streams.
         debug: answers istioctl's debug types.
         clock: monotonic and wall-clock time.
-        limits: admission limits; by default with a memory limit that fits the container.
-        refusal: the message for a caller that may not have a type.
-        check: raises StreamClosed if a node does not fit its caller.
-        ready: the reason why streams are not served yet, empty when they are.
-        resident: the memory in use, in bytes.
+        limits: the limits for new streams. By default, the memory limit is derived from the container's
+            limit.
+        refusal: returns the error message for a caller that is not allowed to receive a resource type.
+        check: raises StreamClosed if the xDS node in a request does not match the caller's identity.
+        ready: returns the reason why streams are not served yet, or the empty string once they are.
+        resident: returns the memory in use, in bytes.
         window_seconds: the length of the merge window, if not the default.
         sweep_seconds: the time between two checks for slow clients.
     """
@@ -114,7 +121,8 @@ class AdsService:
         self._refusal = refusal
         self._debug = debug
         self._admission = Admission(limits, clock, ready=ready, resident=resident)
-        # Callers without a right to any type get an error. Their streams count against a separate limit.
+        # A caller that is not allowed to receive any resource type gets an error. The streams of such callers
+        # count against a separate limit.
         few = replace(limits, streams=min(limits.streams, UNENTITLED_STREAMS.value))
         self._unentitled = Admission(few, clock, ready=ready, resident=resident, counts_as=UNENTITLED_STREAMS)
         self._streams: dict[AdsStream, None] = {}
@@ -125,7 +133,7 @@ class AdsService:
 
     @property
     def handlers(self) -> Mapping[str, Handler]:
-        """The gRPC methods, for the server of a transport."""
+        """The handlers of the gRPC methods, to be passed to a transport's server."""
         return self.handlers_for(self._authenticate)
 
     def handlers_for(self, authenticate: Authenticate) -> Mapping[str, Handler]:
@@ -140,13 +148,14 @@ class AdsService:
         return {DELTA_METHOD: delta, STATE_OF_THE_WORLD_METHOD: state_of_the_world}
 
     async def start(self) -> None:
-        """Start to look for slow clients; call it on the event loop that serves the streams."""
+        """Start the periodic check for slow clients. Call this on the event loop that serves the streams."""
         self._sweeper = asyncio.get_running_loop().create_task(self._sweep())
 
     async def drain(self, seconds: float) -> None:
         """Refuse new streams and end the open ones one by one over *seconds*, to spread the reconnects.
 
-        ztunnel backs off on UNAVAILABLE, but not after a clean end (wire-contract §1.4).
+        The streams end with UNAVAILABLE, because ztunnel backs off after that status but not after a clean
+        end (wire-contract §1.4).
         """
         self._admission.drain()
         self._unentitled.drain()
@@ -168,7 +177,7 @@ class AdsService:
         """Handle a delta stream; raise StreamClosed to end it with a status."""
         try:
             self._admission.check()
-            caller = await authenticate(stream)  # before admission: an unknown caller uses no slot
+            caller = await authenticate(stream)  # first, so that unknown callers do not use up the limits
             entitled = any(self._allowed(caller, type_url) for type_url in self.rules)
             admission = self._admission if entitled else self._unentitled
             await admission.enter()
@@ -191,11 +200,12 @@ class AdsService:
     async def state_of_the_world(self, stream: Stream, authenticate: Authenticate) -> None:
         """Handle istioctl's debug requests."""
         caller = await authenticate(stream)
-        self.check_type(caller, DEBUG_SYNCZ)  # all debug types need the same right, so refuse at once
+        # All debug types need the same permission, so check it before the first request.
+        self.check_type(caller, DEBUG_SYNCZ)
         await self._debug.serve(stream, lambda type_url: self.check_type(caller, type_url))
 
     def check_type(self, caller: Caller, type_url: str) -> None:
-        """Raise StreamClosed if *caller* may not have a type."""
+        """Raise StreamClosed if *caller* is not allowed to receive resources of *type_url*."""
         if self._allowed(caller, type_url):
             return
         if type_url not in GOVERNED and any(self._allowed(caller, served) for served in self.rules):
@@ -204,7 +214,7 @@ class AdsService:
         raise StreamClosed(StatusCode.PERMISSION_DENIED, self._refusal(caller, type_url))
 
     def withheld(self) -> int:
-        """Return how many names are withheld now, counted for each client (decision D13)."""
+        """Return how many names are withheld now, summed over all clients (decision D13)."""
         return sum(stream.machine.withholding for stream in self._streams)
 
     @property
@@ -226,7 +236,9 @@ class AdsService:
             await asyncio.sleep(self._sweep_seconds)
             for stream in list(self._streams):
                 if stream.machine.withholding:
-                    await asyncio.sleep(0)  # each of a thousand streams may have thousands of names to check
+                    # Let other tasks run, because there may be a thousand streams, each with thousands of
+                    # names to check.
+                    await asyncio.sleep(0)
                 if stream in self._streams:
                     stream.check()
             if turn % 2 and not self.first_answers.used:
@@ -250,13 +262,13 @@ class AdsStream(DeltaStream):
         super().__init__(stream, machine, service.clock, service.large_requests)
         self._service = service
         self._caller = caller
-        self._old_ztunnel = False  # it rejects services with load balancing mode PASSTHROUGH
+        self._old_ztunnel = False  # whether the client rejects services with load balancing mode PASSTHROUGH
         self.connection = service.registry.add(
             caller, stream.remote, service.clock.time(), lambda: type_views(machine.statuses(), service.clock)
         )
 
     def check_request(self, request: DeltaRequest) -> None:
-        """Check the node of the first request, and the caller's right to each new type."""
+        """Check the node in the first request. For each new type, check that the caller may receive it."""
         connection = self.connection
         if request.type_url not in connection.asked:
             if not connection.node.id:
@@ -269,7 +281,10 @@ class AdsStream(DeltaStream):
             self._old_ztunnel = rejects_passthrough(request.node.text("ISTIO_VERSION"))
 
     def check(self) -> None:
-        """Also end the stream if its caller, such as a removed machine, has lost the right to a type."""
+        """Run the base class's checks, and end the stream if its caller may no longer receive a type.
+
+        For example, a machine loses its permissions when it is removed.
+        """
         super().check()
         try:
             for type_url in self.connection.asked:
@@ -278,7 +293,7 @@ class AdsStream(DeltaStream):
             self.end(closed)
 
     def rejected(self, request: DeltaRequest) -> None:
-        """Count and log a NACK; the state machine reports at most one for each response."""
+        """Count and log a NACK; `DeltaServer` reports at most one NACK for each response."""
         self._service.registry.rejects[request.type_url] += 1
         log.warning(
             "client refused resources",
@@ -307,7 +322,8 @@ class AdsStream(DeltaStream):
     def _count(self, outgoing: Outgoing) -> None:
         """Count a written response, and how long its changes took to arrive."""
         registry = self._service.registry
-        if outgoing.type_url in self._service.rules:  # a client can invent any other type URL
+        # Count only known types, because a client can invent any number of type URLs.
+        if outgoing.type_url in self._service.rules:
             seconds = self._clock.monotonic() - self.machine.writing_since
             registry.count_push(outgoing.type_url, len(outgoing.frame.message), seconds)
         if not outgoing.first:

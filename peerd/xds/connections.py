@@ -16,7 +16,7 @@ from peerd.xds.core.subscription import TypeStatus
 
 
 class HistogramView(Record, frozen=True):
-    """A histogram: pairs of upper bound and count, the total count, and the sum of all values."""
+    """A snapshot of a histogram. Each item of `buckets` is an upper bound with its cumulative count."""
 
     buckets: tuple[tuple[float, int], ...] = ()
     count: int = 0
@@ -48,9 +48,9 @@ class Histogram:
 class TypeView(Record, frozen=True):
     """One subscription, for debug pages. Nonces are empty at first; times are seconds since 1970, 0 = never.
 
-    `type_url` is the type that istioctl shows: for peers the texts `FSDS` and `SGDS` (decision D19).
-    `rejected` has pairs of resource name and reason. `error` is the text of the last NACK while resources are
-    rejected.
+    `type_url` is the type that istioctl shows. For peers it is the text `FSDS` or `SGDS` (decision D19).
+    `rejected` has pairs of resource name and reason. As long as any resource is rejected, `error` holds the
+    text of the last NACK.
     """
 
     type_url: str
@@ -108,21 +108,24 @@ class Connection:
 
     @property
     def proxy(self) -> str:
-        """`<pod>.<namespace>`, the third part of the node id; the whole id if it does not have four parts."""
+        """The third part of the node id, `<pod>.<namespace>`.
+
+        If the node id does not have four parts, this is the whole id.
+        """
         parts = self.node.id.split("~")
         return parts[2] if len(parts) == 4 else self.node.id
 
 
-# istiod's bounds, and smaller ones because the merge window takes only 10 ms.
+# These are istiod's bucket bounds. Smaller bounds are added because peerd's merge window lasts only 10 ms.
 _CONVERGENCE = (0.01, 0.025, 0.05, 0.1, 0.5, 1.0, 3.0, 5.0, 10.0, 20.0, 30.0)
 _PUSH_TIME = (0.001, 0.01, 0.1, 0.5, 1.0, 3.0, 5.0, 10.0, 20.0, 30.0)
 _PUSH_SIZE = (1e3, 1e4, 1e5, 1e6, 4e6, 1e7, 4e7, 2e8)  # the default limit of gRPC clients is 4 MB
 
 
 class ConnectionRegistry:
-    """Open streams, and counts since the start.
+    """The open streams, and counters that run from the start of the process.
 
-    `rejects` counts by type URL; `refused` and `ended` by status name.
+    `rejects` counts NACKs by type URL. `refused` and `ended` count streams by the name of their gRPC status.
     """
 
     def __init__(self) -> None:
@@ -134,7 +137,7 @@ class ConnectionRegistry:
         self.stale_nonces = 0
         self._pushed: dict[str, tuple[Histogram, Histogram]] = {}  # sizes and times by type URL
         self.convergence = Histogram(_CONVERGENCE)
-        """Time from the first change of a merge window until it was sent to a stream."""
+        """Time from the first change of a merge window until that change was sent on a stream."""
 
     def __iter__(self) -> Iterator[Connection]:
         return iter(list(self._open.values()))
@@ -180,7 +183,7 @@ class ConnectionRegistry:
         return {url: times.view() for url, (_, times) in self._pushed.items()}
 
     def count_stale_nonce(self) -> None:
-        """Count an answer to a response that is unknown or was answered before."""
+        """Count an ACK or NACK whose nonce is unknown or has already been answered."""
         self.stale_nonces += 1
 
     def remove(self, connection: Connection) -> None:
@@ -192,7 +195,7 @@ _KINDS = ("ztunnel", "sidecar", "router", "waypoint", "agentgateway")
 
 
 def check_node(node: Node | None, caller: Caller) -> None:
-    """Raise StreamClosed if the node is missing, malformed, or does not fit the caller's identity."""
+    """Raise StreamClosed if the node is missing, is malformed, or does not match the caller's identity."""
     if node is None or not node.id:
         raise StreamClosed(StatusCode.INVALID_ARGUMENT, "the first request must carry a node with an id")
     parts = node.id.split("~")
@@ -211,11 +214,12 @@ def check_node_identity(caller: Caller, node_id: str, namespace: str, service_ac
     """Compare a node with its caller's identity.
 
     *namespace* and *service_account* are the node's metadata NAMESPACE and SERVICE_ACCOUNT, or empty. Without
-    NAMESPACE, the first label in the last part of *node_id* is used. Callers on loopback have no identity, so
-    they are not checked.
+    NAMESPACE, the namespace is the first DNS label in the last part of *node_id*. Callers on loopback have no
+    identity, so they are not checked.
 
     Raises:
-        StreamClosed: PERMISSION_DENIED if they differ; INVALID_ARGUMENT for a node id without four parts.
+        StreamClosed: PERMISSION_DENIED if the node does not match the identity; INVALID_ARGUMENT if the node
+            id does not have four parts.
     """
     parts = node_id.split("~")
     if len(parts) != 4:

@@ -1,1 +1,1 @@
-"""The delta xDS protocol and the resource store: no clock, event loop or network."""
+"""The delta xDS protocol and the resource store. This package uses no clock, event loop or network."""

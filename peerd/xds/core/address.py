@@ -1,9 +1,10 @@
 """Encodes Workload and Service records as `istio.workload.Address`, and decodes them.
 
-The bytes are the same as istiod's, so that versions are equal, too (decision D11). GatewayAddress needs
-special handling. Go writes the members of a oneof after the other fields, but Python writes all fields in the
-order of their numbers. So each message is encoded in pieces around its GatewayAddress fields. In protobuf,
-the joined pieces are the encoding of the whole message.
+The bytes are the same as istiod's, so that the resource versions are also the same (decision D11).
+GatewayAddress needs special handling. Go writes the members of a oneof after the other fields, but Python
+writes all fields in the order of their numbers. So the GatewayAddress fields of a message are encoded
+separately from the fields before and after them. Protobuf allows such pieces to be concatenated into one
+message.
 """
 
 import re
@@ -67,9 +68,10 @@ _shared_by_workloads = lru_cache(maxsize=WORKLOAD_FIELDS.value)
 def encode_address(record: Workload | Service, name: str = "") -> Resource:
     """Encode a record as a resource with the name `uid` or `<namespace>/<hostname>` (wire-contract §2.2).
 
-    A caller that already has this *name* can pass it, to save a copy. Aliases are `<network>/<ip>[/<length>]`
-    for each address. Workloads on the host network have none, because ztunnel never looks them up by IP
-    (§3.2). Groups are `node/<node>` and `service/<namespace>/<hostname>`.
+    A caller that already has the name can pass it as *name*, so that the string is not stored twice. Each
+    address gives the resource an alias, `<network>/<ip>[/<length>]`. Workloads on the host network have no
+    aliases, because ztunnel never looks them up by IP (§3.2). Groups are `node/<node>` and
+    `service/<namespace>/<hostname>`.
 
     Raises:
         EncodeError: a value does not fit its field (a port of more than 32 bits, a surrogate in a string).
@@ -116,7 +118,7 @@ def _encode_service(record: Service, name: str) -> Resource:
     version = version_of(payload)
     balancing = record.load_balancing
     # ztunnel drops unhealthy endpoints of a service that accepts only healthy ones (wire-contract §3.2). If
-    # the service later accepts all endpoints, they must be sent again.
+    # the service later accepts all endpoints, the dropped endpoints must be sent again.
     accepts_all = balancing is not None and balancing.health_policy is HealthPolicy.ALLOW_ALL
     resend_group = f"service/{name}" if accepts_all else ""
     return Resource(
@@ -125,7 +127,10 @@ def _encode_service(record: Service, name: str) -> Resource:
 
 
 def _workload_bytes(record: Workload) -> bytes:
-    """Encode all fields by number. Pods of a Deployment differ only in name, addresses, node and uid."""
+    """Encode all fields in the order of their numbers.
+
+    The Pods of a Deployment differ only in name, addresses, node and uid, so the other fields are cached.
+    """
     return b"".join(
         (
             _text(_WORKLOAD_NAME, record.name),
@@ -239,7 +244,10 @@ def _fields_24_to_27(locality: Locality | None, network_mode: NetworkMode, capac
 
 
 def _service_bytes(record: Service) -> bytes:
-    """Encode a service in five pieces: fields 1 to 6, waypoint, 8 to 12, weighted_waypoints, and 14."""
+    """Encode a service in five pieces.
+
+    The pieces are fields 1 to 6, `waypoint`, fields 8 to 12, `weighted_waypoints`, and field 14.
+    """
     before_waypoint = pb.Service(
         name=record.name,
         namespace=record.namespace,
@@ -287,7 +295,7 @@ def _weighted(entry: WeightedWaypoint) -> bytes:
     return _gateway_field(_WEIGHTED_DESTINATION, entry.destination) + weight
 
 
-# Thousands of workloads share a few waypoints and gateways.
+# This is cached because thousands of workloads share a few waypoints and gateways.
 @lru_cache(maxsize=GATEWAY_FIELDS.value)
 def _gateway_field(tag: bytes, gateway: GatewayAddress | None) -> bytes:
     if gateway is None:
@@ -306,11 +314,12 @@ def _gateway_field(tag: bytes, gateway: GatewayAddress | None) -> bytes:
 
 
 def decode_address(payload: bytes) -> Workload | Service:
-    """Decode an `istio.workload.Address`, with sorted `services`.
+    """Decode an `istio.workload.Address`. The `services` of a workload are sorted in the result.
 
     Raises:
-        DecodeError: the bytes are not an Address, it is neither a workload nor a service, a gateway address
-            has no destination, or an enum has an unknown value. ztunnel rejects all of these, too.
+        DecodeError: the bytes are not a valid Address. That includes an Address that is neither a workload
+            nor a service, a gateway address without a destination, and an unknown enum value. ztunnel rejects
+            all of these, too.
     """
     try:
         address = pb.Address.FromString(payload)
@@ -426,14 +435,18 @@ def _port_record(message: pb.Port) -> Port:
 _VERSION = re.compile(r"v?(\d+)\.(\d+)")
 _PASSTHROUGH_SINCE = (1, 28)
 _PASSTHROUGH = pb.LoadBalancing.Mode.PASSTHROUGH
-# Our services with mode PASSTHROUGH always have this health policy, so they all contain these bytes.
+# peerd always combines mode PASSTHROUGH with health policy ALLOW_ALL, so the encoding of every service with
+# that mode contains these bytes.
 _MARK = pb.LoadBalancing(
     mode=_PASSTHROUGH, health_policy=pb.LoadBalancing.HealthPolicy.ALLOW_ALL
 ).SerializeToString()
 
 
 def rejects_passthrough(version: str) -> bool:
-    """Return whether a ztunnel of Istio *version* rejects mode PASSTHROUGH. False for an unknown version."""
+    """Return whether a ztunnel of Istio *version* rejects mode PASSTHROUGH.
+
+    Return False if *version* cannot be parsed.
+    """
     match = _VERSION.match(version)
     return match is not None and (int(match[1]), int(match[2])) < _PASSTHROUGH_SINCE
 
@@ -441,7 +454,7 @@ def rejects_passthrough(version: str) -> bool:
 def without_passthrough(message: bytes) -> bytes:
     """Remove mode PASSTHROUGH from all services in a response of Address resources.
 
-    Such services had no mode before PASSTHROUGH existed. Their versions stay the same.
+    Such services had no mode before PASSTHROUGH existed. The resource versions are not changed.
     """
     if _MARK not in message:
         return message
