@@ -84,6 +84,8 @@ class Peerd:
         self._not_ready = "the sources have not been read yet"
         self._ready = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
+        self._errors: list[BaseException] = []  # of failed tasks
+        self._failed = asyncio.Event()
         self._listeners = Listeners(config, parts.network)
 
         state = Path(config.state_dir)
@@ -295,10 +297,8 @@ class Peerd:
 
     async def finished(self) -> None:
         """Wait until a task fails, and raise its error. If no task fails, this method never returns."""
-        # Look at all tasks: one may have failed while `start` was still running.
-        done, _ = await asyncio.wait(self._tasks, return_when=asyncio.FIRST_EXCEPTION)
-        for task in done:
-            task.result()
+        await self._failed.wait()
+        raise self._errors[0]
 
     async def stop(self, grace: float) -> None:
         """Stop in about *grace* seconds: refuse new streams, send clients elsewhere, and save the state."""
@@ -324,6 +324,12 @@ class Peerd:
 
     def _run(self, task: Coroutine[Any, Any, None]) -> None:
         self._tasks.append(asyncio.ensure_future(task))
+        self._tasks[-1].add_done_callback(self._task_ended)
+
+    def _task_ended(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and (error := task.exception()) is not None:
+            self._errors.append(error)
+            self._failed.set()
 
     # -- from objects to resources -----------------------------------------------------------------------
 

@@ -10,6 +10,7 @@ from peerd.app.peerd import Peerd
 from peerd.model.address import NetworkAddress, TunnelProtocol
 from peerd.peering.core.session import PeerState
 from peerd.sources.base import SourceError
+from peerd.sources.choose import choose
 from tests.support.peerds import PATIENCE, Cluster, received
 from tests.support.ports import unused_ports
 
@@ -177,6 +178,23 @@ async def test_a_service_in_both_clusters_has_local_and_remote_endpoints(cluster
     assert addressed == ["east//Pod/shop/reviews-50"]
     local = client.endpoints("shop/reviews.shop.svc.cluster.local")
     assert [each.uid for each in local] == addressed
+
+
+async def test_a_part_that_starts_late_and_fails_ends_peerd(clusters):
+    async def broken(_tls):
+        raise ZeroDivisionError
+
+    east, _ = clusters
+    config = east.config()
+    peerd = Peerd(config, Parts(choose(config.source)))
+    peerd.paths.run = broken
+    try:
+        await peerd.start()
+        async with asyncio.timeout(PATIENCE):
+            with pytest.raises(ZeroDivisionError):
+                await peerd.finished()
+    finally:
+        await peerd.stop(0)
 
 
 async def test_a_part_that_fails_while_others_still_start_ends_peerd(clusters, tmp_path):
