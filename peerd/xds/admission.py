@@ -144,7 +144,7 @@ class FirstAnswers:
         except asyncio.CancelledError:
             if turn.done() and not turn.cancelled():
                 self.give(size)
-            else:
+            elif place in self._waiting:  # `give` may already have dropped the cancelled waiter
                 self._waiting.remove(place)
             raise
 

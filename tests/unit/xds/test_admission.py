@@ -108,6 +108,18 @@ async def test_with_a_full_queue_a_stream_is_asked_to_retry_later():
     await asyncio.gather(waiting, return_exceptions=True)
 
 
+async def test_a_stream_that_is_cancelled_just_before_its_turn_ends_as_cancelled():
+    answers = FirstAnswers(AdmissionLimits(first_answer_bytes=10))
+    await answers.take(10)
+    waiting = asyncio.ensure_future(answers.take(10))
+    await asyncio.sleep(0)
+    waiting.cancel()
+    answers.give(10)
+    await asyncio.wait({waiting})
+    assert waiting.cancelled()
+    assert answers.used == 0
+
+
 async def test_a_stream_that_ends_while_it_waits_leaves_no_bytes_behind():
     answers = FirstAnswers(AdmissionLimits(first_answer_bytes=10))
     await answers.take(10)
