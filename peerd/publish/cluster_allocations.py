@@ -138,10 +138,17 @@ class ClusterAllocations:
                 continue
             self._chosen.pop(host, None)
             self._resting.pop(host, None)
-            if served != allocation:
-                self._served[host] = allocation
-                owners |= dict.fromkeys(addresses_of(allocation), host)
-                changes.append(AllocationChange(host, allocation))
+            if served == allocation:
+                continue
+            for old in sorted({owners.get(address, host) for address in addresses_of(allocation)} | {host}):
+                if (lost := self._served.pop(old, None)) is not None:
+                    for address in addresses_of(lost):
+                        owners.pop(address, None)
+                    if old != host:  # `allocate` gives this host a new address
+                        changes.append(AllocationChange(old, None))
+            self._served[host] = allocation
+            owners |= dict.fromkeys(addresses_of(allocation), host)
+            changes.append(AllocationChange(host, allocation))
         if changes:
             self._emit(changes)
 

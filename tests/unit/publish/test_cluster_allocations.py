@@ -172,6 +172,17 @@ def test_if_two_hosts_have_one_address_the_second_gets_another(cluster):
     assert cluster.allocation(copy) not in {None, FIRST, SECOND}
 
 
+def test_a_host_that_is_served_loses_its_address_to_a_host_that_sorts_first(cluster):
+    """A replica that starts later must come to the same result."""
+    copy = "aa.shop.mesh.internal"
+    cluster.put("reviews", REVIEWS, recorded=FIRST)
+    cluster.want(REVIEWS)
+    cluster.put("copy", copy, recorded=FIRST)
+    cluster.want(copy)
+    assert cluster.allocation(copy) == FIRST
+    assert cluster.allocation(REVIEWS) not in {None, FIRST}
+
+
 def test_entries_of_users_get_addresses_of_istiods_pool(cluster):
     """As with istiod, the addresses are in the entry's own status. Derivation reads them from there."""
     spec = {"hosts": ["db.example.org", "*.example.org"], "resolution": "STATIC"}
