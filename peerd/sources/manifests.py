@@ -186,7 +186,8 @@ class _Parser:
         try:
             value, faults, problems = decode_checked(kind, tree, self._path)
         except DecodeError as error:
-            self.broken.add(key)
+            if key not in self.objects:  # otherwise this is a second copy, and the first one is used
+                self.broken.add(key)
             self.diagnostics.append(error.diagnostic)
             self._add_faults(kind, label, error.other_faults)
             return

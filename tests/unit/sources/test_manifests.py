@@ -113,6 +113,12 @@ def test_each_mistake_is_reported_with_its_fix(text, problem):
     assert problems(text) == [problem]
 
 
+def test_a_broken_second_copy_does_not_affect_the_first():
+    text = "apiVersion: v1\nkind: Namespace\nmetadata: {name: a, labels: %s}\n"
+    manifest = read(text % "{}" + "---\n" + text % "3")
+    assert (len(manifest.objects), len(manifest.diagnostics), manifest.broken) == (1, 1, ())
+
+
 def test_a_mistake_does_not_affect_other_documents():
     text = "apiVersion: v1\nkind: Namespace\nmetadata: {name: %s}\n"
     manifest = read(text % "a" + "---\nkind: 3\n---\n" + text % "b")
