@@ -54,7 +54,10 @@ def demo(*, keep: bool, manifests: Path | None, serve_command: str, patience: fl
             write_manifests(cluster, manifests / cluster, _PORTS_BY_HAND)
         click.echo(f"{manifests}: east and west")
         return
-    command = shlex.split(serve_command) or [sys.executable, "-m", "peerd.cli.main", "serve"]
+    try:
+        command = shlex.split(serve_command) or [sys.executable, "-m", "peerd.cli.main", "serve"]
+    except ValueError as error:
+        raise click.BadParameter(f"{error}; check its quotes", param_hint="--serve-command") from None
     show = Show(Console(highlight=False))
     try:
         root = Path(tempfile.mkdtemp(prefix="peerd-demo-"))

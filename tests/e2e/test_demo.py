@@ -10,7 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
+from peerd.cli.main import main
 from tests.support.broken_serve import PATIENCE, demo_with, until_gone
 
 
@@ -85,6 +87,12 @@ def test_the_error_names_the_kind_of_wrong_setup(results, fault, reasons):
     for reason in reasons:
         assert reason in failure
     shutil.rmtree(re.findall(r"logs are in (\S+)", result.stdout)[0])
+
+
+def test_a_serve_command_with_an_open_quote_is_refused():
+    result = CliRunner().invoke(main, ["demo", "--serve-command", "peerd 'serve"])
+    assert result.exit_code == 2
+    assert "--serve-command: No closing quotation" in result.output
 
 
 def test_every_step_happens():
