@@ -84,7 +84,7 @@ Two clusters under one root:
 """
 )
 def certs() -> None:
-    """Create, show, check and rotate the CAs of clusters. Everything works offline."""
+    """Create, show, check and rotate the CAs of clusters. Only --contexts needs access to clusters."""
 
 
 P = ParamSpec("P")

@@ -140,7 +140,7 @@ def _read(setting: Setting, text: str, origin: str) -> object:
         text = text.lower()
     if setting.choices and text not in setting.choices:
         choices = ", ".join(setting.choices)
-        raise ConfigError(origin, text, "is not one of its values", f"use one of {choices}")
+        raise ConfigError(origin, text, "is not an allowed value", f"use one of {choices}")
     if setting.form is not None and (text or not setting.may_be_empty):
         forms.check(setting.form, origin, text)
     return text == "on" if setting.kind == "switch" else text

@@ -36,7 +36,7 @@ _EXAMPLE = """
     required=True,
     metavar="NS/NAME",
     type=Text(forms.GATEWAY),
-    help="The Gateway that this process serves as one replica.",
+    help="The Gateway of which this process is one replica.",
 )
 @click.option(
     "--dir",
@@ -44,7 +44,7 @@ _EXAMPLE = """
     required=True,
     metavar="DIR",
     type=NonEmptyPath(),
-    help="The directory for Envoy's files, with its private key.",
+    help="The directory for Envoy's files, including Envoy's private key.",
 )
 @click.option(
     "--xds", required=True, type=Address(target=True), help="The address of peerd's --gateway-addr."

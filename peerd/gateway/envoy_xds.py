@@ -65,7 +65,7 @@ def check_gateway(node: Node | None, caller: Caller, own: Mapping[str, OwnGatewa
 
 
 TYPES = (CLUSTER, ENDPOINT, LISTENER, ROUTE)
-"""The order in which types are sent: each resource is sent before the resources that refer to it."""
+"""The order in which types are sent. Envoy expects clusters and endpoints before listeners and routes."""
 
 
 class Gateways:

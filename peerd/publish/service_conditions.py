@@ -162,7 +162,7 @@ def _reachable(
         callers = "other clusters do not reach them"
         if any(name.passthrough for name in names):
             callers = "only sidecars and ingress gateways reach them from other clusters"
-        fix = "put a waypoint before the Service (istio.io/use-waypoint), or use ambient"
+        fix = "put a waypoint in front of the Service (istio.io/use-waypoint), or use ambient"
         problems.append(
             f"Pods of {', '.join(sidecars)} have a sidecar: {callers};"
             f" {fix if waypoints_help else 'use ambient'}"

@@ -39,7 +39,7 @@ async def read_http(url: str) -> AsyncIterator[list[Any]]:
             except TimeoutError as error:
                 raise HttpFeedError(f"there is no complete answer after {_SECONDS:.0f} s") from error
             except aiohttp.TooManyRedirects as error:  # hide its text: the URL in it may be secret
-                raise HttpFeedError("the answers redirect to each other") from error
+                raise HttpFeedError("there are too many redirects") from error
             if response.status == 200:
                 tag = response.headers.get("ETag", "")
                 if body != last:

@@ -26,9 +26,7 @@ def prepare(path: Path) -> None:
         os.close(os.open(probe, os.O_CREAT | os.O_WRONLY, 0o600))
         probe.unlink()
     except OSError as error:
-        raise failed(
-            path, "cannot be used as state directory", error, "name one that can be written"
-        ) from error
+        raise failed(path, "cannot be used as state directory", error, "name a writable directory") from error
 
 
 def lineage(directory: Path, make: Callable[[], uuid.UUID] = uuid.uuid4) -> str:

@@ -192,7 +192,7 @@ class FlatEndpoints:
         if self._owns_gateway(ctx, gateway, workload):
             return {}
         addresses = ", ".join(map(ip_text, workload.addresses))
-        text = f"the peer says that its gateway has the address {addresses}, which is taken; it is not used"
+        text = f"peerd ignores the peer's gateway address {addresses}: it has another owner"
         fix = "write the gateway's address into spec.addresses, or stop using that address elsewhere"
         where = f"Gateway/{gateway.gateway}"
         return keyed((warning(where, "spec.addresses", text, fix),), f"gateway {addresses}")

@@ -271,7 +271,7 @@ def _check_entrances(_ctx: Context, key: str, entrances: Entrances) -> dict[str,
         problems.update(keyed((problem,), "outdated"))
     if entrances.refused:
         addresses = ", ".join(entrances.refused)
-        text = f"the peer says that its gateway has the address {addresses}, which is taken; it is not used"
+        text = f"peerd ignores the peer's gateway address {addresses}: it has another owner or a bad port"
         fix = "write the gateway's address into spec.addresses, or stop using that address elsewhere"
         problems.update(keyed((warning(where, field, text, fix),), "gateway"))
     return problems

@@ -110,7 +110,7 @@ class OwnPeerInfo:
         problem = warning(
             f"Gateway/{key}",
             "spec.listeners",
-            f"has no port for sidecars, but another gateway has {announced}: calls of sidecars fail here",
+            f"has no port for sidecars, but another gateway has {announced}: calls from sidecars fail here",
             "add the same listener with protocol TLS",
         )
         return keyed((problem,), "port for sidecars")

@@ -259,9 +259,11 @@ def _in_system_namespace(where: str, kind: str) -> Diagnostic:
 
 
 def _check_other_protocols(where: str, service: Service) -> Iterable[Diagnostic]:
-    others = [f"{port.port}/{port.protocol}" for port in service.spec.ports if port.protocol != "TCP"]
+    others = [
+        f"{port.port}/{port.protocol}" for port in service.spec.ports if port.protocol not in {"", "TCP"}
+    ]
     if others:
-        text = f"{', '.join(others)} works only in this cluster: only TCP crosses clusters"
+        text = f"{', '.join(others)} can be called only in this cluster: only TCP crosses clusters"
         yield warning(where, "spec.ports", text, "offer it over TCP too, if other clusters need it")
 
 

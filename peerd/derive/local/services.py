@@ -226,7 +226,7 @@ class Services:
         for text in service_addresses(service):
             address = parse_address(text)
             if address is None:
-                fix = "remove it or write an IP; the Service is not served"
+                fix = "remove it or write an IP; the Service is served without this address"
                 broken.append(error(where, "spec.clusterIPs", f"{text!r} is not an IP address", fix))
             else:
                 addresses.append(NetworkAddress(network, address))

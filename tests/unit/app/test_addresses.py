@@ -20,7 +20,7 @@ def test_an_address_of_this_machine_is_fine(address):
 
 def test_another_machines_address_is_refused():
     """192.0.2.0/24 is reserved for documentation, so no machine has this address."""
-    message = "--xds-addr 192.0.2.1:0: this machine does not have that address; use one of its own"
+    message = "--xds-addr 192.0.2.1:0: this machine does not have that address; use an address of"
     with pytest.raises(ConfigError, match=message):
         check_address("--xds-addr", "192.0.2.1:0")
 

@@ -61,7 +61,7 @@ def test_file_may_use_yaml_types(base, tmp_path, text, field, value):
         ("network: a\nnetwork: b", r"has network twice \(line 2\); remove one of the two"),
         ("network: a\n---\nnetwork: b", "has several documents"),
         ("cluster-id: [a]", r"cluster-id is \['a'\]; write it as ID"),
-        ("peering: 3", "peering 3: is not one of its values; use one of on, off"),
+        ("peering: 3", "peering 3: is not an allowed value; use one of on, off"),
     ],
 )
 def test_error_in_file_names_file_key_and_fix(base, tmp_path, text, message):
@@ -105,7 +105,7 @@ def test_missing_required_setting_is_named(base, name):
         ({"mode": "beside"}, "--mode beside: needs a cluster to write into, .*; use --source kube"),
         ({"mode": "both"}, "--mode both: needs a cluster to write into, .*; use --source kube"),
         ({"mode": "both", "source": "http://me:secret@host/"}, "^(?!.*secret)--mode both: needs a cluster"),
-        ({"log_level": "loud"}, "--log-level loud: is not one of its values; use one of debug"),
+        ({"log_level": "loud"}, "--log-level loud: is not an allowed value; use one of debug"),
         ({"cluster_domain": ".example"}, r"--cluster-domain .* is not a DNS domain"),
         ({"cluster_domain": "example."}, r"--cluster-domain .* is not a DNS domain"),
         ({"cluster_domain": "Example"}, r"--cluster-domain .* is not a DNS domain"),

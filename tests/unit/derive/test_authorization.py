@@ -236,7 +236,7 @@ def test_a_deny_rule_of_which_nothing_is_left_matches_nobody_and_is_reported():
     record, (problem,) = convert({"action": "DENY", "rules": [rule]})
     nobody = (Rule((Clause((Match(),)),)),)
     assert record == Authorization("p", "shop", PolicyScope.NAMESPACE, Action.DENY, nobody)
-    assert "nothing is left" in problem.message
+    assert "never matches" in problem.message
 
 
 EAST = "east.example/ns/shop/sa/web"

@@ -139,5 +139,5 @@ def test_a_peers_gateway_cannot_have_the_address_of_an_older_service_entry(creat
     cluster.apply([PeerChange(PEER, PeerView(PEER, info, Freshness.FRESH))])
     assert len([name for name in cluster.addresses if name.startswith("NetworkGateway/")]) == gateways
     problems = [each.message for each in cluster.diagnostics.values() if "10.96.9.1" in each.message]
-    message = "the peer says that its gateway has the address 10.96.9.1, which is taken; it is not used"
+    message = "peerd ignores the peer's gateway address 10.96.9.1: it has another owner"
     assert problems == ([] if gateways else [message])

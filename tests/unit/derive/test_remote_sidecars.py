@@ -78,7 +78,7 @@ def test_the_port_is_the_one_that_istio_would_use(listener, labels, port):
 def test_a_gateway_without_the_port_next_to_one_with_it_is_reported():
     """Peers send calls to the addresses of both gateways."""
     exporter = west(GATEWAY, own_gateway(HBONE, name="older"))
-    message = "has no port for sidecars, but another gateway has 15443: calls of sidecars fail here"
+    message = "has no port for sidecars, but another gateway has 15443: calls from sidecars fail here"
     assert exporter.problems("Gateway/istio-system/older") == [message]
     assert exporter.problems("Gateway/istio-system/eastwest") == []
     exporter.apply([own_gateway(HBONE)])

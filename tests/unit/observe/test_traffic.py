@@ -64,7 +64,7 @@ def test_traffic_inside_the_cluster_only_shows_that_ztunnels_count():
     [
         (b"<html>", "not a Prometheus response"),
         (b'{"status": "error", "error": "query timed out"}', "query timed out"),
-        (b'{"status": "success", "data": {"resultType": "scalar", "result": [1, "2"]}}', "no answer of"),
+        (b'{"status": "success", "data": {"resultType": "scalar", "result": [1, "2"]}}', "not a Prometheus"),
         (b"[]", "not a Prometheus response"),
     ],
 )

@@ -102,7 +102,7 @@ def test_sidecars_are_distinguished_from_pods_outside_the_mesh():
     """The two cases need different fixes."""
     state, message = conditions(name(sidecars=("old",)))[REACHABLE]
     assert state == "False, Sidecars"
-    assert "put a waypoint before the Service (istio.io/use-waypoint)" in message
+    assert "put a waypoint in front of the Service (istio.io/use-waypoint)" in message
     offered = msgspec.structs.replace(name(sidecars=("old",)), passthrough=True)
     _, message = conditions(offered)[REACHABLE]
     assert "only sidecars and ingress gateways reach them from other clusters" in message

@@ -43,7 +43,7 @@ async def endpoint(monkeypatch):
         ({"status": 500}, "the answer is 500 Internal Server Error"),
         ({"text": ""}, "the answer is empty"),
         ({"text": "<html>"}, "is not valid JSON"),
-        ({"status": 302, "headers": {"Location": "/objects"}}, "the answers redirect to each other"),
+        ({"status": 302, "headers": {"Location": "/objects"}}, "there are too many redirects"),
         ({"text": '{"error": "no database"}'}, "has no objects that peerd reads"),
     ],
 )

@@ -20,7 +20,7 @@ def test_the_directory_is_private_and_created_with_its_parents(tmp_path):
 def test_a_file_in_its_place_is_refused(tmp_path):
     path = tmp_path / "state"
     path.write_text("")
-    with pytest.raises(StateError, match=r"state: cannot be used as state directory: .*; name one"):
+    with pytest.raises(StateError, match=r"state: cannot be used as state directory: .*; name a writable"):
         prepare(path)
 
 

@@ -23,7 +23,7 @@ start:
         - spiffe://cluster.local/ns/shop/sa/dns
     told:
       Service/shop/dns:
-      - '53/UDP works only in this cluster: only TCP crosses clusters'
+      - '53/UDP can be called only in this cluster: only TCP crosses clusters'
   east:
     services:
       shop/dns.shop.mesh.internal:
