@@ -1,4 +1,4 @@
-"""Every limit of peerd: a bound on something that could otherwise grow.
+"""All limits of peerd. A limit is a bound on something that could otherwise grow.
 
 `/metrics` and docs/limits.md (`make docs`) list all constants of this module. Call `hit` where a limit
 refuses, cuts or delays something.
@@ -22,10 +22,11 @@ class Limit(NamedTuple):
     reason: str
     """Why the limit exists, or why it has this value."""
     envoy_metric: str = ""
-    """For a limit that a gateway's Envoy enforces: the metric of Envoy that shows it."""
+    """For a limit that a gateway's Envoy enforces: the Envoy metric that shows when the limit is reached."""
 
 
-# One limit in three or four lines: name, value and unit; effect; reason; metric.
+# The first line of each limit has its name, value and unit. The effect, the reason and any Envoy metric
+# follow, each on its own line.
 # fmt: off
 
 # -- derivation -------------------------------------------------------------------------------------------

@@ -62,13 +62,16 @@ SELF_SIGNED_CA = "istio-ca-secret"
 """The Secret with the CA that a control plane made for itself."""
 
 ROOTS_CONFIG_MAP = "istio-ca-root-cert"
-"""The ConfigMap in every namespace that holds the trusted roots."""
+"""The ConfigMap with the trusted roots. Every namespace has a copy."""
 
 ROOTS_KEY = "root-cert.pem"
-"""The key of that ConfigMap."""
+"""The key of the roots in ROOTS_CONFIG_MAP."""
 
 CRL_CONFIG_MAP = "istio-ca-crl"
-"""The ConfigMap in every namespace that holds the revocation list of the CA, if it has one."""
+"""The ConfigMap with the CA's revocation list. If the CA has such a list, every namespace has a copy."""
 
 LEASE_NAME = "peerd"
-"""The Lease in the system namespace that names the writing replica; of a revision, `peerd-<revision>`."""
+"""The Lease that names the writing replica.
+
+It is in the system namespace. If peerd has a revision, the Lease is called `peerd-<revision>`.
+"""

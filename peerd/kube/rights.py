@@ -1,8 +1,8 @@
 """Which rights peerd lacks, by verb and resource, so that an administrator can grant them.
 
-All requests go through `RightsTransport`, so no part needs to report a refusal itself. When a refusal names a
-right, the right counts as missing until the same verb on the same resource succeeds. A 403 that names no
-right (a quota, a webhook, a terminating namespace) concerns only the object.
+All requests go through `RightsTransport`, so no other part of peerd needs to report a refusal itself. When a
+refusal names a right, the right counts as missing until the same verb on the same resource succeeds. A 403
+that names no right (a quota, a webhook, a terminating namespace) concerns only the object of that request.
 """
 
 import re
@@ -25,7 +25,7 @@ _VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete
 
 
 class Right(Record, frozen=True, order=True):
-    """`verb` on `resource`: `plural.group/subresource`, as in `kubectl auth can-i`."""
+    """A verb on a resource. `resource` is written `plural.group/subresource`, as in `kubectl auth can-i`."""
 
     verb: str
     resource: str
@@ -35,7 +35,10 @@ class Right(Record, frozen=True, order=True):
 
 
 class MissingRight(Record, frozen=True, order=True):
-    """A right that peerd lacks, and the first namespace in which it was refused (empty: all namespaces)."""
+    """A right that peerd lacks, and the first namespace in which it was refused.
+
+    An empty `namespace` means that a request for all namespaces was refused.
+    """
 
     right: Right
     namespace: str
@@ -55,7 +58,8 @@ class Rights:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        # When each right was last refused, by namespace, because each namespace may have a Role of its own.
+        # When each right was last refused. The times are kept by namespace, because each namespace may have a
+        # Role of its own.
         self._refused: dict[Right, dict[str, float]] = {}
 
     def missing(self) -> tuple[MissingRight, ...]:
@@ -73,7 +77,7 @@ class Rights:
             self._refused.setdefault(missing.right, {})[missing.namespace] = self._clock.monotonic()
 
     def allowed(self, verb: str, path: str) -> None:
-        """Forget a missing right, because a request with it was allowed."""
+        """Forget a missing right, because a request that needs it was allowed."""
         if self._refused:
             group, namespace, resource, _ = _split(path)
             self._forget(Right(verb, _resource(group, resource)), namespace)

@@ -1,4 +1,4 @@
-"""Which object the writer writes next."""
+"""The queue that decides which object the writer writes next."""
 
 import asyncio
 import heapq
@@ -9,7 +9,7 @@ from peerd.kube.managed_object import ManagedObject
 from peerd.kube.objects import Ref, SortKey
 
 Lane = tuple[str, bool]
-"""A resource (its plural), and whether the write is a retry."""
+"""The key of a group of writes: the plural name of their resource, and whether they are retries."""
 
 _LANE_WRITES = {False: 32, True: 8}
 """How many concurrent writes a lane allows: for first attempts (False), and for retries (True)."""
@@ -18,10 +18,10 @@ _LANE_WRITES = {False: 32, True: 8}
 class WriteQueue:
     """Queues each object once, and returns it only after its previous write ends. Times are monotonic.
 
-    A webhook may take 30 s for every object of one kind. So each kind has its own lane, and another one for
-    retries: neither delays the others.
+    A webhook may take 30 s for every object of one kind. So each kind has one lane for first attempts and one
+    for retries. A slow lane does not delay other lanes.
 
-    `wake` is set by every change. The writer sets `idle` when nothing is left to do.
+    Every change of the queue sets the event `wake`. The writer sets `idle` when nothing is left to do.
     """
 
     def __init__(self) -> None:
@@ -32,7 +32,7 @@ class WriteQueue:
         self._ready: dict[Lane, list[tuple[bool, bool, int, SortKey, int, ManagedObject]]] = {}
         self._writing: dict[Ref, Lane] = {}
         self._in_lane: Counter[Lane] = Counter()  # the number of running writes in each lane
-        self._deferred: dict[Ref, tuple[int, ManagedObject]] = {}  # due again while still being written
+        self._deferred: dict[Ref, tuple[int, ManagedObject]] = {}  # objects that became due during a write
         self.wake = asyncio.Event()
         self.idle = asyncio.Event()
         self.idle.set()
@@ -58,18 +58,18 @@ class WriteQueue:
             self.wake.set()
 
     def forget(self, item: ManagedObject) -> None:
-        """Drop the queued write and the check."""
+        """Drop the object's queued write, and any check that `check_at` has scheduled."""
         self.remove(item)
         self._checks.pop(item, None)
 
     def check_at(self, item: ManagedObject, time: float) -> None:
-        """Let `due` return the object at *time*, for a check and not for a write."""
+        """Schedule a check: `due` will return the object at *time*. No write is queued."""
         number = self._checks[item] = self._next()
         heapq.heappush(self._waiting, (time, item.ref.sort_key, number, item))
         self.wake.set()
 
     def due(self, now: float) -> Iterator[ManagedObject]:
-        """Return the objects to check, and make due writes ready."""
+        """Yield the objects whose check is due, and make the writes that are due available to `pop`."""
         while self._waiting and self._waiting[0][0] <= now:
             *_, number, item = heapq.heappop(self._waiting)
             if number == self._turns.get(item):
@@ -79,11 +79,11 @@ class WriteQueue:
                 yield item
 
     def pop(self) -> ManagedObject | None:
-        """Begin the first ready write whose lane has room; call `done` after it."""
+        """Return the first object that is due and whose lane has room. Call `done` after writing it."""
         first: Lane | None = None
         for lane, ready in list(self._ready.items()):
             while ready and ready[0][-2] != self._turns.get(ready[0][-1]):
-                heapq.heappop(ready)  # removed, or queued again for another time
+                heapq.heappop(ready)  # the write was removed, or queued again for another time
             if not ready:
                 del self._ready[lane]
             elif self._in_lane[lane] < _LANE_WRITES[lane[1]]:
@@ -97,7 +97,7 @@ class WriteQueue:
         return item
 
     def done(self, ref: Ref) -> None:
-        """End the write of an object from `pop`."""
+        """Record that the write has ended, for an object that `pop` returned."""
         self._in_lane[self._writing.pop(ref)] -= 1
         turn, item = self._deferred.pop(ref, (0, None))
         if item is not None and self._turns.get(item) == turn:
@@ -105,7 +105,7 @@ class WriteQueue:
         self.wake.set()
 
     def until_due(self, now: float) -> float | None:
-        """Return the seconds until `due` finds something, None for never."""
+        """Return the seconds until `due` finds something, or None if nothing is scheduled."""
         return max(0.0, self._waiting[0][0] - now) if self._waiting else None
 
     @property

@@ -1,13 +1,14 @@
-"""The one writer to the local API server: it keeps objects as other parts of peerd request them.
+"""The only writer to the local API server: it keeps objects in the state that other parts of peerd request.
 
 A part requests the state of an object with `ensure`. Watches report the live state with `observe`. The
 writer:
 
-- writes only differences, by server-side apply under peerd's field manager; fields of others stay
+- writes only differences, by server-side apply under peerd's field manager; it keeps the fields of other
+  managers
 - writes only while this replica holds the Lease (`Permit`), so every replica may make the same requests
-- deletes only on request (`ensure(ref, None)`), and only the object that it saw (uid) with peerd's label;
-  `unrequested` lists the other generated objects
-- reverts edits of others and reports them, but does not touch an object that someone else created
+- deletes only on request (`ensure(ref, None)`), and only an object with peerd's label and with the uid that
+  the writer last saw; `unrequested` lists the generated objects for which there is no request
+- reverts and reports edits by others, but does not touch an object that someone else created
 - retries a failed write after growing waits; a slow or failed write delays no other object
 - limits writes per second, in total (`KUBE_WRITES`) and for each object (`OBJECT_WRITES`)
 
@@ -38,21 +39,21 @@ from peerd.model.clock import Clock
 from peerd.model.retry import TokenBucket, retry_wait
 
 OBJECT_WRITE_SECONDS = 10.0
-"""Seconds between two writes of one object, after its first OBJECT_WRITES."""
+"""Seconds between two writes of one object, once the object has used up its burst of OBJECT_WRITES writes."""
 
 
 class Writer:
-    """Call `run` in a task, and everything else at any time from the same event loop.
+    """Call `run` in a task. All other methods may be called at any time from the same event loop.
 
     Args:
         client: the API server.
         clock: monotonic time for rate limits, wall time for the timestamps of conditions.
         source: random numbers for the jitter of retries.
-        permit: returns how long writes are allowed; call `wake` when that begins.
+        permit: returns how long writes are allowed; call `wake` when this replica gets the permit.
         notify: receives notices, at most one per change.
         transitioned: receives changed conditions after they were written.
-        owns: returns whether only peerd writes conditions of a type; the writer removes those that are not
-            requested.
+        owns: returns whether only peerd writes conditions of a given type. The writer removes such a
+            condition if it is not requested.
     """
 
     def __init__(
@@ -84,21 +85,25 @@ class Writer:
     def ensure(
         self, ref: Ref, manifest: Mapping[str, Any] | None, *, order: int = 0, exact: bool = True
     ) -> None:
-        """Request that *ref* matches *manifest*, or with None that it does not exist.
+        """Request that *ref* matches *manifest*. If *manifest* is None, request that *ref* does not exist.
 
         *manifest* is an object's JSON, with name, namespace and the fields that peerd owns. A generated
         object also has peerd's label (decision D36). The writer adds `apiVersion`, `kind` and the
-        `lastTransitionTime` of conditions. Repeated requests cost nothing. Lower *order* is written first and
-        deleted last. Use *exact* if peerd generates the whole object. The writer then removes fields that
-        others add outside of metadata and status. Without *exact*, the API server may add defaults. A status
-        is written only after its object exists. For a status, None removes only the fields that peerd wrote.
+        `lastTransitionTime` of conditions. Repeated requests cost nothing. Objects with a lower *order* are
+        written first and deleted last. Use *exact* if peerd generates the whole object. The writer then
+        removes fields that others add outside of metadata and status. Without *exact*, the API server may add
+        defaults. A status is written only after its object exists. For a status, a *manifest* of None removes
+        only the fields that peerd wrote.
         """
         item = self._item(ref)
         encoded = None if manifest is None else encode(manifest)
         self._follow(item, item.request(encoded, order=order, exact=exact))
 
     def observe(self, ref: Ref, live: LiveObject | None) -> None:
-        """Receive the state of *ref* from a watch, in the order of its events; None: it does not exist."""
+        """Record the state of *ref* that a watch reports.
+
+        Call this method in the order of the watch's events. *live* is None if the object does not exist.
+        """
         item = self._item(ref)
         self._follow(item, item.observe(live, self._clock.monotonic()))
 
@@ -108,7 +113,7 @@ class Writer:
             self._forget(item)
 
     def unrequested(self) -> list[Ref]:
-        """Return generated objects that exist and that no part requested or deleted yet."""
+        """Return the existing generated objects for which `ensure` has not been called yet."""
         refs = (
             ref
             for ref, item in self._items.items()
@@ -117,17 +122,20 @@ class Writer:
         return sorted(refs, key=lambda ref: ref.sort_key)
 
     def live(self, ref: Ref) -> LiveObject | None:
-        """Return the last live state of *ref*; its tree may be empty if it is as requested."""
+        """Return the last live state of *ref*. Its `tree` may be empty if the object is as requested."""
         item = self._items.get(ref)
         return None if item is None else item.live
 
     def problems(self) -> tuple[Notice, ...]:
-        """Return the writes that the API server refuses now, and the names that are taken."""
+        """Return the current problems.
+
+        A problem is a write that the API server refuses, or a name that someone else's object has taken.
+        """
         return self._notices.problems(self._items)
 
     @property
     def counts(self) -> Counter[tuple[str, str, str]]:
-        """Requests by kind, verb (`get`, `apply`, `merge`, `delete`) and outcome (`ok`, `error`)."""
+        """Counts requests by kind, verb (`get`, `apply`, `merge`, `delete`) and outcome (`ok`, `error`)."""
         return self._requests.counts
 
     @property
@@ -150,7 +158,7 @@ class Writer:
     # -- running -----------------------------------------------------------------------------------------
 
     def wake(self) -> None:
-        """Resume writing. Call it when this replica gets the permit."""
+        """Resume writing. Call this method when this replica gets the permit."""
         self._queue.wake.set()
 
     async def idle(self) -> None:
@@ -162,7 +170,10 @@ class Writer:
         await keep_working(self.work, self._queue.wake)
 
     async def work(self) -> float | None:
-        """Do the due and allowed writes; return the seconds until more is due, None for never."""
+        """Do the writes that are due and allowed.
+
+        Return the seconds until more work is due, or None if nothing is scheduled.
+        """
         writes: set[asyncio.Task[None]] = set()
         try:
             while True:
@@ -182,7 +193,10 @@ class Writer:
             await asyncio.gather(*writes, return_exceptions=True)
 
     def _begin(self, writes: set[asyncio.Task[None]]) -> float | None:
-        """Begin all writes that may begin now; return the seconds until the next may, None for never."""
+        """Begin all writes that may begin now.
+
+        Return the seconds until the next write may begin, or None to wait for `wake`.
+        """
         queue = self._queue
         while True:
             now = self._clock.monotonic()
@@ -229,7 +243,7 @@ class Writer:
             self._queue.done(item.ref)
 
     async def _reconcile(self, item: ManagedObject) -> bool:
-        """Return whether the object is as requested now; False if it cannot be written yet."""
+        """Write the object if needed. Return True if it is now as requested, False if it must wait."""
         if not item.is_read:
             self._follow(item, item.read(await self._requests.get(item.ref)))
             if item.is_synced:
@@ -242,7 +256,8 @@ class Writer:
             item.problem = ""
             return False  # wait until the object is observed
         if live is not None and not ref.subresource and not live.generated:
-            item.is_read, item.edits = False, ()  # no watch reports when that object is deleted
+            # Someone else created this object, so no watch reports when it is deleted.
+            item.is_read, item.edits = False, ()
             self._notices.name_taken(item)
             self._enqueue(item, self._retry_wait(item))
             return False
@@ -261,8 +276,8 @@ class Writer:
         answer = await self._requests.apply(ref, desired)
         removal = removal_patch(answer, desired) if item.exact else {}
         if removal and not item.is_server_form(removal):
-            # Someone added these fields, and no watch has reported it yet. If the server added them, they
-            # come back, and `written` records that.
+            # Someone added the fields in `removal`, and no watch has reported the change yet. If the API
+            # server itself added these fields, they come back, and `written` records them as the server's.
             answer = await self._requests.merge(ref, removal)
         step = item.written(manifest, desired, answer, self._clock.monotonic())
         if item.check_at is not None and not ref.subresource:

@@ -29,12 +29,12 @@ def ip_text(address: bytes) -> str:
         ValueError: *address* does not have 4 or 16 bytes.
     """
     if len(address) == 4:
-        return ".".join(map(str, address))  # ten times as fast as ipaddress, and called for every Pod
+        return ".".join(map(str, address))  # this runs for every Pod; ipaddress is ten times slower
     return str(ipaddress.ip_address(address))
 
 
 class NetworkAddress(Record, frozen=True, order=True):
-    """An IP address or, with `length`, a CIDR block in one network."""
+    """An IP address in one network. If `length` is set, the record is a CIDR block."""
 
     network: str  # empty: the default network
     address: bytes
@@ -103,7 +103,7 @@ class Port(Record, frozen=True):
 
 
 class Scope(IntEnum):
-    """A property that source and destination may share. ztunnel rejects 0, so 0 has no name here."""
+    """A property that a client and an endpoint may share. ztunnel rejects 0, so 0 has no name here."""
 
     REGION = 1
     ZONE = 2
@@ -114,7 +114,7 @@ class Scope(IntEnum):
 
 
 class Mode(IntEnum):
-    """How preferences rank endpoints (wire-contract §3.3)."""
+    """How ztunnel uses `routing_preference` to choose endpoints (wire-contract §3.3)."""
 
     UNSPECIFIED = 0
     STRICT = 1
@@ -147,21 +147,21 @@ class IPFamilies(IntEnum):
 
 
 class Visibility(IntEnum):
-    """Whether clients of all namespaces can look up a service, or only those of its own."""
+    """Whether clients of all namespaces can look up a service, or only clients in the service's namespace."""
 
     PUBLIC = 0
     NAMESPACE = 1
 
 
 class WeightedWaypoint(Record, frozen=True):
-    """One of two waypoints during a canary (wire-contract §4.5)."""
+    """One of two waypoints during a canary rollout (wire-contract §4.5)."""
 
     destination: GatewayAddress
     weight: int
 
 
 class Service(Record, frozen=True):
-    """One host name in one namespace."""
+    """A service as ztunnel sees it: one host name in one namespace."""
 
     name: str
     namespace: str
@@ -172,7 +172,7 @@ class Service(Record, frozen=True):
     waypoint: GatewayAddress | None = None
     load_balancing: LoadBalancing | None = None
     ip_families: IPFamilies = IPFamilies.AUTOMATIC
-    canonical: bool = False  # preferred among services of several namespaces with the same host name
+    canonical: bool = False  # this service is preferred if other namespaces have the same host name
     ingress_use_waypoint: bool = False
     weighted_waypoints: tuple[WeightedWaypoint, ...] = ()
     visibility: Visibility = Visibility.PUBLIC
@@ -228,7 +228,7 @@ class ApplicationTunnel(Record, frozen=True):
 
 
 class ServicePorts(Record, frozen=True, cache_hash=True):
-    """A service that a workload serves, and the ports there."""
+    """A service that a workload serves, and the workload's ports for that service."""
 
     service: str  # the resource name, `<namespace>/<hostname>`
     ports: tuple[Port, ...]
@@ -251,7 +251,7 @@ class Workload(Record, frozen=True):
     canonical_revision: str = ""
     workload_type: WorkloadType = WorkloadType.POD
     workload_name: str = ""
-    native_tunnel: bool = False  # the workload takes HBONE itself, without a ztunnel
+    native_tunnel: bool = False  # the workload accepts HBONE itself, without a ztunnel
     authorization_policies: tuple[str, ...] = ()
     status: WorkloadStatus = WorkloadStatus.HEALTHY
     cluster_id: str = ""
@@ -262,4 +262,5 @@ class Workload(Record, frozen=True):
     locality: Locality | None = None
     network_mode: NetworkMode = NetworkMode.STANDARD
     capacity: int | None = None  # None means 1; 0 is never sent
-    sidecar: bool = False  # never sent; istiod configures the sidecar, which takes no calls by host name
+    # This field is never sent. istiod configures the sidecar, and a sidecar accepts no calls by host name.
+    sidecar: bool = False

@@ -9,7 +9,7 @@ from peerd.model.record import Record
 
 
 class PolicyScope(IntEnum):
-    """Which workloads a policy applies to, besides those that name it."""
+    """Which workloads a policy applies to, besides the workloads that list it in `authorization_policies`."""
 
     GLOBAL = 0
     NAMESPACE = 1
@@ -56,7 +56,8 @@ class ServiceAccountMatch(Record, frozen=True):
 class Match(Record, frozen=True):
     """Conditions on a connection.
 
-    All fields must match, each by at least one of its values. A Match without any field never matches.
+    Every field that is set must match. A field with several values needs only one of them to match. A Match
+    without any field never matches.
     """
 
     namespaces: tuple[StringMatch, ...] = ()
@@ -74,19 +75,19 @@ class Match(Record, frozen=True):
 
 
 class Clause(Record, frozen=True):
-    """Matches if one of its matches does, or if it has none."""
+    """A clause applies if any entry of `matches` applies, or if `matches` is empty."""
 
     matches: tuple[Match, ...] = ()
 
 
 class Rule(Record, frozen=True):
-    """Matches if all of its clauses do."""
+    """A rule applies if all of its clauses apply."""
 
     clauses: tuple[Clause, ...] = ()
 
 
 class Authorization(Record, frozen=True):
-    """One policy. It matches if one of its rules does; without rules it never matches."""
+    """One policy. It applies if any of its rules applies. A policy without rules never applies."""
 
     name: str
     namespace: str

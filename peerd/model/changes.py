@@ -1,6 +1,6 @@
 """The inputs of derivation: changes of objects, of peers, and of what peerd has recorded.
 
-In every change, None as the new value means deleted or withdrawn.
+In every change, a new value of None means that the item was deleted or withdrawn.
 """
 
 from typing import Any
@@ -21,7 +21,7 @@ class ObjectChange(Record, frozen=True):
 
 
 class GeneratedChange(Record, frozen=True):
-    """A change of a generated object in the local cluster. Derivation does not read it (decision D5)."""
+    """A change of a generated object in the local cluster. Derivation ignores such changes (decision D5)."""
 
     kind: str
     key: ObjectKey
@@ -45,21 +45,21 @@ class ImportedWorkloadChange(Record, frozen=True):
 
 
 class PeerChange(Record, frozen=True):
-    """A change of the known state of a peer. None if its Gateway was deleted."""
+    """A change of the known state of a peer. `view` is None if the peer's Gateway was deleted."""
 
     peer: ObjectKey
     view: PeerView | None
 
 
 class GatewayHistoryChange(Record, frozen=True):
-    """A change of a peer's GatewayHistory. None if the peer's Gateway was deleted."""
+    """A change of a peer's GatewayHistory. `history` is None if the peer's Gateway was deleted."""
 
     peer: ObjectKey
     history: GatewayHistory | None
 
 
 class AllocationChange(Record, frozen=True):
-    """Addresses were allocated to a host name and recorded, or freed."""
+    """A change of the recorded addresses of a host name: they were either allocated or freed."""
 
     host: str
     allocation: Allocation | None

@@ -1,4 +1,4 @@
-"""The clock that is passed to code which must not read the time itself."""
+"""The interface of a clock. It is passed to code that must not read the system time directly."""
 
 from typing import Protocol
 
@@ -10,4 +10,4 @@ class Clock(Protocol):
         """Return the wall-clock time, in seconds since 1970."""
 
     def monotonic(self) -> float:
-        """Return the seconds since an arbitrary moment; they never decrease."""
+        """Return the seconds since an arbitrary moment. The value never decreases."""

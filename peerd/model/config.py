@@ -1,8 +1,8 @@
 """The settings of `peerd serve`: each annotated field of `ServeConfig` is one setting.
 
 A field and its `Setting` define the flag, the variable `PEERD_...` and the key in the configuration file.
-They also give the text of `--help` and the row in docs/settings.md (`make docs`). peerd/cli/config.py reads
-the values.
+The field and its `Setting` also give the text of `--help` and the row in docs/settings.md (`make docs`).
+peerd/cli/config.py reads the values.
 """
 
 from typing import Annotated, Literal
@@ -14,7 +14,7 @@ from peerd.model.record import Record
 
 
 class Setting(Record, frozen=True):
-    """The description of one setting. `SETTINGS` fills in the values derived from the field."""
+    """The description of one setting. `SETTINGS` adds what it can derive from the field of `ServeConfig`."""
 
     metavar: str
     """The form or unit of the value, as `--help` shows it. Empty if `choices` is set."""
@@ -31,13 +31,13 @@ class Setting(Record, frozen=True):
     form: forms.Form | None = None
     """The form of the text, or of each item of a list."""
     may_be_empty: bool = False
-    """Whether an empty text is allowed, and means the same as a missing setting."""
+    """Whether the text may be empty. An empty text then means the same as a missing setting."""
     field: str = ""
     required: bool = False
 
     @property
     def name(self) -> str:
-        """The flag without its dashes, and the key in the configuration file."""
+        """The name of the flag without the leading `--`. It is also the key in the configuration file."""
         return self.field.replace("_", "-")
 
     @property
@@ -445,7 +445,7 @@ class ServeConfig(Record, frozen=True):
         str, Setting("", "The lowest level in the log.", choices=("debug", "info", "warning", "error"))
     ] = "info"
     drain_seconds: float = 8.0
-    """How long open streams may go on after SIGTERM. Not a setting: tests make it shorter."""
+    """How long open streams may go on after SIGTERM. Users cannot set this field; only tests shorten it."""
 
     @property
     def links_itself(self) -> bool:

@@ -6,7 +6,11 @@ from peerd.model.record import Record
 
 
 class Severity(StrEnum):
-    """ERROR: peerd ignores the object or a part of it. WARNING: it is used, but probably not as intended."""
+    """How serious a problem is.
+
+    ERROR: peerd ignores the object or a part of it. WARNING: peerd uses the object, but the effect is
+    probably not what the user intended.
+    """
 
     ERROR = "error"
     WARNING = "warning"
@@ -20,7 +24,7 @@ class Diagnostic(Record, frozen=True, order=True):
     message: str  # what is wrong
     fix: str  # what to do about it
     severity: Severity = Severity.ERROR
-    where: str = ""  # the file or API server of the object, if that helps
+    where: str = ""  # the file or API server that the object came from; may be empty
 
     def __str__(self) -> str:
         place = f"{self.where}: " if self.where else ""

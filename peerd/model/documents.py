@@ -1,6 +1,7 @@
-"""Read YAML and JSON files: any Unicode encoding, several documents, and fields that are written twice.
+"""Read and write YAML, and read JSON.
 
-Write YAML in a form that kubectl and helm cannot misread.
+An input file may use any Unicode encoding, hold several documents, and have fields that are written twice.
+YAML is written in a form that kubectl and helm cannot misread.
 """
 
 import codecs
@@ -18,7 +19,7 @@ from peerd.model.record import Record
 
 
 class UnreadableFileError(Exception):
-    """A file cannot be used at all. The message says where in the file, and why."""
+    """A file cannot be used at all. The message says what is wrong, and where in the file."""
 
 
 class DuplicateField(Record, frozen=True):
@@ -32,7 +33,7 @@ def read_json(raw: bytes) -> list[Any]:
     """Return all JSON values of a file. `kubectl get -o json >> file` writes several, one after another.
 
     Raises:
-        UnreadableFileError: the file is not JSON. The message names the place.
+        UnreadableFileError: the file is not JSON. The message gives the position of the error.
     """
     with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         value = msgspec.json.decode(raw)
@@ -58,7 +59,8 @@ def read_yaml(raw: bytes) -> list[Any]:
     """Return all documents of a YAML file.
 
     Raises:
-        UnreadableFileError: the file is not YAML, or its aliases expand too far. The message names the place.
+        UnreadableFileError: the file is not YAML, or its aliases expand too far. The message gives the
+            position of a syntax error.
     """
     if raw.startswith(_ALL_MARKS) or b"\0" in raw or codecs.BOM_UTF8 in raw:
         # Concatenated files have byte order marks in the middle.
@@ -72,7 +74,7 @@ def read_yaml(raw: bytes) -> list[Any]:
             reason = f"line {mark.line + 1}, column {mark.column + 1}: {reason}{_hint(raw, mark.line)}"
         raise UnreadableFileError(f"is not valid YAML: {reason}") from error
     except (yaml.YAMLError, ValueError, RecursionError) as error:
-        text = _decode(raw, "YAML")  # its error is clearer if the encoding is the cause
+        text = _decode(raw, "YAML")  # if the encoding is the cause, this call raises a clearer error
         reason = (str(error).splitlines() or [type(error).__name__])[0]
         if isinstance(error, yaml.reader.ReaderError):
             reason = f"line {text.count(chr(10), 0, error.position) + 1}: {reason}"
@@ -83,10 +85,10 @@ def read_yaml(raw: bytes) -> list[Any]:
 
 
 def read_settings(raw: bytes) -> Any:
-    """Return the only document of a YAML file, or None if it is empty.
+    """Return the only document of a YAML file, or None if the file is empty.
 
     Raises:
-        UnreadableFileError: as `read_yaml`, or the file has several documents.
+        UnreadableFileError: `read_yaml` fails, or the file has several documents.
     """
     documents = read_yaml(raw)
     if len(documents) > 1:
@@ -95,12 +97,15 @@ def read_settings(raw: bytes) -> Any:
 
 
 def write_yaml(documents: Iterable[Any], *, marked: bool = True) -> str:
-    """Return documents as YAML in ASCII, with escapes. If *marked*, each begins with `---`."""
+    """Return documents as YAML, with all non-ASCII characters escaped.
+
+    If *marked* is true, each document begins with `---`.
+    """
     return str(yaml.dump_all(documents, Dumper=_Dumper, sort_keys=False, explicit_start=marked, width=110))
 
 
 class _Dumper(yaml.SafeDumper):
-    """Also quotes strings that Go's parsers would read as numbers or booleans, such as 12e5, 0o7 and y."""
+    """A dumper that also quotes strings such as 12e5, 0o7 and y, which Go reads as numbers or booleans."""
 
     def represent_text(self, text: str) -> yaml.Node:
         return self.represent_scalar(_STRING, text, style="'" if _LOOKS_OTHER.fullmatch(text) else None)
@@ -117,7 +122,7 @@ _HINTS = (
 
 
 def _hint(raw: bytes, line: int) -> str:
-    """Return a hint about a common hidden mistake in *line* or the line before, or the empty string."""
+    """Return a hint if *line* or the line before it has a common hidden mistake. Otherwise return ''."""
     lines = raw.decode(errors="replace").splitlines()
     for number in (line, line - 1):
         for pattern, hint in _HINTS:
@@ -127,7 +132,7 @@ def _hint(raw: bytes, line: int) -> str:
 
 
 _ENCODINGS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),  # before UTF-16, because it begins with UTF-16's mark
+    (codecs.BOM_UTF32_LE, "utf-32"),  # must come first, because this mark begins with the mark of UTF-16
     (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
@@ -159,7 +164,10 @@ _BLANK = re.compile(r"[ \t\r\n\ufeff]*")
 
 
 def _has_all_fields(value: Any, raw: bytes) -> bool:
-    """Return whether *value* surely has all fields of *raw*: msgspec drops one of two with the same name."""
+    """Return whether *value* certainly has all fields of *raw*.
+
+    If two fields have the same name, msgspec drops one of them.
+    """
     return msgspec.json.encode(value).count(b'":') == raw.count(b'":') and _SPACED_COLON.search(raw) is None
 
 
@@ -184,7 +192,7 @@ _JSON = json.JSONDecoder(object_pairs_hook=_mapping, parse_constant=_refuse_cons
 class _Loader(yaml.CSafeLoader):
     """Parse YAML as Kubernetes does: times stay text, and `12:30` is text, not a base-60 number.
 
-    This class builds the values itself, because the library drops fields that are written twice and takes
+    This class builds the values itself, because PyYAML drops fields that are written twice and takes
     three times as long.
     """
 

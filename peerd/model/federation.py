@@ -1,4 +1,4 @@
-"""Data that clusters exchange about themselves and their global services, and the state of peers."""
+"""The state of peers, and the data that clusters exchange about themselves and their global services."""
 
 from enum import StrEnum
 
@@ -12,7 +12,7 @@ DEFAULT_DOMAIN = "mesh.internal"
 
 
 HostPort = tuple[str, int]
-"""An address, as IP or host name, and a port."""
+"""A pair of a host and a port. The host is an IP address or a host name."""
 
 
 class FederationScope(StrEnum):
@@ -29,8 +29,9 @@ class FederatedPort(Record, frozen=True):
     name: str = ""
     protocol: str = "TCP"
     app_protocol: AppProtocol = AppProtocol.UNKNOWN
-    # The port of the exporter's endpoints; 0 if each has its own. Requests do not need it, because the
-    # exporter's ztunnel looks it up. Services without a local definition show it, as istiod's do.
+    # The port of the exporter's endpoints; 0 if the port differs between endpoints. Requests do not need this
+    # value, because the exporter's ztunnel looks up the port. If the service has no local definition, peerd
+    # shows this value as the target port, as istiod does.
     target: int = 0
 
 
@@ -43,11 +44,11 @@ class Capacity(Record, frozen=True, order=True):
 
 
 class FederatedService(Record, frozen=True):
-    """The summary of one exported global service. A replaced Pod does not change it."""
+    """The summary of one exported global service. The summary does not change when a Pod is replaced."""
 
     name: str
     namespace: str
-    global_host: str  # the importer decides which of the two hosts it uses (D23, D25)
+    global_host: str  # the importer decides whether it uses this host or `local_host` (D23, D25)
     local_host: str
     scope: FederationScope = FederationScope.GLOBAL
     takeover: bool = False  # in the exporter's cluster, the local name also reaches other clusters
@@ -55,14 +56,16 @@ class FederatedService(Record, frozen=True):
     ports: tuple[FederatedPort, ...] = ()
     identities: tuple[str, ...] = ()  # sorted SPIFFE ids of all endpoints, ready or not, and of waypoints
     capacity: tuple[Capacity, ...] = ()
-    sidecars: tuple[Capacity, ...] = ()  # endpoints with a sidecar, which only sidecars and ingress can call
+    # Endpoints with a sidecar. Only sidecars and ingress gateways can call them.
+    sidecars: tuple[Capacity, ...] = ()
     distribution: str = ""  # the user's traffic distribution, such as `PreferClose`
     waypoint: str = ""
     created: str = ""  # RFC 3339; the oldest service wins a conflict
     # Only for a Service with a ServiceExport:
     headless: bool = False
     affinity_seconds: int = 0  # how long a client stays with one endpoint; 0: no affinity
-    offered: int = 100  # per cent of capacity shown to peers that do not know PeerInfo.draining (D47)
+    # The percentage of `capacity` that is reported to peers that do not understand PeerInfo.draining (D47).
+    offered: int = 100
 
     @property
     def resource_name(self) -> str:
@@ -76,12 +79,14 @@ class FederatedName(Record, frozen=True):
     service: str  # `<namespace>/<name>`
     host: str
     own: bool  # whether our cluster exports the service
-    clusters: tuple[str, ...]  # the first other clusters that export it, sorted
+    clusters: tuple[str, ...]  # other clusters that export it, sorted; at most STATUS_NAMES of them
     others: int  # the number of all other clusters that export it
     # Our Deployments (and the like) whose Pods other clusters cannot reach:
     outside: tuple[str, ...] = ()  # because they are not in the mesh
     sidecars: tuple[str, ...] = ()  # because they have a sidecar
-    passthrough: bool = False  # sidecars and ingress gateways of other clusters can still reach `sidecars`
+    # Whether sidecars and ingress gateways of other clusters can still reach the Pods of the Deployments in
+    # `sidecars`.
+    passthrough: bool = False
 
 
 class ServingCluster(Record, frozen=True, order=True):
@@ -109,21 +114,25 @@ class DataPlaneAddress(Record, frozen=True):
     type: str  # IPAddress or Hostname
     value: str
     port: int
-    control_port: int = 0  # where it accepts connections of control planes; 0 if unknown
+    control_port: int = 0  # the port on which the gateway accepts control planes; 0 if unknown
 
 
 class Root(Record, frozen=True):
-    """A root certificate that a cluster trusts, without its key. Its fields come from that cluster."""
+    """A root certificate that a cluster trusts, without its key. That cluster supplies all the values."""
 
     key_sha256: str  # of its public key, as `peerd certs show` prints it
     name: str = ""
     not_after: float = 0.0
     trust_domain: str = ""  # the root verifies certificates of this trust domain
-    since: float = 0.0  # all certificates issued after this time came with this root
+    since: float = 0.0  # since this time, the cluster has sent this root with every new certificate
 
 
 class GatewayNamespaces(Record, frozen=True, rename="camel"):
-    """Where peerd runs east-west gateways, and where Gateways of the multicluster classes have an effect."""
+    """The namespaces that matter for gateways.
+
+    peerd runs east-west gateways in the namespaces of `run`. It accepts Gateways of class istio-eastwest in
+    `east_west`, and Gateways of class istio-remote in `remote`.
+    """
 
     run: tuple[str, ...] = ()
     east_west: tuple[str, ...] = ()
@@ -131,13 +140,16 @@ class GatewayNamespaces(Record, frozen=True, rename="camel"):
 
 
 class Trust(Record, frozen=True):
-    """Which roots a cluster trusts, and under which one it signs (decision D52). Times are Unix seconds."""
+    """Which roots a cluster trusts, and which root is above its own CA (decision D52).
+
+    Times are Unix seconds.
+    """
 
     roots: tuple[Root, ...] = ()
     issuer: str = ""  # the key_sha256 of the root above the cluster's CA
     issuer_since: float = 0.0  # all certificates issued after this time are under that root
     lifetime: float = 0.0  # how long workloads may use an older certificate
-    behind: bool = False  # ConfigMaps in the cluster still have other roots
+    behind: bool = False  # some ConfigMaps in the cluster do not have the current roots yet
 
 
 class PeerInfo(Record, frozen=True):
@@ -154,8 +166,8 @@ class PeerInfo(Record, frozen=True):
     gateway_namespace: str = ""
     capabilities: tuple[str, ...] = ()
     version: str = ""
-    draining: int = 0  # the per cent of its traffic that goes to other clusters (D47)
-    sidecar_port: int = 0  # where its gateway passes TLS on to sidecars; 0: nowhere
+    draining: int = 0  # the percentage of this cluster's traffic that other clusters should take (D47)
+    sidecar_port: int = 0  # the port on which its gateway forwards TLS to sidecars; 0 if there is none
     trust: Trust | None = None  # None: the cluster does not announce its roots
 
 
@@ -178,7 +190,7 @@ class Neighbour(Record, frozen=True):
     """A link of another cluster, as that cluster shows it. All texts come from the peer."""
 
     cluster: str
-    state: str  # a PeerState, or another state of a newer version
+    state: str  # a PeerState, or a state that only a newer version of peerd knows
     since: float = 0.0
     reason: str = ""
 
@@ -186,10 +198,10 @@ class Neighbour(Record, frozen=True):
 class SharedView(Record, frozen=True):
     """The state that a cluster shows to operators of other clusters (decision D49)."""
 
-    names: int = 0  # global names that it serves itself
+    names: int = 0  # the number of global names that the cluster serves itself
     problems: int = 0  # in its users' objects
     neighbours: tuple[Neighbour, ...] = ()
-    more: int = 0  # neighbours that were left out
+    more: int = 0  # the number of neighbours that were left out
 
 
 class Answers(Record, frozen=True):
@@ -200,23 +212,26 @@ class Answers(Record, frozen=True):
 
 
 class GatewayHistory(Record, frozen=True):
-    """Where a peer's gateway was reached (decision D46). It is stored with the imports."""
+    """The addresses at which a peer's gateway was reached (decision D46).
+
+    The history is stored with the imports.
+    """
 
     link: tuple[str, ...] = ()
     """The addresses of the istio-remote Gateway when the peer last connected.
 
-    With other addresses, the Gateway may lead to another cluster.
+    If the Gateway's addresses have changed since then, the Gateway may lead to a different cluster.
     """
     previous: tuple[HostPort, ...] = ()
     """Addresses that the peer announced earlier, but no longer announces."""
     data: Answers = Answers()
-    """The addresses for ztunnels, with the results of probes."""
+    """The addresses that ztunnels use, grouped by whether they answered a probe."""
     control: Answers = Answers()
-    """The addresses for control planes. Empty while an address of the istio-remote Gateway answers."""
+    """The addresses that control planes use. Empty while an address of the istio-remote Gateway answers."""
 
 
 class GatewayRecord(Record, frozen=True):
-    """Data in the status of an istio-remote Gateway while it has an outdated address (decision D46)."""
+    """What peerd keeps in the status of an istio-remote Gateway whose address is outdated (decision D46)."""
 
     current: tuple[DataPlaneAddress, ...] = ()  # the addresses that the peer announces
     previous: tuple[HostPort, ...] = ()
@@ -241,23 +256,25 @@ class RemotePeer(Record, frozen=True):
     trust_domain: str
     namespace: str
     service_account: str
-    issuer: str = ""  # SHA-256 (hex) of the public key of the CA that must have issued it; empty: any CA
-    expire_after: int = 86_400  # seconds since the last heartbeat; 0: never
+    # SHA-256 (hex) of the public key of the CA that must have issued the peer's certificate. If it is empty,
+    # any CA is accepted.
+    issuer: str = ""
+    expire_after: int = 86_400  # the peer expires after this many seconds without a heartbeat; 0: never
     created: str = ""
     self_peer: bool = False  # the Gateway describes our own cluster, so we do not connect
     domains: frozenset[str] = frozenset({DEFAULT_DOMAIN})  # allowed domains of the peer's segment
     announced: tuple[HostPort, ...] = ()  # sent by the peer; used if none of `addresses` answers
     outdated: str = ""  # why `addresses` are outdated (decision D46)
-    draining: int = 0  # the per cent of its traffic that goes to other clusters (decision D47)
+    draining: int = 0  # the percentage of the peer's traffic that other clusters should take (decision D47)
     record: GatewayRecord = GatewayRecord()  # to be kept in the Gateway's status
     automatic: bool = False  # peerd made the Gateway, from other clusters' announcements (decision D48)
-    revision: str = ""  # which revision of peerd made it; empty: unknown
+    revision: str = ""  # which revision of peerd made the Gateway; empty: unknown
 
 
 class Freshness(StrEnum):
     """How long a peer has been silent (D21).
 
-    The endpoints of a stale peer have a tenth of their weight. Those of an expired peer are removed.
+    The endpoints of a stale peer have a tenth of their weight. The endpoints of an expired peer are removed.
     """
 
     FRESH = "fresh"
@@ -266,7 +283,7 @@ class Freshness(StrEnum):
 
 
 class PeerView(Record, frozen=True):
-    """Derivation's data about a peer, besides its services."""
+    """What derivation knows about a peer, apart from the peer's services."""
 
     peer: ObjectKey
     info: PeerInfo | None
@@ -283,7 +300,8 @@ class Allocation(Record, frozen=True):
 class Takeover(Record, frozen=True):
     """The record of a takeover. It outlives the Service that requested the takeover (decision D23)."""
 
-    by_rule: bool = False  # by a mesh rule (`istio.io/global=true`), not by a `solo.io/` label (D26)
+    # True if a mesh rule (`istio.io/global=true`) requested the takeover, not a `solo.io/` label (D26).
+    by_rule: bool = False
 
 
 class NetworkGateway(Record, frozen=True):
@@ -296,13 +314,13 @@ class NetworkGateway(Record, frozen=True):
     trust_domain: str  # as on the wire: empty for `cluster.local`
     gateway: ObjectKey  # the istio-remote Gateway
     value: str = ""  # the address as it was written
-    address_from_peer: bool = False  # the peer sent the address; else the istio-remote Gateway has it
-    network_from_peer: bool = False  # the same for the name of the network
-    cluster: str = ""  # the cluster that it leads to; empty if that is not known yet
+    address_from_peer: bool = False  # true: the peer sent the address; false: it is from the Gateway
+    network_from_peer: bool = False  # true: the peer sent the network's name; false: it is from the Gateway
+    cluster: str = ""  # the cluster that this gateway leads to; empty if that is not known yet
     created: str = ""  # creation time of the Gateway
-    spare: bool = False  # it is only probed: another address of the peer is used
+    spare: bool = False  # this address is only probed, because traffic uses another address of the peer
 
     @property
     def identity(self) -> SpiffeId:
-        """The identity that ztunnels require of it."""
+        """The identity that ztunnels expect this gateway to have."""
         return SpiffeId(self.trust_domain or "cluster.local", self.namespace, self.service_account)

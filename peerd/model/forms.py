@@ -1,4 +1,4 @@
-"""The forms of settings' values, and the error for a value that has another form."""
+"""The allowed forms of the values of settings, and the error for an invalid value."""
 
 import re
 
@@ -9,7 +9,7 @@ _PART = r"[A-Za-z0-9_][-A-Za-z0-9_.:@]*"
 
 
 class ConfigError(Exception):
-    """A setting has an invalid value. The text names setting, value, problem and fix."""
+    """A setting has an invalid value. The message gives the setting, its value, the problem and the fix."""
 
     def __init__(self, setting: str, value: str, problem: str, fix: str) -> None:
         super().__init__(f"{setting} {value}: {problem}; {fix}" if value else f"{setting}: {problem}; {fix}")
@@ -95,12 +95,12 @@ PATH = Form(r"[^\0\r\n]+", "is not a path", "name a file or directory", 4096)
 
 
 def fits(form: Form, text: str) -> bool:
-    """Return whether *text* has the form."""
+    """Return whether *text* matches *form*."""
     return len(text) <= form.longest and re.fullmatch(form.pattern, text) is not None
 
 
 def check(form: Form, setting: str, text: str) -> str:
-    """Return *text*. Raises ConfigError, which names *setting*, if it does not have the form."""
+    """Return *text* if it matches *form*. Otherwise raise a ConfigError that names *setting*."""
     if not text:
         raise ConfigError(
             setting, "", "is empty", f"{form.fix}, or leave the setting out (is a shell variable unset?)"

@@ -1,4 +1,4 @@
-"""The configuration of an east-west gateway: its listeners, the names that callers may use, the endpoints."""
+"""The configuration of an east-west gateway: listeners, endpoints and the names that callers may use."""
 
 from enum import StrEnum
 
@@ -14,9 +14,9 @@ READY_PATH = "/healthz/ready"
 """The path of a gateway's readiness probe, on `HEALTH_PORT`."""
 
 BOOTSTRAP_FILE = "envoy.json"
-"""Envoy's bootstrap configuration, in its working directory."""
+"""The file with Envoy's bootstrap configuration, in Envoy's working directory."""
 
-# The node metadata of a gateway's replica, besides NAMESPACE:
+# A gateway's replica sends these keys in its xDS node metadata, in addition to NAMESPACE:
 GATEWAY_NAME = "GATEWAY_NAME"
 BIND_ADDRESS = "BIND_ADDRESS"
 PLACE = "LOCALITY"  # `<region>/<zone>/<subzone>`; empty: that of the Pod's node
@@ -47,29 +47,40 @@ class GatewayListener(Record, frozen=True):
 
     @property
     def group(self) -> str:
-        """The group of gateways that have this listener."""
+        """The name of the group of gateway replicas that have this listener."""
         return gateway_group(self.gateway, self.bind)
 
 
 def gateway_group(gateway: str, bind: str) -> str:
-    """Return the group of the replicas of *gateway* (`<namespace>/<name>`) that bind the address *bind*."""
+    """Return the group name for those replicas of *gateway* that listen on the address *bind*.
+
+    *gateway* is `<namespace>/<name>`.
+    """
     return f"gateway/{gateway}/{bind or ANY_IPV4}"
 
 
 SIDECAR_CLUSTERS = "sidecars/"
-"""The prefix of Envoy clusters that callers choose by SNI. It keeps an SNI from matching other clusters."""
+"""The name prefix of the Envoy clusters that callers choose by SNI.
+
+Because of the prefix, an SNI cannot match any other Envoy cluster.
+"""
 
 
 class GatewayCluster(Record, frozen=True):
     """A name that workloads in other clusters can call."""
 
-    authority: str  # `<host>:<port>`; for sidecars SIDECAR_CLUSTERS and the SNI
-    # The name of its GatewayEndpoints. All names of a service share them, as do ports with the same Pods.
+    authority: str  # `<host>:<port>`; for sidecars, SIDECAR_CLUSTERS followed by the SNI
+    # The name of its GatewayEndpoints. All host names of a service share one GatewayEndpoints. Ports that
+    # have the same Pods also share one.
     endpoints: str
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):
-    """A Pod or a waypoint's Pod that accepts HBONE, or a port of a Pod with a sidecar."""
+    """A Pod to which the gateway forwards traffic.
+
+    The Pod of a service or of a waypoint accepts HBONE. For a Pod with a sidecar, the endpoint is one port of
+    that Pod.
+    """
 
     address: bytes
     port: int
@@ -82,7 +93,7 @@ class GatewayPlace(Record, frozen=True, order=True):
     locality: Locality
     endpoints: tuple[GatewayEndpoint, ...]
     node: str = ""  # set only if the service prefers endpoints on the caller's node
-    priority: int = 0  # a place is used when those with smaller numbers fail
+    priority: int = 0  # these endpoints are used when all places with a smaller number fail
 
 
 class GatewayEndpoints(Record, frozen=True):
@@ -90,7 +101,8 @@ class GatewayEndpoints(Record, frozen=True):
 
     name: str
     places: tuple[GatewayPlace, ...] = ()
-    prefers: tuple[Scope, ...] = ()  # what an endpoint should share with the gateway, by importance (D26)
+    # What an endpoint should have in common with the gateway, such as the zone; most important first (D26).
+    prefers: tuple[Scope, ...] = ()
     hosts: tuple[str, ...] = ()  # the names and ports that callers use
     ports: tuple[int, ...] = ()
 
@@ -111,12 +123,13 @@ class OwnGateway(Record, frozen=True):
 
 
 def envoy_command(concurrency: int = 0) -> list[str]:
-    """Return Envoy's arguments. *concurrency* is its number of threads; 0: one for each core."""
+    """Return Envoy's arguments. *concurrency* is the number of threads; 0 means one for each core."""
     arguments = [
         "-c",
         BOOTSTRAP_FILE,
         "--disable-hot-restart",
-        # How long tunnels of a replaced listener may last. At shutdown, the companion's own limit applies.
+        # How long tunnels may stay open after their listener was replaced. At shutdown, the companion's own
+        # time limit applies instead.
         "--drain-time-s",
         "3600",
         "--drain-strategy",

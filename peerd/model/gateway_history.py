@@ -8,13 +8,13 @@ from peerd.model.federation import GatewayHistory, HostPort, PeerInfo
 
 
 def host_port(address: str, port: int) -> HostPort:
-    """Return an address and a port in normalised form, so that they can be compared."""
+    """Return an address and a port in normalised form, so that two such pairs can be compared."""
     ip = parse_ip(address)
     return (address.rstrip(".").lower() if ip is None else ip_text(ip), port)
 
 
 def host_port_text(place: HostPort) -> str:
-    """Return both as text, with brackets around an IPv6 address."""
+    """Return the host and the port as text, with brackets around an IPv6 address."""
     host, port = place
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
@@ -33,7 +33,8 @@ def remember(history: GatewayHistory, before: PeerInfo, now: PeerInfo) -> Gatewa
     """Return the history after a peer's PeerInfo has changed from *before* to *now*."""
     present = announced_places(now)
     if now.addresses and not any(each.control_port for each in now.addresses):
-        # An older version of peerd does not announce these ports; that does not mean that they have changed.
+        # An older version of peerd does not announce control ports. So a missing control port does not mean
+        # that the port has changed.
         addresses = tuple(msgspec.structs.replace(each, control_port=0) for each in before.addresses)
         before = msgspec.structs.replace(before, addresses=addresses)
     gone = sorted(announced_places(before) - present)

@@ -1,6 +1,7 @@
-"""Records an outdated link in its Gateway's status, for a peerd without its state directory (decision D46).
+"""Records a peer's addresses in the status of a Gateway whose own addresses are outdated (decision D46).
 
-The record consists of extra entries in `status.addresses`, with types that other programs ignore.
+A peerd that has lost its state directory reads them from there. The record consists of extra entries in
+`status.addresses`, with types that other programs ignore.
 """
 
 from collections.abc import Iterable
@@ -19,7 +20,10 @@ Entry = tuple[str, str]
 
 
 def write_record(record: GatewayRecord, others: int) -> tuple[Entry, ...]:
-    """Return the entries of a record, as many as fit after *others* ordinary entries."""
+    """Return as many entries of *record* as fit into `status.addresses`.
+
+    *others* is the number of ordinary entries that are already there.
+    """
     space = max(0, _MOST - others)
     texts = (f"{host_port_text((each.value, each.port))},{each.control_port}" for each in record.current)
     current = [(_CURRENT, text) for text in texts if len(text) <= _LONGEST]
@@ -47,7 +51,7 @@ def read_record(entries: Iterable[Entry]) -> GatewayRecord:
 
 
 def recorded_history(record: GatewayRecord, link: tuple[str, ...]) -> GatewayHistory:
-    """Rebuild the address history of a *link* from its record."""
+    """Rebuild the address history of a link from its *record*. *link* holds the Gateway's addresses."""
     if record == GatewayRecord():
         return GatewayHistory()
     answering = tuple(host_port(each.value, each.port) for each in record.current)

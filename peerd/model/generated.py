@@ -20,7 +20,7 @@ GENERATED_PREFIX = "autogen"
 """The prefix of generated names (peerd/derive/generated/names.py)."""
 
 LINK_PREFIX = "istio-remote-peer-"
-"""The prefix of the names of links, of generated ones and those of the command `link`."""
+"""The name prefix of links, whether peerd generates them or `peerd multicluster link` creates them."""
 
 GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport")
 """Derivation ignores generated objects of these kinds. The Service that peerd generates for a gateway is an
@@ -31,7 +31,7 @@ def is_generated(metadata: Mapping[str, Any]) -> bool:
     """Return whether peerd generated the object with this `metadata` (JSON).
 
     True if peerd applied more than the object's status, even if a user removed the label. Also true if the
-    object has the label and a generated name: peerd then assumes that it was restored from a backup.
+    object has the label and a generated name: peerd then assumes that the object was restored from a backup.
     """
     if any(
         isinstance(entry, Mapping) and entry.get("manager") == FIELD_MANAGER and not entry.get("subresource")
@@ -50,7 +50,7 @@ class Generate(StrEnum):
     STANDALONE = "standalone"  # a record of each global name; peerd serves the ztunnels
     BESIDE = "beside"  # `--mode=beside`: all that an istiod needs to serve global names
     BOTH = "both"  # `--mode=both`: STANDALONE and BESIDE together, during a migration
-    SPLIT = "split"  # `--mode=split`: peerd serves ztunnels, istiod all Envoys: waypoints, ingress, sidecars
+    SPLIT = "split"  # `--mode=split`: peerd serves ztunnels; istiod serves waypoints, ingress and sidecars
 
     @property
     def for_istiod(self) -> bool:
@@ -61,7 +61,8 @@ class Generate(StrEnum):
     def waypoints_know_names(self) -> bool:
         """Whether waypoints accept calls to a host name, not only to an address. Peers always call by name.
 
-        istiod enables this only with a flag that must be off while istiod serves ztunnels.
+        Waypoints accept such calls only if a flag of istiod is on. That flag must be off while istiod serves
+        ztunnels.
         """
         return self not in {Generate.BESIDE, Generate.BOTH}
 
@@ -70,9 +71,9 @@ class IstiodFlags(Record, frozen=True):
     """Whether the istiod in our cluster reads generated entries correctly (decision D41)."""
 
     safe: bool
-    problem: str = ""  # the reason, if it does not
-    where: str = ""  # the Deployment or the setting that says so, as in diagnostics
-    flag: str = ""  # the variable that is wrong; empty if unknown
+    problem: str = ""  # the reason, if `safe` is false
+    where: str = ""  # the Deployment or the setting that the answer comes from, named as in diagnostics
+    flag: str = ""  # the environment variable of istiod that is wrong; empty if unknown
 
 
 class GeneratedPort(Record, frozen=True):
@@ -81,7 +82,7 @@ class GeneratedPort(Record, frozen=True):
     number: int
     name: str
     protocol: str = ""  # as Istio writes it
-    target: int = 0  # 0: the endpoint's port of the same name, or else the same number
+    target: int = 0  # 0: use the endpoint's port of the same name; if there is none, use `number`
 
 
 class GeneratedServiceEntry(Record, frozen=True):
@@ -94,7 +95,7 @@ class GeneratedServiceEntry(Record, frozen=True):
     ports: tuple[GeneratedPort, ...] = ()
     selector: tuple[tuple[str, str], ...] = ()  # labels of its endpoints, as sorted pairs
     subject_alt_names: tuple[str, ...] = ()
-    labels: tuple[tuple[str, str], ...] = ()  # only those that istiod acts upon
+    labels: tuple[tuple[str, str], ...] = ()  # only the labels that have an effect in istiod
     annotations: tuple[tuple[str, str], ...] = ()
     aliases: tuple[str, ...] = ()
 
@@ -102,8 +103,8 @@ class GeneratedServiceEntry(Record, frozen=True):
 class GeneratedWorkloadEntry(Record, frozen=True):
     """Endpoints of one peer as a WorkloadEntry.
 
-    Its name is `autogen.<cluster>.<ns>.<svc>.<hash>`. If it stands for one Pod on our own network, its name
-    is `autogenflat.<cluster>.<ns>.<pod>.<hash>`.
+    Its name is `autogen.<cluster>.<ns>.<svc>.<hash>`. If the entry stands for one Pod on our own network, its
+    name is `autogenflat.<cluster>.<ns>.<pod>.<hash>`.
     """
 
     namespace: str
@@ -116,8 +117,8 @@ class GeneratedWorkloadEntry(Record, frozen=True):
     weight: int = 1
     locality: str = ""  # `region/zone/subzone`
     service_account: str = ""
-    sidecar: bool = False  # it accepts Istio's older mutual TLS, not HBONE
-    ports: tuple[tuple[str, int], ...] = ()  # by port name, if the port differs from the ServiceEntry's
+    sidecar: bool = False  # the endpoint accepts Istio's older mutual TLS, not HBONE
+    ports: tuple[tuple[str, int], ...] = ()  # name and number of ports that differ from the ServiceEntry's
 
 
 class GeneratedServiceImport(Record, frozen=True):
@@ -125,9 +126,9 @@ class GeneratedServiceImport(Record, frozen=True):
 
     namespace: str
     name: str
-    addresses: tuple[str, ...]  # none if it is headless
+    addresses: tuple[str, ...]  # empty if the service is headless
     ports: tuple[FederatedPort, ...]
-    clusters: tuple[str, ...]  # the clusters that export it
+    clusters: tuple[str, ...]  # the clusters that export the service
     headless: bool = False
     affinity_seconds: int = 0
     distribution: str = ""

@@ -1,4 +1,4 @@
-"""Identities: SPIFFE ids, callers and their requests for certificates, and the check of a peer."""
+"""SPIFFE ids, callers, certificate requests, and the check of a peer's identity."""
 
 from collections.abc import Collection, Sequence
 from enum import StrEnum
@@ -35,7 +35,10 @@ def parse_spiffe_id(uri: str) -> SpiffeId:
 
 
 class CallerKind(StrEnum):
-    """How a caller authenticated. It decides what the caller may request (identity/authorisation.py)."""
+    """How a caller authenticated.
+
+    The kind decides what the caller may request (identity/authorisation.py).
+    """
 
     WORKLOAD = "workload"  # has the token of a service account; ztunnels are recognised by their account
     GATEWAY = "gateway"  # an east-west gateway of our own trust domain, with a client certificate
@@ -58,16 +61,20 @@ class CertificateRequest(Record, frozen=True):
 
     csr: str  # PEM
     validity_seconds: int = 0
-    impersonated: str = ""  # the SPIFFE id of a Pod, requested by its ztunnel; empty: the caller's own
+    # The SPIFFE id of a Pod, if a ztunnel asks on the Pod's behalf. Empty if the caller asks for itself.
+    impersonated: str = ""
     signer: str = ""  # an external signer; empty: our CA
 
 
 class PeerRefusedError(Exception):
-    """The other end is not an accepted control plane. The text says who it is, and who is accepted."""
+    """The other end is not an accepted control plane.
+
+    The message gives the identity of the other end, and the identities that are accepted.
+    """
 
     def __init__(self, shown: str, accepted: str = "") -> None:
         super().__init__(f"{shown}{accepted}")
-        self.shown = shown  # the part of the text that the other end may see: its own name
+        self.shown = shown  # the part of the message that the other end may see: only its own identity
 
 
 def check_peer(
@@ -77,9 +84,11 @@ def check_peer(
 
     Args:
         uris: the URI names of the certificate.
-        issuer: SHA-256 (hex) of the public key of the CA that issued it.
-        accepted: the allowed control planes. If we connect, this is only the one that the Gateway names.
-        pins: the issuers that are accepted; empty: all. Pins distinguish clusters of one trust domain.
+        issuer: SHA-256 (hex) of the public key of the CA that issued the certificate.
+        accepted: the identities of the allowed control planes. For an outgoing connection, only the identity
+            that the Gateway names is allowed.
+        pins: the accepted issuers. If there are no pins, every issuer is accepted. Pins distinguish clusters
+            that share a trust domain.
 
     Raises:
         PeerRefusedError: the certificate does not have exactly one URI name, or that name is not a SPIFFE

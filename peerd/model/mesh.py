@@ -6,7 +6,7 @@ from peerd.model.record import Record
 
 
 class Settings(Record, frozen=True):
-    """The operator's settings of peerd, as derivation needs them. They override the mesh configuration."""
+    """The settings of peerd that derivation needs. They override the mesh configuration."""
 
     cluster_id: str = "Kubernetes"
     trust_domain: str = ""  # empty: taken from the mesh configuration
@@ -15,13 +15,14 @@ class Settings(Record, frozen=True):
     revision: str = ""
     peering: bool = True
     domain: str = "cluster.local"  # the DNS domain: Services are `<name>.<namespace>.svc.<domain>`
-    peer_service_account: str = "peerd"  # of a peer's control plane, unless its Gateway names one (D14)
+    # The service account of a peer's control plane, unless the peer's Gateway names another account (D14).
+    peer_service_account: str = "peerd"
     generate: Generate = Generate.NOTHING
     gateway_namespaces: tuple[str, ...] = ()  # where peerd runs east-west gateways
-    # Gateways that link clusters are trusted here and in the system namespace; our own east-west gateways
-    # also in `gateway_namespaces`.
+    # Gateways that link clusters are trusted in these namespaces and in the system namespace. Our own
+    # east-west gateways are trusted in the same namespaces, and also in `gateway_namespaces`.
     trusted_gateway_namespaces: tuple[str, ...] = ("istio-eastwest",)
-    service_exports: bool = True  # whether ServiceExports have an effect, both ours and those of peers
+    service_exports: bool = True  # whether our own and our peers' ServiceExports have an effect
 
 
 class ScopeRule(KubeRecord, frozen=True):
@@ -33,7 +34,10 @@ class ScopeRule(KubeRecord, frozen=True):
 
 
 class VisibilityRule(KubeRecord, frozen=True):
-    """An entry of `matchingRules`. None: a kind of rule that peerd does not know, which matches nothing."""
+    """An entry of `matchingRules`.
+
+    If `namespace_selector` is None, the rule is of a kind that peerd does not know, and it matches nothing.
+    """
 
     namespace_selector: LabelSelector | None = None
 
@@ -53,7 +57,7 @@ class ServiceEntryVisibility(KubeRecord, frozen=True):
 
 
 class CaCertificate(KubeRecord, frozen=True):
-    """An entry of `caCertificates`: roots (PEM) of the trust domains it names."""
+    """An entry of `caCertificates`: root certificates (PEM) for the trust domains in `trust_domains`."""
 
     pem: str = ""
     trust_domains: tuple[str, ...] = ()

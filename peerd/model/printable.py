@@ -1,16 +1,18 @@
-"""Escape text of users, callers and peers, so that it cannot control a terminal."""
+"""Escape text that comes from users, callers and peers, so that the text cannot control a terminal."""
 
 import re
 
-# JSON requires escapes only for character codes below 32. Terminals also obey these, which names may contain:
-# DEL, the second set of control characters, line separators, and marks that change the writing direction.
+# JSON requires escapes only for character codes below 32. But a name may contain other characters that
+# control a terminal: DEL, the C1 control characters, line separators, and marks that change the writing
+# direction.
 _CONTROL_IN_JSON = re.compile(rb"\x7f|\xc2[\x80-\x9f]|\xe2\x80[\x8e\x8f\xa8-\xae]|\xe2\x81[\xa6-\xa9]")
 
 
 def printable(text: str, keep: str = "") -> str:
     r"""Return *text* with escapes such as `\x1b` for all characters that a terminal does not show.
 
-    Line ends are escaped too, because a name could forge a line. The characters in *keep* stay.
+    Line ends are escaped too, because a name with a line end could fake a line of output. The characters in
+    *keep* stay.
     """
     if text.isprintable():
         return text
@@ -21,12 +23,12 @@ def printable(text: str, keep: str = "") -> str:
 
 
 def printable_json(body: bytes) -> bytes:
-    """Return equal JSON in which all characters that control a terminal are escaped."""
+    """Return equivalent JSON in which all characters that control a terminal are escaped."""
     return _CONTROL_IN_JSON.sub(lambda match: f"\\u{ord(match[0].decode()):04x}".encode(), body)
 
 
 def json_lines(value: object) -> bytes:
-    """Return *value* as indented JSON in which nothing controls a terminal."""
-    import msgspec  # imported late: `peerd --help` needs no library but click
+    """Return *value* as indented JSON in which all characters that control a terminal are escaped."""
+    import msgspec  # imported late, so that `peerd --help` needs only click
 
     return printable_json(msgspec.json.format(msgspec.json.encode(value), indent=2)) + b"\n"

@@ -1,4 +1,4 @@
-"""The base class of all records, and sharing of equal records."""
+"""The base class of all records, and a cache that lets equal records share one object."""
 
 from collections.abc import Hashable
 from functools import lru_cache
@@ -10,8 +10,8 @@ import msgspec
 class Record(msgspec.Struct, frozen=True, gc=False):
     """An immutable value, compared by content.
 
-    `gc=False`: records contain only plain values and other records, never a cycle, so the garbage collector
-    can skip them. With 50,000 Pods that shortens its pause from a second to 40 ms.
+    Records contain only plain values and other records, never a cycle. So `gc=False` tells the garbage
+    collector to skip them. With 50,000 Pods, this shortens the collector's pause from a second to 40 ms.
     """
 
 
@@ -28,8 +28,9 @@ class _Share(Protocol):
 
 
 shared: _Share = _recent
-"""Returns an equal value from an earlier call, or else its argument. Saves memory and makes comparisons fast.
+"""Returns an earlier argument that equals the new one. If there is none, it returns the new argument.
 
-Only the values of recent calls are kept, so a peer that always sends new values cannot fill the memory. Equal
-values must have the same type, as records do.
+Sharing one object saves memory and makes comparisons fast. Only the values of recent calls are kept, so a
+peer that always sends new values cannot fill the memory. Use `shared` only for values that never equal a
+value of another type, such as records.
 """

@@ -17,7 +17,8 @@ PEER_INFO = "type.googleapis.com/peerd.peering.v1.PeerInfo"
 MEMBER = "type.googleapis.com/peerd.peering.v1.Member"
 VIEW = "type.googleapis.com/peerd.peering.v1.View"
 
-# For our own east-west gateways, which are Envoys. They read secrets only from files (decision D37).
+# Types for our own east-west gateways, which are Envoys. The gateways read secrets only from files (decision
+# D37).
 _ENVOY = "type.googleapis.com/envoy.config."
 LISTENER = f"{_ENVOY}listener.v3.Listener"
 ROUTE = f"{_ENVOY}route.v3.RouteConfiguration"
@@ -25,7 +26,7 @@ CLUSTER = f"{_ENVOY}cluster.v3.Cluster"
 ENDPOINT = f"{_ENVOY}endpoint.v3.ClusterLoadAssignment"
 SECRET = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret"  # noqa: S105 (a type)
 
-# For istioctl; these have no prefix type.googleapis.com.
+# Types for istioctl. Their names do not begin with type.googleapis.com.
 DEBUG = "istio.io/debug"
 DEBUG_SYNCZ = "istio.io/debug/syncz"
 DEBUG_CONFIG_DUMP = "istio.io/debug/config_dump"
@@ -51,7 +52,10 @@ CREATE_CERTIFICATE_METHOD = "/istio.v1.auth.IstioCertificateService/CreateCertif
 RENEW_TOKEN_METHOD = "/peerd.machines.v1.Machines/RenewToken"  # noqa: S105 (a method)
 
 Alias = str | NetworkAddress
-"""Another name of a resource. An address stands for its `key()`, which is computed only when needed."""
+"""Another name of a resource.
+
+For a NetworkAddress, the name is the result of `key()`, which is computed only when needed.
+"""
 
 
 class Resource(Record, frozen=True):
@@ -62,12 +66,13 @@ class Resource(Record, frozen=True):
     # The whole field 2 of a DeltaDiscoveryResponse: tag, length, and the `Resource` message with name,
     # version and payload. A response is made by joining frames.
     frame: bytes
-    # For on-demand subscriptions: other names to request it by (`<network>/<ip>`), and groups that a client
-    # can subscribe to (`node/<node>`, `service/<namespace>/<hostname>`).
+    # On-demand subscriptions use the next two fields. A client can request the resource by one of its
+    # `aliases` (`<network>/<ip>`), or subscribe to one of its `groups` (`node/<node>`,
+    # `service/<namespace>/<hostname>`).
     aliases: tuple[Alias, ...] = ()
     groups: tuple[str, ...] = ()
-    # When this is set or changes, clients receive all members of that group again after this resource: they
-    # may have dropped them before (wire-contract §3.2).
+    # When this field is set or changes, clients receive this resource and then all members of the named group
+    # again. The reason is that a client may have dropped those members earlier (wire-contract §3.2).
     resend_group: str = ""
 
     def alias_keys(self) -> tuple[str, ...]:
@@ -76,7 +81,7 @@ class Resource(Record, frozen=True):
 
 
 class ResourceChange(Record, frozen=True):
-    """A new or changed resource, or None for a removed one."""
+    """A resource was added, changed or removed. `resource` is None if it was removed."""
 
     type_url: str
     name: str
@@ -98,8 +103,8 @@ class Frame(Record, frozen=True):
 def digest(versions: Iterable[tuple[str, str]]) -> str:
     """Return a digest of (name, version) pairs that does not depend on their order.
 
-    It is the XXH3-128, in 32 hex digits, of `name NUL version NUL` for all names in ascending order
-    (api/peering/v1/README.md §3).
+    The digest is an XXH3-128 hash, written as 32 hex digits. The input of the hash is `name NUL version NUL`
+    for each pair, in ascending order of names (api/peering/v1/README.md §3).
     """
     lines = sorted(f"{name}\0{version}\0" for name, version in versions)
     return xxhash.xxh3_128_hexdigest("".join(lines).encode())
@@ -110,4 +115,4 @@ class EncodeError(ValueError):
 
 
 class DecodeError(ValueError):
-    """Bytes are not the expected message, or lack a field that a record needs."""
+    """The bytes to decode are not the expected message, or they lack a field that a record needs."""

@@ -1,4 +1,4 @@
-"""Waits between retries, and limits of rates. Callers pass in random numbers and time."""
+"""Waits between retries, and rate limits. The caller supplies the random numbers and the current time."""
 
 from typing import Protocol
 
@@ -15,15 +15,16 @@ def retry_wait(
 ) -> float:
     """Return the seconds to wait before the next attempt, after *failures* earlier failures in a row.
 
-    The bound doubles with each failure, from *first* to *longest* seconds. The wait is a random fraction of
-    the bound, *least* or more, so that clients of a restarted server do not all return at once.
+    The longest possible wait starts at *first* seconds and doubles with each failure, up to *longest*
+    seconds. The actual wait is a random fraction of it, between *least* and 1. The wait is random so that
+    clients of a restarted server do not all return at once.
     """
     bound = min(longest, first * 2.0 ** min(failures, 10))
     return random.uniform(bound * least, bound)
 
 
 class Backoff:
-    """Counts failures and returns growing waits (`retry_wait`) until `reset`."""
+    """Counts failures and returns growing waits (`retry_wait`) until `reset` is called."""
 
     __slots__ = ("_first", "_least", "_longest", "_random", "failures")
 
@@ -51,7 +52,10 @@ class Backoff:
 
 
 class TokenBucket:
-    """Limits a rate: holds up to *burst* tokens and gains *rate* a second. Times are monotonic seconds."""
+    """A rate limiter that holds up to *burst* tokens and gains *rate* tokens a second.
+
+    Times are monotonic seconds.
+    """
 
     __slots__ = ("_burst", "_level", "_rate", "_updated")
 
@@ -62,12 +66,16 @@ class TokenBucket:
         self._updated = now
 
     def wait(self, now: float, tokens: float = 1.0) -> float:
-        """Return the seconds until the bucket holds *tokens*, 0 if it does."""
+        """Return the seconds until the bucket holds *tokens* tokens, or 0 if it already holds that many."""
         missing = tokens - self._filled(now)
         return missing / self._rate if missing > _ROUNDING else 0.0
 
     def take(self, now: float, tokens: float = 1.0) -> None:
-        """Take *tokens*. The level may go below 0; `wait(now, 0)` returns the time until it is 0 again."""
+        """Take *tokens*.
+
+        The number of tokens in the bucket may go below 0. `wait(now, 0)` then returns the time until the
+        number is 0 again.
+        """
         self._level = self._filled(now) - tokens
         self._updated = now
 
@@ -78,4 +86,5 @@ class TokenBucket:
         return min(self._burst, self._level + (now - self._updated) * self._rate)
 
 
-_ROUNDING = 1e-6  # tokens; a smaller deficit is a rounding error, and waiting for it would never end
+# A deficit of fewer tokens than this is a rounding error. A wait for such a deficit would never end.
+_ROUNDING = 1e-6

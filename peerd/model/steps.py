@@ -1,4 +1,7 @@
-"""Long work as a generator: it yields where other tasks may run, and returns the result."""
+"""Long computations written as generators.
+
+Such a generator yields wherever other tasks may run, and returns its result at the end.
+"""
 
 from collections.abc import Generator
 from typing import TypeVar

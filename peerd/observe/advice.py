@@ -1,4 +1,4 @@
-"""The first steps to fix the problems on the page. docs/checks.md says more."""
+"""The first steps to fix each problem that the page at `/` shows. docs/checks.md has the details."""
 
 from typing import NamedTuple
 
@@ -17,11 +17,11 @@ class Advice(NamedTuple):
 
 ADVICE: dict[str, Advice] = {
     "ready": Advice(
-        "Wait a minute. Then look at the problems on this page: a right may be missing, or a file cannot be"
-        " read.",
+        "Wait a minute. Then look at the problems on this page: a right may be missing, or a file may not be"
+        " readable.",
         "rights",
     ),
-    "writer": Advice("Give peerd's account the rights that the chart gives.", "writer"),
+    "writer": Advice("Give peerd's account the same rights that the Helm chart grants.", "writer"),
     "withheld": Advice(
         "Wait until these peers have connected. If a cluster is gone for good, delete its Gateway."
     ),
@@ -31,9 +31,9 @@ ADVICE: dict[str, Advice] = {
         "Fix the reported cause. `peerd certs rotate --contexts` checks that a step is safe.", "roots"
     ),
     "peers": Advice("Run `peerd multicluster check`. It says which step of a connection fails.", "control"),
-    "peers-refused": Advice("Fix the reported cause: a certificate, or the Gateway.", "control"),
+    "peers-refused": Advice("Fix the certificate or the Gateway, as the reason says.", "control"),
     "peers-expired": Advice(
-        "Its services come back with the next connection. If it is gone for good, delete its Gateway."
+        "The peer's services return when it reconnects. If the peer is gone for good, delete its Gateway."
     ),
     "data": Advice("Look at the gateway's Service, its load balancer and the firewalls.", "data"),
     "traffic": Advice(
@@ -42,14 +42,16 @@ ADVICE: dict[str, Advice] = {
     ),
     "prometheus": Advice(
         "Correct `--prometheus-url`, `--prometheus-token-file` or `--prometheus-ca-file`,"
-        " or let that Prometheus read the metrics of ztunnels."
+        " or configure Prometheus to read the metrics of ztunnels."
     ),
     "drift": Advice("Correct the addresses of the Gateway: `peerd multicluster link`.", "drift"),
-    "imports": Advice("Correct it in the peer's cluster. `/debug/peers` lists all refused resources."),
+    "imports": Advice("Correct the refused resources in the peer's cluster. `/debug/peers` lists them all."),
     "services": Advice("Look at the Pods, and at `kubectl describe service` in each cluster.", "services"),
-    "services-stale": Advice("The cluster's row under Peers says why it does not answer.", "peers"),
-    "conflict": Advice("Make the Services equal in all clusters. Until then the oldest applies.", "services"),
+    "services-stale": Advice("The cluster's row under Peers says why the cluster does not answer.", "peers"),
+    "conflict": Advice(
+        "Make the Services equal in all clusters. Until then the oldest Service wins.", "services"
+    ),
     "clients": Advice("Correct the object that the reason names, or update the client."),
-    "clients-stale": Advice("If that lasts, look at the client's log, and restart it."),
+    "clients-stale": Advice("If the client stays stale, look at its log and restart the client."),
 }
 """By topic."""

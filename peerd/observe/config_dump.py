@@ -1,6 +1,6 @@
 """`/debug/config_dump`: all served resources, decoded from the bytes that ztunnels receive.
 
-With 50,000 Pods this takes seconds, so a thread does it, on a snapshot of the frames.
+With 50,000 Pods the decoding takes seconds, so it runs in a thread, on a snapshot of the frames.
 """
 
 import asyncio
@@ -46,7 +46,10 @@ def _named(resource: Resource, record: msgspec.Struct) -> dict[str, Any]:
 
 
 def _plain(value: Any) -> Any:
-    """Return *value* in readable form: addresses as text, enums by name, without fields at their default."""
+    """Return *value* in readable form.
+
+    Addresses become text, and enums become their names. Fields that have their default value are left out.
+    """
     if isinstance(value, msgspec.Struct):
         kept = zip(value.__struct_fields__, _defaults(type(value)), strict=True)
         pairs = ((name, getattr(value, name), default) for name, default in kept)
@@ -59,6 +62,6 @@ def _plain(value: Any) -> Any:
 
 
 def _defaults(kind: type[msgspec.Struct]) -> tuple[Any, ...]:
-    """Return the default of each field; NODEFAULT for a required one."""
+    """Return the default of each field; NODEFAULT stands for a required field."""
     missing = len(kind.__struct_fields__) - len(kind.__struct_defaults__)
     return (msgspec.NODEFAULT,) * missing + kind.__struct_defaults__

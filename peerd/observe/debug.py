@@ -36,9 +36,10 @@ class StreamView(Record, frozen=True):
 
 
 class CaView(Record, frozen=True):
-    """The certificate service: requests since the start by outcome, and expiry times in Unix seconds.
+    """The state of the certificate service.
 
-    `root_expiry` is when the first root expires, `chain_expiry` when the signing chain does.
+    The counters count requests and their failures since peerd started. `root_expiry` is the earliest time at
+    which a root expires. `chain_expiry` is when the signing chain expires. Both times are in Unix seconds.
     """
 
     requests: int
@@ -60,10 +61,11 @@ class CertificateView(Record, frozen=True):
 
 
 class CertificatesView(Record, frozen=True):
-    """The CAs that certify this cluster, the issuing one first, and all roots that it trusts.
+    """The CA chain of this cluster, and all roots that the cluster trusts.
 
-    `root` is the `key_sha256` of the root above the chain. `outdated` are programs with certificates that
-    this replica issued before the last change of roots or issuer.
+    `chain` begins with the issuing CA. `root` is the `key_sha256` of the root above the chain. `outdated`
+    lists the programs that have certificates that this replica issued before the last change of roots or
+    issuer.
     """
 
     chain: tuple[CertificateView, ...] = ()
@@ -75,9 +77,10 @@ class CertificatesView(Record, frozen=True):
 class WorkView(Record, frozen=True):
     """Counters of peerd's work since the start, for metrics.
 
-    `push_sizes` (bytes) and `push_times` (seconds) are those of responses, by type URL. `triggers` counts
-    changes of resources by reason. `internal_errors` counts streams that ended because of an error in peerd.
-    `events` counts changed objects of the API server by kind, and then by `add`, `update` and `delete`.
+    `push_sizes` (bytes) and `push_times` (seconds) are histograms of the sent responses, by type URL.
+    `triggers` counts changes of resources by reason. `internal_errors` counts streams that ended because of
+    an error in peerd. `events` counts changed objects of the API server by kind, and then by `add`, `update`
+    and `delete`.
     """
 
     push_sizes: Mapping[str, HistogramView] = {}
@@ -103,13 +106,13 @@ class PublishingView(Record, frozen=True):
 
 
 class Snapshot(Record, frozen=True):
-    """The state of peerd at one moment. `not_ready` is why `/ready` returns 503; empty when it returns 200.
+    """The state of peerd at one moment. `not_ready` says why `/ready` returns 503; it is empty otherwise.
 
     `resources` counts served resources by type URL. `pushes` counts sent responses, and `rejects` counts
     rejected responses. `withheld` counts the names that are withheld from ztunnels until some peers have
-    synced (decision D13). `withheld_for` has the Gateways of these peers. `convergence` is the time from a
-    change until it was sent. `accepted_peers` are the identities that may connect to the peer port. Times are
-    Unix seconds.
+    synced (decision D13). `withheld_for` lists the Gateways of these peers. `convergence` measures how long
+    it takes until a change has been sent to clients. `accepted_peers` are the identities that may connect to
+    the peer port. Times are Unix seconds.
     """
 
     cluster: str
@@ -161,7 +164,10 @@ _DATA_PLANE = {
 
 
 def peers(snapshot: Snapshot) -> list[dict[str, Any]]:
-    """Return each dialled peer: its address, its state with time and reason, and its imports."""
+    """Return the address, state and imports of each peer that we connect to.
+
+    Each state comes with its start time and its reason.
+    """
     return [
         {
             "gateway": str(peer.key),
@@ -242,7 +248,7 @@ def connections(snapshot: Snapshot) -> dict[str, Any]:
 
 
 def diagnostics(snapshot: Snapshot) -> tuple[Diagnostic, ...]:
-    """Return the present problems in users' objects."""
+    """Return the current problems in users' objects."""
     return snapshot.diagnostics
 
 
@@ -308,7 +314,10 @@ def _certificate(view: CertificateView) -> dict[str, str]:
 
 
 def _writer(view: PublishingView | None) -> dict[str, Any] | None:
-    """Return which replica writes, and how many writes wait here; None without an API server."""
+    """Return which replica writes, and how many writes wait in this replica.
+
+    Return None if there is no API server.
+    """
     if view is None:
         return None
     return {
@@ -329,7 +338,10 @@ def sync_status(view: TypeView) -> str:
 
 
 def time_text(seconds: float) -> str:
-    """Format a time for `/debug`; empty for 0 and for an invalid time, which a peer may send."""
+    """Format a time for `/debug`.
+
+    Return the empty string if *seconds* is 0 or is not a valid time. A peer may send an invalid time.
+    """
     try:
         moment = dt.datetime.fromtimestamp(seconds, dt.UTC)
     except (OverflowError, ValueError, OSError):

@@ -13,7 +13,7 @@ from peerd.model.kube.meta import (
 
 
 class Namespace(KubeObject, frozen=True):
-    """A Namespace. Its labels set the waypoint, the scope of its services and the network."""
+    """A Namespace. Its labels set the waypoint, the network and the scope of its services."""
 
 
 class NodeAddress(KubeRecord, frozen=True):
@@ -36,7 +36,7 @@ class Node(KubeObject, frozen=True):
 
 
 class ConfigMap(KubeObject, frozen=True):
-    """Only the mesh configuration (decision D6) and revocation lists are read."""
+    """A ConfigMap. peerd reads only those with the mesh configuration (decision D6) or revocation lists."""
 
     data: dict[str, str] = {}
 
@@ -135,7 +135,7 @@ class ServiceSpec(KubeRecord, frozen=True):
 
 
 class ServiceMeta(ObjectMeta, frozen=True):
-    """All annotations of a Service are kept, because templates of aliases can use any of them."""
+    """All annotations of a Service are kept, because an alias template can use any of them."""
 
     annotations: dict[str, str] = {}  # type: ignore[assignment]
 
@@ -146,7 +146,7 @@ class ServiceMeta(ObjectMeta, frozen=True):
 
 
 class Service(KubeObject, frozen=True):
-    """A Kubernetes Service (the wire's Service is peerd.model.address)."""
+    """A Kubernetes Service (the Service that ztunnels receive is in peerd.model.address)."""
 
     metadata: ServiceMeta = ServiceMeta()
     spec: ServiceSpec = ServiceSpec()
@@ -179,7 +179,7 @@ class EndpointPort(KubeRecord, frozen=True):
 
 
 class EndpointSlice(KubeObject, frozen=True):
-    """Endpoints of the Service that the label `kubernetes.io/service-name` names."""
+    """Some endpoints of one Service. The label `kubernetes.io/service-name` names that Service."""
 
     address_type: str = ""
     endpoints: tuple[Endpoint, ...] = ()

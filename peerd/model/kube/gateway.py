@@ -13,7 +13,7 @@ class GatewayAddressField(KubeRecord, frozen=True):
 
 
 class RouteNamespaces(KubeRecord, frozen=True):
-    """The namespaces whose routes may attach."""
+    """The namespaces whose routes may attach to a listener."""
 
     from_: str = msgspec.field(name="from", default="Same")
     selector: dict[str, object] | None = None  # an empty selector selects all namespaces
@@ -51,7 +51,7 @@ class ParametersReference(KubeRecord, frozen=True):
 
 
 class Infrastructure(KubeRecord, frozen=True):
-    """How to run a Gateway. All objects created for it get these labels and annotations."""
+    """How to run a Gateway. All objects created for the Gateway get these labels and annotations."""
 
     labels: dict[str, str] = {}
     annotations: dict[str, str] = {}
@@ -75,7 +75,7 @@ class GatewayStatus(KubeRecord, frozen=True):
 
 
 class Gateway(KubeObject, frozen=True):
-    """A waypoint, an east-west gateway, or with class `istio-remote` a peer."""
+    """A waypoint, an east-west gateway, or a link to a peer (class `istio-remote`)."""
 
     spec: GatewaySpec = GatewaySpec()
     status: GatewayStatus = GatewayStatus()

@@ -1,4 +1,4 @@
-"""Kinds of Istio's networking and security groups, and Segment of admin.solo.io."""
+"""The kinds of Istio's networking and security API groups, and the kind Segment of admin.solo.io."""
 
 import msgspec
 
@@ -156,7 +156,7 @@ class AuthorizationPolicy(KubeObject, frozen=True):
 
 
 class MutualTls(KubeRecord, frozen=True):
-    """A mode of mTLS; UNSET inherits it."""
+    """An mTLS mode. UNSET means that the mode is inherited."""
 
     mode: str = "UNSET"
 

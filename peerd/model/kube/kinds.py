@@ -1,4 +1,4 @@
-"""The kinds that peerd reads: one table for sources, RBAC and documentation."""
+"""The kinds that peerd reads. The sources, the RBAC rules and the documentation all use this one table."""
 
 from peerd.model.kube import core, gateway, istio, multicluster
 from peerd.model.kube.meta import KubeObject
@@ -10,11 +10,12 @@ class Kind(Record, frozen=True):
 
     name: str
     group: str
-    versions: tuple[str, ...]  # the preferred one first; the fields that peerd reads are the same in all
+    # The preferred version comes first. The fields that peerd reads are the same in all versions.
+    versions: tuple[str, ...]
     plural: str
     namespaced: bool
     type: type[KubeObject]
-    optional: bool = False  # peerd starts without the right to read it
+    optional: bool = False  # peerd starts even if it has no right to read this kind
 
 
 NAMESPACE = Kind("Namespace", "", ("v1",), "namespaces", False, core.Namespace)

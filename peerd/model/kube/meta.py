@@ -12,7 +12,7 @@ class KubeRecord(Record, frozen=True, rename="camel"):
 
 
 class Annotations(Record, frozen=True):
-    """The annotations that peerd reads; an absent one is empty. Decoding drops all others."""
+    """The annotations that peerd reads; decoding drops all others. A missing annotation is empty."""
 
     redirection: str = msgspec.field(name="ambient.istio.io/redirection", default="")
     waypoint_inbound_binding: str = msgspec.field(
@@ -142,7 +142,7 @@ class LabelSelector(KubeRecord, frozen=True):
     match_expressions: tuple[LabelRequirement, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether all parts match; the empty selector matches everything."""
+        """Whether *labels* match all parts of the selector. An empty selector matches everything."""
         return self.match_labels.items() <= labels.items() and all(
             requirement.matches(labels) for requirement in self.match_expressions
         )

@@ -4,18 +4,21 @@ from peerd.model.kube.meta import ConditionsStatus, KubeObject, KubeRecord
 
 
 class ServiceExportSpec(KubeRecord, frozen=True):
-    """The values that a ServiceExport adds to the ServiceImports."""
+    """The labels and annotations that a ServiceExport adds to the ServiceImports."""
 
     exported_labels: dict[str, str] = {}
     exported_annotations: dict[str, str] = {}
 
 
 class ServiceExport(KubeObject, frozen=True):
-    """Makes the Service of its name and namespace global."""
+    """Turns the Service with the same name and namespace into a global service."""
 
     spec: ServiceExportSpec = ServiceExportSpec()
     status: ConditionsStatus = ConditionsStatus()
 
 
 class ServiceImport(KubeObject, frozen=True):
-    """A global service in a cluster that can call it. peerd writes it, but reads none of its fields."""
+    """Represents a global service in a cluster that can call the service.
+
+    peerd writes ServiceImports, but reads none of their fields.
+    """
