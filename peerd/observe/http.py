@@ -1,7 +1,8 @@
 """The HTTP listener: `/ready` and `/metrics` for everybody, `/` and `/debug/…` for authorised callers (D42).
 
 It uses no framework, because importing one would triple the time until peerd is ready. It answers one GET or
-HEAD request per connection, and limits their size, time and number.
+HEAD request per connection, and limits the size of a request, the time that it may take, and the number of
+connections.
 """
 
 import asyncio
@@ -21,11 +22,11 @@ _IDLE_SECONDS = 2.0
 
 
 class QueryError(Exception):
-    """The parameters of a debug page are invalid. The caller gets the text."""
+    """The parameters of a debug page are invalid. The error message is sent to the caller."""
 
 
 class Answer(NamedTuple):
-    """A response: status, media type, body, and what a browser may load for it (Content-Security-Policy)."""
+    """An HTTP response. `policy` is its Content-Security-Policy, which limits what a browser may load."""
 
     status: HTTPStatus
     media_type: str
@@ -34,15 +35,21 @@ class Answer(NamedTuple):
 
 
 Ready = Callable[[], str]
-"""Returns why peerd is not ready; empty when it is."""
+"""Returns why peerd is not ready, or an empty string if peerd is ready."""
 Authorise = Callable[[Mapping[str, str], str], Awaitable[tuple[HTTPStatus, str] | None]]
-"""Receives headers (names in lower case) and the caller's address; returns the refusal, or None."""
+"""Receives the headers (with lower-case names) and the caller's address.
+
+Returns the status and text of the refusal, or None if the caller is allowed.
+"""
 Query = Mapping[str, str]
 """The parameters of the query string. If a parameter is repeated, the last value wins."""
 Page = Callable[[Query], Awaitable[Answer]]
 """Returns the page at `/`."""
 Views = Mapping[str, Callable[[Query], object]]
-"""Functions for `/debug/<name>`, by name. Each returns a value for JSON, or an awaitable of a large value."""
+"""Functions for `/debug/<name>`, by name.
+
+Each function returns a value that is sent as JSON. If the value is large, it returns an awaitable instead.
+"""
 
 
 def text(status: HTTPStatus, message: str) -> Answer:
@@ -76,11 +83,11 @@ class HttpServer:
         self._views = views
         self._authorise = authorise
         self._server = TcpServer(self._serve)
-        # The accept time of each connection that has sent no request yet, oldest first.
+        # The connections that have sent no request yet, oldest first, and when each was accepted.
         self._idle: dict[asyncio.StreamWriter, float] = {}
 
     async def start(self) -> str:
-        """Bind and serve; return `host:port` as bound. Raises OSError if the address is not available."""
+        """Start serving, and return the bound `host:port`. Raises OSError if the address is not available."""
         address = await self._server.start(
             self._host or None, self._port, limit=limits.HTTP_HEADER_BYTES.value
         )
@@ -101,7 +108,8 @@ class HttpServer:
             async with asyncio.timeout(limits.HTTP_SECONDS.value):
                 await writer.drain()
         except TimeoutError:
-            limits.hit(limits.HTTP_SECONDS)  # it never finished its request, or does not read the answer
+            # The caller did not finish its request, or does not read the answer.
+            limits.hit(limits.HTTP_SECONDS)
         except (OSError, EOFError):
             pass  # the caller went away
 

@@ -1,7 +1,8 @@
 """Metrics that istiod also has, under exactly the same names (wire-contract §5.9).
 
 istiod's counters have no suffix `_total`. peerd exports each counter with and without the suffix. The metric
-without the suffix is untyped. Otherwise programs that strip the suffix from counters would count twice.
+without the suffix is untyped, because programs that strip the suffix from counters would otherwise count each
+event twice.
 """
 
 from collections.abc import Iterable, Iterator
@@ -19,7 +20,7 @@ from peerd.model.resource import SHORT_NAMES
 from peerd.observe.debug import CaView, Snapshot, WorkView
 from peerd.xds.connections import HistogramView
 
-# How istiod names the kinds of its registry. All other kinds are configuration.
+# istiod's names for the object kinds in its service registry. All other kinds count as configuration.
 _REGISTRY = {
     "Pod": "Pods",
     "Service": "Services",
@@ -69,7 +70,7 @@ def _streams(snapshot: Snapshot) -> Iterator[Metric]:
         yield from _counters(name, help_text, ["type"], by_type)
     yield HistogramMetricFamily(
         "pilot_proxy_convergence_time",
-        "Seconds from the first change of a merge window until it was sent to a stream.",
+        "Seconds from the first change in a merge window until that change was sent to a stream.",
         _buckets(snapshot.convergence),
         sum_value=snapshot.convergence.sum,
     )
@@ -127,7 +128,10 @@ def _counter(name: str, help_text: str, value: int) -> Iterator[Metric]:
 def _counters(
     name: str, help_text: str, labels: list[str], counts: Iterable[tuple[list[str], int]]
 ) -> Iterator[Metric]:
-    """Yield a counter under both names. *counts* has pairs of label values and count."""
+    """Yield a counter twice: without and with the suffix `_total`.
+
+    Each item of *counts* is a pair: the label values, and the count.
+    """
     ordered = sorted(counts)
     for make in (UnknownMetricFamily, CounterMetricFamily):
         family = make(name, help_text, labels=labels)

@@ -16,22 +16,25 @@ from peerd.peering.core.resources import decode_view
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 
-_NOT_KNOWN = "an unknown cluster"  # a link that never worked may not say where it leads
+_NOT_KNOWN = "an unknown cluster"  # if a link has never worked, the name of its cluster may be unknown
 
 
 class MeshCluster(Member, frozen=True):
-    """One cluster, as it describes itself. `unknown_since` is its last heartbeat, or None while connected."""
+    """One cluster, as it describes itself.
+
+    `unknown_since` is the time of its last heartbeat, or None while the cluster is connected.
+    """
 
     state: str = ""
-    """The state of our link to it; empty if we have none."""
+    """The state of our link to this cluster; empty if there is no such link."""
     known_by: str = ""
-    """If we have no link to this cluster: the first peer that has one."""
+    """The first peer that has a link to this cluster. It is set only if we have no link ourselves."""
     view: SharedView | None = None
     """The state that the cluster shares; None if it shares nothing."""
 
     @property
     def live(self) -> tuple[str, ...]:
-        """The clusters that it is connected to."""
+        """The clusters that this cluster is connected to."""
         neighbours = () if self.view is None else self.view.neighbours
         return tuple(each.cluster for each in neighbours if each.state == PeerState.LIVE)
 
@@ -47,9 +50,12 @@ class MeshCluster(Member, frozen=True):
 
 
 def linked_clusters(snapshot: Snapshot, *, views: bool = False) -> tuple[MeshCluster, ...]:
-    """Return our cluster and those that we have links to. Only these announce their roots to us.
+    """Return our cluster and the clusters that we have links to.
 
-    With *views*, their shared views are read too. For 2,000 clusters this takes a fraction of a second.
+    Only linked clusters announce their root certificates to us.
+
+    If *views* is true, the views that these clusters share are decoded too. For 2,000 clusters this takes a
+    fraction of a second.
     """
     own = MeshCluster(
         snapshot.cluster,

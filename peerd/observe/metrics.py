@@ -39,7 +39,7 @@ class Metrics(Collector):
         yield from _limits()
 
     def describe(self) -> list[Metric]:
-        return []  # the metrics are known only with a snapshot
+        return []  # the list of metrics is not known until a snapshot is taken
 
     def render(self) -> bytes:
         return generate_latest(self._registry)
@@ -68,13 +68,17 @@ def _own(snapshot: Snapshot) -> Iterator[Metric]:
 def _peers(snapshot: Snapshot) -> Iterator[Metric]:
     state = GaugeMetricFamily("peer_connection_state", "1 while connected.", labels=["gateway", "cluster"])
     phase = GaugeMetricFamily("peerd_peer_state", "1 for the present state.", labels=["gateway", "state"])
-    since = GaugeMetricFamily("peerd_peer_state_since", "When the state began (Unix).", labels=["gateway"])
+    since = GaugeMetricFamily(
+        "peerd_peer_state_since", "When the state began, in Unix time.", labels=["gateway"]
+    )
     heartbeat = GaugeMetricFamily(
-        "peerd_peer_last_heartbeat", "When the last heartbeat arrived (Unix).", labels=["gateway"]
+        "peerd_peer_last_heartbeat", "When the last heartbeat arrived, in Unix time.", labels=["gateway"]
     )
     services = GaugeMetricFamily("peerd_peer_services", "Imported services.", labels=["gateway"])
     received = GaugeMetricFamily(
-        "peerd_peer_received_bytes", "gRPC message bytes of the present connection.", labels=["gateway"]
+        "peerd_peer_received_bytes",
+        "Bytes of gRPC messages received on the current connection.",
+        labels=["gateway"],
     )
     drift = GaugeMetricFamily(
         "peerd_peer_address_drift", "1 while the Gateway has an outdated address.", labels=["gateway"]
@@ -97,7 +101,9 @@ def _peers(snapshot: Snapshot) -> Iterator[Metric]:
         received.add_metric([gateway], peer.traffic.received_bytes)
     yield from (state, phase, since, heartbeat, services, received, drift, data_plane)
     yield GaugeMetricFamily("peerd_withheld_names", "Names withheld from ztunnels.", snapshot.withheld)
-    waits = GaugeMetricFamily("peerd_withheld_for_peer", "1 while names wait for it.", labels=["gateway"])
+    waits = GaugeMetricFamily(
+        "peerd_withheld_for_peer", "1 while names are withheld until this peer answers.", labels=["gateway"]
+    )
     for gateway in snapshot.withheld_for:
         waits.add_metric([gateway], 1)
     yield waits

@@ -9,10 +9,14 @@ from peerd.model.federation import ServedName
 
 
 def names_page(names: ServedNames, query: Mapping[str, str]) -> dict[str, Any]:
-    """Return the names after `after` whose `<namespace>/<host>` contains `search`. Call it in a thread.
+    """Return one page of global names. Call this function in a thread.
 
-    `gateway` lists links as `<namespace>/<name>` with commas; then only names from these links are returned.
-    `next` is the `after` of the next page; empty on the last one. `total` counts all matches of `search`.
+    The key of a name is `<namespace>/<host>`. The page has the names whose key contains the query parameter
+    `search` and sorts after the parameter `after`. The parameter `gateway` is a comma-separated list of
+    links, each written as `<namespace>/<name>`. If it is set, only names from these links are returned.
+
+    In the result, `next` is the value to pass as `after` for the next page. It is empty on the last page.
+    `total` is the number of all names that match `search`.
     """
     gateways = frozenset(filter(None, query.get("gateway", "").split(",")))
     search, after = query.get("search", "").lower(), query.get("after", "")

@@ -1,6 +1,7 @@
 """Asks the Prometheus of `--prometheus-url` for the traffic between clusters.
 
-A page waits at most a second for Prometheus. Then it shows the last answer, while the request continues.
+A page waits at most a second for Prometheus. After that, the page shows the previous answer, and the request
+continues in the background.
 """
 
 import asyncio
@@ -20,7 +21,10 @@ _FRESH = 10.0  # seconds for which an answer is cached
 
 
 class Prometheus:
-    """Asks the server at *url* for the traffic of *cluster*. Each request reads the token and CA files."""
+    """Asks the server at *url* for the traffic of *cluster*.
+
+    The token file and the CA file are read again for each request.
+    """
 
     def __init__(self, url: str, cluster: str, *, token_file: str = "", ca_file: str = "") -> None:
         self._url = f"{url.rstrip('/')}/api/v1/query"
@@ -96,5 +100,6 @@ def _trust(ca_file: str) -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=ca_file or None)
     except OSError as error:
         raise AnswerError(f"{ca_file} has no usable certificates: {error}") from error
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # many private authorities have no key identifiers
+    # Certificates from private CAs often have no key identifiers.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context

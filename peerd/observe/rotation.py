@@ -1,6 +1,6 @@
 """Decide whether a step of a root's rotation is safe for every cluster of the mesh (decision D52).
 
-The page, `peerd multicluster check` and `peerd certs rotate` use it.
+The status page, `peerd multicluster check` and `peerd certs rotate` use this module.
 """
 
 import datetime as dt
@@ -16,7 +16,7 @@ from peerd.model.record import Record
 class Member(Record, frozen=True):
     """A cluster of the mesh. `trust` is None if the cluster does not announce its roots.
 
-    `unknown_since` is None if it is connected, and 0 if it never was.
+    `unknown_since` is None if the cluster is connected, and 0 if it has never been connected.
     """
 
     cluster: str
@@ -51,7 +51,7 @@ class Obstacle(Record, frozen=True):
 
 
 def before_signing(members: Iterable[Member], root: Root, now: float) -> tuple[Obstacle, ...]:
-    """Return the clusters that may refuse certificates issued under *root* in its trust domain."""
+    """Return the clusters that may refuse certificates issued under *root* for the root's trust domain."""
     return _worst(_before_signing(members, root, now))
 
 
@@ -67,11 +67,12 @@ def _before_signing(
             yield Obstacle(member.cluster, f"does not trust the root {root.name!r}", _add(member, domain))
         elif trust is not None:
             until = held.since + trust.lifetime
-            # ztunnels of different trust domains do not call each other; other programs reload the files.
+            # Only clusters in the root's trust domain must wait. ztunnels of different trust domains do not
+            # call each other, and other programs reload their root files.
             if member.trust_domain == domain and until > now:
                 text = f"its workloads may not have the root {root.name!r} until {moment(until)}"
-                # If the root was added later, some workload surely lacks it. In a new cluster, all roots have
-                # the same age.
+                # If this root was added after the cluster's oldest root, some workload surely lacks it. In a
+                # new cluster, all roots were added at the same time.
                 late = in_use and held.since > min(each.since for each in trust.roots)
                 yield Obstacle(
                     member.cluster, text, "wait until then", Urgency.UNKNOWN if late else Urgency.WAITS
@@ -79,11 +80,12 @@ def _before_signing(
             elif trust.behind:
                 text = "some ConfigMaps istio-ca-root-cert still have other roots"
                 fix = "see peerd's log there (`root_not_written`)"
-                yield Obstacle(member.cluster, text, fix, Urgency.UNKNOWN)  # it may be another root
+                # The ConfigMaps may differ only in an unrelated root.
+                yield Obstacle(member.cluster, text, fix, Urgency.UNKNOWN)
 
 
 def before_removal(members: Iterable[Member], root: Root, now: float) -> tuple[Obstacle, ...]:
-    """Return the clusters whose certificates are, or may be, under *root*, in its trust domain."""
+    """Return the clusters in the trust domain of *root* that may still use certificates issued under it."""
     return _worst(_before_removal(members, root, now))
 
 
@@ -106,7 +108,7 @@ def _before_removal(members: Iterable[Member], root: Root, now: float) -> Iterat
 
 
 def _worst(obstacles: Iterable[Obstacle]) -> tuple[Obstacle, ...]:
-    """Return the worst obstacle of each cluster, because its replicas may report different ones."""
+    """Keep only the worst obstacle of each cluster. The replicas of a cluster may report different ones."""
     worst: dict[str, Obstacle] = {}
     for each in obstacles:
         before = worst.get(each.cluster)
@@ -122,13 +124,13 @@ def _add(member: Member, domain: str) -> str:
 
 
 def _silent(member: Member, doubt: str) -> Obstacle | None:
-    """Return why a cluster's roots are unknown now; None if it has announced them."""
+    """Return why a cluster's roots are unknown now; None if the cluster is connected and announces them."""
     if member.unknown_since is not None:
         since = f"since {moment(member.unknown_since)}" if member.unknown_since else "since the start"
         fix = "connect it again, name its context with --contexts, or delete the links to it if it is gone"
         return Obstacle(member.cluster, f"unknown {since}, {doubt}", fix, Urgency.UNKNOWN)
     if member.trust is None:
-        fix = "name its context with --contexts; if it is there, upgrade its peerd"
+        fix = "name its context with --contexts; if you have done so, upgrade its peerd"
         return Obstacle(member.cluster, f"does not say which roots it has, {doubt}", fix, Urgency.UNKNOWN)
     return None
 
@@ -148,7 +150,7 @@ class Stage(Record, frozen=True):
 
 
 def stages(members: Sequence[Member], now: float) -> tuple[Stage, ...]:
-    """Return the state of each root, unless all clusters have the same single root."""
+    """Return the state of each root. A trust domain with only one root in the whole mesh is skipped."""
     roots: dict[tuple[str, str], Root] = {}
     used: dict[tuple[str, str], dict[str, None]] = {}  # the clusters; replicas count once
     holders: Counter[tuple[str, str]] = Counter()
@@ -198,7 +200,8 @@ def _is_new(members: Iterable[Member], root: Root, in_use: Iterable[Root]) -> bo
         held, trust = member.root(root.key_sha256, root.trust_domain), member.trust
         if held and trust and member.trust_domain == root.trust_domain and held.since != trust.issuer_since:
             return held.since > trust.issuer_since
-    # No peerd ran when the roots changed, so the times do not help. The newer root probably expires later.
+    # No peerd was running when the roots changed, so the `since` times do not show which root is new. Assume
+    # that the newer root expires later.
     return all(root.not_after > each.not_after for each in in_use if each.trust_domain == root.trust_domain)
 
 

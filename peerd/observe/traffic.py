@@ -1,6 +1,7 @@
-"""Traffic between this cluster and others, as ztunnels count it and a Prometheus keeps it.
+"""Traffic between this cluster and others, as counted by ztunnels and stored in Prometheus.
 
-Both ends count a connection. The caller's count is preferred: it includes connections that never arrived.
+Both ends count a connection. The caller's count is preferred, because it includes connections that never
+arrived.
 """
 
 import math
@@ -20,16 +21,16 @@ _COUNTS = {
     "opened": ("istio_tcp_connections_opened_total", ""),
     # Older ztunnels lack istio_tcp_connections_failed_total, so count closed connections with an error flag.
     "failed": ("istio_tcp_connections_closed_total", 'response_flags!="-"'),
-    "requested": ("istio_tcp_received_bytes_total", ""),  # the ztunnel receives them from the caller
+    "requested": ("istio_tcp_received_bytes_total", ""),  # bytes that the ztunnel receives from the caller
     "answered": ("istio_tcp_sent_bytes_total", ""),
 }
 
 
 class Pair(Record, frozen=True):
-    """The traffic from one cluster to another in the last minutes: connections and bytes.
+    """The traffic from one cluster to another in the last `MINUTES` minutes: connections and bytes.
 
-    A count is None if its metric is missing. `counted_by` is the counting side, "source" or "destination".
-    `reasons` has the failed connections by ztunnel's `response_flags`.
+    A count is None if its metric is missing. `counted_by` says which side counted: "source" or "destination".
+    `reasons` has the number of failed connections for each value of ztunnel's label `response_flags`.
     """
 
     source: str
@@ -55,7 +56,7 @@ class Traffic(Record, frozen=True):
 
 
 class AnswerError(Exception):
-    """Prometheus did not answer with numbers. The text describes its answer."""
+    """Prometheus did not answer with numbers. The error message says what it answered instead."""
 
 
 class _Series(msgspec.Struct):
@@ -76,9 +77,9 @@ class _Answer(msgspec.Struct):
 def query(cluster: str) -> str:
     """Return the PromQL expression for all connections from and to *cluster*.
 
-    If a gateway of an unknown cluster does not answer, the caller's metrics have a service without a
-    workload. Such connections are counted for the cluster "unknown". Connections without a service go outside
-    the mesh.
+    If a gateway of an unknown cluster does not answer, the caller's metrics name a destination service but no
+    destination workload. Such connections are counted for the cluster "unknown". Connections with neither a
+    service nor a workload leave the mesh, so they are not counted.
     """
     own = msgspec.json.encode(cluster).decode()
     parts = []
@@ -102,7 +103,7 @@ def query(cluster: str) -> str:
 def read_answer(body: bytes, cluster: str) -> tuple[tuple[Pair, ...], bool]:
     """Parse the answer to `query`. Return the traffic by pair of clusters, and whether any metric exists.
 
-    Raises AnswerError: the answer has no numbers.
+    Raises AnswerError if the answer is an error or has the wrong format.
     """
     try:
         answer = msgspec.json.decode(body, type=_Answer)

@@ -1,4 +1,7 @@
-"""Write objects for an operator, and return the changes. Skip objects that a deployment tool owns."""
+"""Write Kubernetes objects for the operators' commands, and return the changes.
+
+Objects that a deployment tool owns are skipped.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -32,11 +35,15 @@ _OWNERS = (
     ("Flux", "kustomize-controller", ("kustomize.toolkit.fluxcd.io/name",)),
     ("Helm", "helm", ("meta.helm.sh/release-name",)),
 )
-"""Each row has a tool, its field manager's prefix, and the labels or annotations that name the deployment."""
+"""Each row describes one deployment tool.
+
+The columns are the tool's name, the prefix of its field manager, and the metadata keys that name the
+deployment.
+"""
 
 
 def owner_of(tree: Tree) -> Owner | None:
-    """Return the tool that deploys an object, or None if people write it."""
+    """Return the tool that deploys an object, or None if the object is managed by hand."""
     metadata = tree["metadata"]
     marks = {**(metadata.get("labels") or {}), **(metadata.get("annotations") or {})}
     managers = [str(entry.get("manager", "")) for entry in metadata.get("managedFields") or ()]
@@ -48,7 +55,10 @@ def owner_of(tree: Tree) -> Owner | None:
 
 
 class Applied(Record, frozen=True):
-    """The result of `apply`. With an `owner` nothing was written, and `changes` are still to be made."""
+    """The result of `apply`.
+
+    If `owner` is set, nothing was written, and `changes` lists the changes that are still needed.
+    """
 
     created: bool = False
     changes: tuple[str, ...] = ()
@@ -66,7 +76,7 @@ async def apply(cluster: Cluster, resource: Resource, manifest: Tree) -> Applied
     """Apply *manifest*, unless a deployment tool owns the object.
 
     Raises:
-        NotDoneError: the API server refuses it.
+        NotDoneError: the API server refuses the manifest.
         ApiError, ApiUnreachableError: the object could not be read.
     """
     metadata = manifest["metadata"]
@@ -83,9 +93,10 @@ async def apply(cluster: Cluster, resource: Resource, manifest: Tree) -> Applied
 async def apply_gateway(
     cluster: Cluster, name: str, manifests: Sequence[Tree], say: Callable[[str], None]
 ) -> Applied:
-    """Apply a Gateway, after its Namespace if *manifests* has one. *name* is the id of the cluster.
+    """Apply a Gateway. If *manifests* also has a Namespace, apply the Namespace first.
 
-    Raises NotDoneError: a deployment tool owns the Gateway, and it needs changes.
+    *name* is the id of the cluster. Raises NotDoneError if the Gateway needs changes but a deployment tool
+    owns it.
     """
     *namespaces, gateway = manifests
     for tree in namespaces:
@@ -101,10 +112,11 @@ async def apply_gateway(
 
 
 def _needed_changes(before: Tree, manifest: Tree) -> tuple[str, ...]:
-    """Return the changes that would make an object work like *manifest*. A deployment tool owns the object.
+    """Return the changes that an object owned by a deployment tool needs in order to work like *manifest*.
 
-    Region and zone are optional. The chart `peering` gives a link one address, and no data port for a
-    NodePort.
+    Three differences are ignored. The labels for region and zone may be missing, because they are optional.
+    One matching address is enough, because the chart `peering` gives a link only one. A link to a NodePort
+    needs no data port, because the chart writes none.
     """
     wanted, present = _facts(manifest), _facts(before)
     if wanted.get(f"annotation {PREFERRED_TYPE}") == "nodeport":
@@ -117,7 +129,7 @@ def _needed_changes(before: Tree, manifest: Tree) -> tuple[str, ...]:
 
 
 def _facts(tree: Tree) -> dict[str, str]:
-    """Return the fields that people see: labels, annotations, and the addresses and ports of a Gateway."""
+    """Return the fields whose changes are shown to the user, such as labels, addresses and ports."""
     spec, metadata = tree.get("spec") or {}, tree["metadata"]
     of_entry = ("address", "network", "serviceAccount")
     facts = {name: spec[name] for name in of_entry if spec.get(name)}

@@ -38,7 +38,7 @@ Port = Annotated[int, msgspec.Meta(ge=1, le=65_535)]
 
 
 class GatewayCard(_Part, frozen=True):
-    """The cluster's east-west gateway. `data_port` is for HBONE, and `control_port` for control planes.
+    """The cluster's east-west gateway. `data_port` is for HBONE, and `control_port` is for control planes.
 
     `service_type` is `loadbalancer`, `nodeport` or `clusterip`.
     """
@@ -52,7 +52,10 @@ class GatewayCard(_Part, frozen=True):
 
 
 class CertificatesCard(_Part, frozen=True):
-    """SHA-256 of public keys, as `peerd certs show` prints them: the issuing CA, and the trusted roots."""
+    """The issuing CA and the trusted roots.
+
+    Each is given as the SHA-256 of its public key, as `peerd certs show` prints it.
+    """
 
     issuer: str
     roots: tuple[str, ...]
@@ -89,7 +92,7 @@ def read_card(name: str, raw: bytes) -> tuple[Card, tuple[str, ...]]:
     if version != API_VERSION:
         newer = re.fullmatch(rf"{re.escape(_GROUP)}/v(\d{{1,9}})", version)
         if newer and int(newer[1]) > _VERSION:
-            fix = f"this peerd reads {API_VERSION}; use a newer peerd here, or an older one for the card"
+            fix = f"this peerd reads {API_VERSION}; use a newer peerd here, or an older one to make the card"
         else:
             fix = f"write {API_VERSION}, or {how}"
         raise NotDoneError(f"{name}: apiVersion is {version}; {fix}")
@@ -104,7 +107,7 @@ def read_card(name: str, raw: bytes) -> tuple[Card, tuple[str, ...]]:
 
 
 def _unknown_fields(name: str, tree: dict[Any, Any], kind: Any) -> Iterator[str]:
-    """Yield a warning for each unknown field; raises NotDoneError for one that is written twice."""
+    """Yield a warning for each unknown field; raises NotDoneError if any field is written twice."""
     fields = {field.encode_name: field.type for field in msgspec.structs.fields(kind)}
     for key, value in tree.items():
         if isinstance(key, DuplicateField):

@@ -1,4 +1,4 @@
-"""The clusters that an operator names, by the contexts of a kubeconfig."""
+"""The clusters that a command works on. The operator names them by their kubeconfig contexts."""
 
 import asyncio
 import os
@@ -23,7 +23,7 @@ class Cluster:
 
     @property
     def option(self) -> str:
-        """The option `--context` of kubectl and peerd, as a shell reads it."""
+        """The option `--context` for kubectl and peerd, with its value quoted for a shell."""
         return f"--context {shlex.quote(self.context)}"
 
 
@@ -32,7 +32,7 @@ async def open_clusters(kubeconfig: str, contexts: Sequence[str]) -> AsyncIterat
     """Yield a cluster for each context. If *contexts* is empty, use the current context.
 
     An empty *kubeconfig* means the files of the variable KUBECONFIG, or else `~/.kube/config`, as in kubectl.
-    Raises CredentialsError, which names the contexts that exist if one is unknown.
+    Raises CredentialsError. If a context is unknown, the error lists the existing contexts.
     """
     files = _files(kubeconfig)
     names = await asyncio.to_thread(_check_contexts, files, contexts)
@@ -47,7 +47,7 @@ async def open_clusters(kubeconfig: str, contexts: Sequence[str]) -> AsyncIterat
 
 
 def has_context(kubeconfig: str, name: str) -> bool:
-    """Return whether the kubeconfig has a context; raises CredentialsError."""
+    """Return whether the kubeconfig has the context *name*; raises CredentialsError."""
     return name in _read_contexts(_files(kubeconfig))[0]
 
 
@@ -76,7 +76,10 @@ def _read_contexts(files: str) -> tuple[list[str], str]:
 
 
 def _check_contexts(files: str, contexts: Sequence[str]) -> tuple[str, ...]:
-    """Return *contexts* without repetitions, or the current one; raises CredentialsError."""
+    """Return *contexts* without duplicates; raises CredentialsError.
+
+    If *contexts* is empty, return the current context.
+    """
     known, current = _read_contexts(files)
     if not contexts:
         if not current:

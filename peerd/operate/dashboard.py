@@ -11,16 +11,17 @@ from peerd.operate.control_plane import Replica, find_replicas, running_replicas
 from peerd.operate.errors import NotDoneError
 from peerd.operate.port_forward import PortForward
 
-_CHECK_SECONDS = 5.0  # between two checks whether the Pod still runs
+_CHECK_SECONDS = 5.0  # how often to check that the Pod is still running
 _ANSWER_SECONDS = 30.0
 
 
 async def forward_page(
     cluster: Cluster, port: int, opened: Callable[[str], None], tell: Callable[[str], None]
 ) -> None:
-    """Forward the local *port* (0: a free one) until cancelled.
+    """Forward the local *port* to the status page until cancelled. If *port* is 0, a free port is used.
 
-    *opened* receives the address of the page, once it answers. *tell* receives messages for the operator.
+    *opened* is called with the page's address as soon as the page answers. *tell* receives messages for the
+    operator.
 
     Raises:
         NotDoneError: there is no running peerd, or it does not show the page.
@@ -43,7 +44,10 @@ async def forward_page(
 
 
 async def _check(forward: PortForward, address: str, replica: Replica) -> None:
-    """Raise NotDoneError unless the page answers. A browser would only say that the connection ended."""
+    """Raise NotDoneError unless the page answers.
+
+    The error gives the reason, whereas a browser would only say that the connection ended.
+    """
     where = f"Pod {replica.namespace}/{replica.name}"
     try:
         async with (
@@ -57,12 +61,12 @@ async def _check(forward: PortForward, address: str, replica: Replica) -> None:
         reason = forward.error or str(error) or type(error).__name__
         raise NotDoneError(f"{where}: the page cannot be reached: {reason}") from error
     if response.status == 404:
-        raise NotDoneError(f"{where}: this version of peerd has no page; update it")
+        raise NotDoneError(f"{where}: this version of peerd has no status page; upgrade it")
     raise NotDoneError(f"{where}: {response.status} {text}")
 
 
 async def _successor(cluster: Cluster, replica: Replica) -> Replica:
-    """Wait until *replica* is gone and another one runs, and return that one."""
+    """Wait until *replica* is gone and another replica is running. Return the running replica."""
     while True:
         await asyncio.sleep(_CHECK_SECONDS)
         try:

@@ -11,7 +11,11 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview
 
 _MOST_ADDRESSES = 8
-"""A cluster may have many nodes. This many addresses are enough to connect; then the peer announces more."""
+"""The maximum number of addresses in a card.
+
+A NodePort gateway may have the addresses of many nodes. A few are enough to connect, and the peer announces
+more addresses afterwards.
+"""
 
 
 async def describe(cluster: Cluster, overview: Overview) -> Card:
@@ -28,7 +32,7 @@ async def describe(cluster: Cluster, overview: Overview) -> Card:
     key = f"Gateway {metadata['namespace']}/{metadata['name']}"
     if not entrance.addresses:
         raise NotDoneError(
-            f'cluster "{overview.cluster}": {key} has no address yet; {fix}, which waits for it'
+            f'cluster "{overview.cluster}": {key} has no address yet; {fix}, which waits for the address'
         )
     first = entrance.addresses[0]
     if not first.control_port:

@@ -1,4 +1,7 @@
-"""Send new connections to other clusters, for maintenance: the annotation `solo.io/draining-weight`."""
+"""Drain a cluster for maintenance, so that new connections go to other clusters.
+
+The annotation `solo.io/draining-weight` of a Gateway controls this.
+"""
 
 from collections.abc import Sequence
 
@@ -14,7 +17,8 @@ from peerd.operate.trees import Tree, annotation, key_of
 async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -> tuple[Side, list[Tree]]:
     """Return the Gateways that lead into *cluster*, and the cluster that holds these Gateways.
 
-    These are its own Gateways, or the links in *source* if given. Raises NotDoneError if there are none.
+    If *source* is given, the Gateways are the links from *source* to *cluster*. Otherwise they are the
+    east-west gateways of *cluster*. Raises NotDoneError if there are no such Gateways.
     """
     where = source or cluster
     side = next((each for each in sides if where in {each.name, each.cluster.context}), None)
@@ -39,11 +43,12 @@ async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -
 
 
 async def set_weight(side: Side, tree: Tree, weight: int) -> str:
-    """Set the weight of a Gateway, and return a message.
+    """Set the draining weight of a Gateway, and return a message for the operator.
 
-    This is a merge patch, because a server-side apply would remove all other fields that the commands wrote.
+    This uses a merge patch, because a server-side apply would remove all other fields that the commands
+    wrote.
 
-    Raises NotDoneError: a deployment tool owns the Gateway, or the API server refuses the change.
+    Raises NotDoneError if a deployment tool owns the Gateway, or if the API server refuses the change.
     """
     metadata, key = tree["metadata"], key_of(tree)
     before = annotation(tree, ANNOTATION) or "0"

@@ -7,7 +7,7 @@ from peerd.kube.base import ApiError
 from peerd.kube.rights import refused_right
 
 Attempt = Callable[[], AbstractContextManager[None]]
-"""Returns a context manager that reports an error in its block. The command goes on with other clusters."""
+"""Returns a context manager that catches and reports an error, so the command goes on with other clusters."""
 
 
 class NotDoneError(Exception):
@@ -15,7 +15,7 @@ class NotDoneError(Exception):
 
 
 def explain(error: Exception) -> str:
-    """Return the text of an error of an API server, with the right that the account lacks."""
+    """Return the text of an API server error. If the account lacks a permission, the text names it."""
     missing = refused_right(str(error))
     return f"{error}; ask for the right to {missing.right}" if missing else str(error)
 

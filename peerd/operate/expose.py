@@ -1,4 +1,4 @@
-"""Make the east-west gateway of a cluster, through which other clusters call it."""
+"""Create a cluster's east-west gateway, through which other clusters reach the cluster."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -22,7 +22,9 @@ _LOOK_SECONDS = 1.0
 
 
 async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Overview, list[Tree]]:
-    """Return the overview and the manifests: Namespace (if new) and Gateway. Empty arguments get defaults.
+    """Return the cluster's overview and the manifests to apply.
+
+    The manifests are the Namespace, if it does not exist yet, and the Gateway. Empty arguments get defaults.
 
     Raises:
         NotDoneError: something is missing in the cluster.
@@ -58,7 +60,10 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
 
 
 def find_present(gateways: Iterable[Tree], overview: Overview, namespace: str) -> Tree | None:
-    """Return the cluster's own gateway, if possible one that peerd runs. An empty *namespace* means any."""
+    """Return the cluster's own gateway. Prefer one that peerd runs.
+
+    If *namespace* is empty, all namespaces that may have an east-west gateway are searched.
+    """
     candidates = [
         tree
         for tree in gateways
@@ -74,7 +79,10 @@ def find_present(gateways: Iterable[Tree], overview: Overview, namespace: str) -
 
 
 def choose_namespace(overview: Overview, wanted: str, context: str) -> str:
-    """Return *wanted*, or else a default; raises NotDoneError if peerd runs no gateways there."""
+    """Return the namespace *wanted*, or a default namespace if *wanted* is empty.
+
+    Raises NotDoneError if peerd does not run gateways in *wanted*.
+    """
     known = overview.gateway_namespaces.run or overview.gateway_namespaces.east_west
     if not wanted:
         return DEFAULT_NAMESPACE if DEFAULT_NAMESPACE in known else overview.system_namespace
@@ -87,7 +95,10 @@ def choose_namespace(overview: Overview, wanted: str, context: str) -> str:
 
 
 def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
-    """Return the region and the zone that all *nodes* share. A value is empty if the nodes differ in it."""
+    """Return the region and the zone that all *nodes* share.
+
+    If the nodes are in different zones, the zone is empty. If they are in different regions, both are empty.
+    """
     marks = [node["metadata"].get("labels") or {} for node in nodes]
     regions, zones = ({each.get(name, "") for each in marks} for name in (labels.REGION, labels.ZONE))
     region = regions.pop() if len(regions) == 1 else ""
@@ -95,7 +106,10 @@ def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
 
 
 async def _nodes(cluster: Cluster) -> Sequence[Tree]:
-    """Return the Nodes, or nothing if we may not list them. Region and zone are optional."""
+    """Return the Nodes, or nothing if we are not allowed to list them.
+
+    A refusal is not an error, because the Nodes are needed only for the optional region and zone.
+    """
     try:
         return await cluster.client.list(NODE)
     except ApiError as error:
@@ -107,7 +121,7 @@ async def _nodes(cluster: Cluster) -> Sequence[Tree]:
 async def expose(
     cluster: Cluster, namespace: str, service_type: str, say: Callable[[str], None], *, patience: float
 ) -> None:
-    """Write the gateway, and wait until it has an address; raises like `plan`."""
+    """Write the gateway, and wait until it has an address. Raises the same errors as `plan`."""
     overview, trees = await plan(cluster, namespace, service_type)
     metadata, key = trees[-1]["metadata"], key_of(trees[-1])
     outcome = await apply_gateway(cluster, overview.cluster, trees, say)
@@ -120,7 +134,7 @@ async def expose(
 
 
 async def _address(cluster: Cluster, namespace: str, name: str, patience: float) -> str:
-    """Return the addresses of a Gateway once it has any; raises NotDoneError."""
+    """Wait until a Gateway has addresses, and return them; raises NotDoneError on timeout."""
     end = asyncio.get_running_loop().time() + patience
     while True:
         gateway = await cluster.client.get(GATEWAY, namespace, name) or {"metadata": {}}

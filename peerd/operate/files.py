@@ -1,4 +1,4 @@
-"""Links as files, for people who apply them in other ways: manifests, or values for Helm."""
+"""Turns links into manifests or Helm values, for people who want to apply the links themselves."""
 
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
@@ -29,7 +29,10 @@ class File(Record, frozen=True):
 
 
 def files(links: Iterable[PlannedLink], *, values: bool) -> list[File]:
-    """Return a file for each cluster with *links*: manifests, or *values* of the chart `peering`."""
+    """Return one file for each cluster that gets some of the *links*.
+
+    If *values* is true, the files have Helm values for the chart `peering`. Otherwise they have manifests.
+    """
     by_cluster: dict[str, list[PlannedLink]] = {}
     for link in links:
         by_cluster.setdefault(link.side.name, []).append(link)
@@ -42,7 +45,7 @@ def _manifests(side: Side, links: Sequence[PlannedLink]) -> File:
 
 
 def deletions(side: Side, links: Iterable[Link]) -> File:
-    """Return the file for `kubectl delete` with *links*."""
+    """Return the file that `kubectl delete` needs to delete *links*."""
     trees = [gateway(link.name, link.namespace, {}, {}) for link in links]
     for tree in trees:
         del tree["spec"]
@@ -59,7 +62,7 @@ def _values(side: Side, links: Sequence[PlannedLink]) -> File:
         f"helm upgrade --install {release} manifests/charts/peering",
         f"--kube-context {shlex.quote(side.cluster.context)} --namespace {namespace}",
         "--reset-then-reuse-values",
-        # Without this flag, helm refuses objects that others wrote.
+        # Without this flag, helm refuses to change objects that it did not create.
         *([] if all(owners) else ["--take-ownership"]),
         "--values",
     ]
@@ -78,7 +81,7 @@ def item(tree: Mapping[str, Any]) -> dict[str, Any]:
     }
     account = notes.pop(ACCOUNT, "")
     if not account:
-        notes[ACCOUNT] = ""  # without this, the chart would write its default
+        notes[ACCOUNT] = ""  # without this, the chart would write its default service account
     address = (spec.get("addresses") or [{}])[0]
     ports = (each["port"] for each in spec.get("listeners") or () if each["name"] == XDS_LISTENER)
     port = next(ports, XDS_PORT)

@@ -22,7 +22,10 @@ _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
 
 
 class Wanted(Record, frozen=True):
-    """The links to make: one for each of the `pairs` of contexts, and one from each cluster to each card.
+    """The links to make.
+
+    Each pair of contexts in `pairs` gets one link. In addition, each cluster gets a link to the cluster of
+    each card in `cards`.
 
     If `namespace` is empty, a namespace is chosen for each link.
     """
@@ -52,7 +55,7 @@ class PlannedLink(Record, frozen=True):
 
 
 async def plan_links(clusters: Sequence[Cluster], wanted: Wanted, attempt: Attempt) -> list[PlannedLink]:
-    """Return all links that are possible, and report why others are not."""
+    """Return all links that are possible, and report why the other links are not possible."""
     sides = {side.cluster.context: side for side in await read_sides(clusters, attempt)}
     own: dict[str, Card] = {}
     for target in dict.fromkeys(target for _, target in wanted.pairs if target in sides):
@@ -69,7 +72,7 @@ async def plan_links(clusters: Sequence[Cluster], wanted: Wanted, attempt: Attem
 
 
 async def plan(side: Side, card: Card, wanted: Wanted) -> PlannedLink:
-    """Return the link from a cluster to another one; raises NotDoneError if they cannot be linked."""
+    """Return the link from *side* to the cluster of *card*; raises NotDoneError if they cannot be linked."""
     check(side, card)
     links = side.links_to(card.cluster)
     present = next((link for link in links if wanted.namespace in {"", link.namespace}), None)
@@ -107,7 +110,7 @@ def check(side: Side, card: Card) -> None:
 
 
 def choose_namespace(side: Side, card: Card, wanted: str) -> str:
-    """Return the namespace for a new link. Prefer the namespace in the identity of the peer's gateway."""
+    """Return the namespace for a new link. Prefer the namespace that the peer's gateway uses."""
     trusted = side.overview.gateway_namespaces.remote
     preferred = (card.gateway.namespace, DEFAULT_NAMESPACE, side.overview.system_namespace)
     namespace = wanted or next(name for name in preferred if name in trusted)
@@ -125,7 +128,10 @@ def choose_namespace(side: Side, card: Card, wanted: str) -> str:
 
 
 async def write(link: PlannedLink, say: Callable[[str], None]) -> None:
-    """Write a link, and say what changed; raises NotDoneError if a deployment tool owns it."""
+    """Write a link, and say what changed.
+
+    Raises NotDoneError if the link needs changes but a deployment tool owns it.
+    """
     side, card = link.side, link.card
     outcome = await apply_gateway(side.cluster, side.name, link.manifests, say)
     say(
@@ -139,7 +145,7 @@ async def write(link: PlannedLink, say: Callable[[str], None]) -> None:
 
 
 async def wait(links: Sequence[PlannedLink], patience: float, say: Callable[[str], None]) -> None:
-    """Wait until all links work; raises NotDoneError, which names the problem of each failing link."""
+    """Wait until all links work. On timeout, raise NotDoneError with the problem of each failing link."""
     end = asyncio.get_running_loop().time() + patience
     waiting = list(links) if patience else []
     while waiting:
@@ -166,7 +172,7 @@ def problem_of(tree: Tree) -> str:
     for name in ("Accepted", *_CONDITIONS):
         condition = by_type.get(name)
         if condition is None:
-            if name != "Accepted":  # beside istiod, istiod writes this condition
+            if name != "Accepted":  # Accepted may be missing, because in mode `beside` istiod writes it
                 return f"{name} is not known yet; does peerd run there?"
         elif condition["status"] != "True":
             return f"{name} is {condition['status']}: {condition['message'] or condition['reason']}"

@@ -17,8 +17,9 @@ from peerd.operate.trees import Tree, key_of, label
 class Link(Record, frozen=True):
     """One Gateway.
 
-    `cluster` is the id of the cluster that it leads to; empty if that is not known yet. `rows` has its rows
-    in `/debug/peers`, by the name of peerd's Pod, if these pages were read.
+    `cluster` is the id of the cluster that it leads to; empty if that is not known yet. `rows` maps the name
+    of each peerd Pod to this link's row in that Pod's `/debug/peers`. `rows` is empty if these pages were not
+    read.
     """
 
     tree: Tree
@@ -49,7 +50,7 @@ class Link(Record, frozen=True):
 
     @property
     def peer(self) -> str:
-        """The name of the other cluster, or else of the link."""
+        """The name of the remote cluster. If that is not known, the name of the link."""
         return self.cluster or self.name
 
     @property
@@ -62,7 +63,7 @@ class Link(Record, frozen=True):
 
 
 def find_links(gateways: Iterable[Tree], rows: Mapping[str, dict[str, Tree]]) -> tuple[Link, ...]:
-    """Return the links among *gateways*. *rows* has the `Link.rows` of each, by `<namespace>/<name>`.
+    """Return the links among *gateways*. *rows* maps each link's `<namespace>/<name>` to `Link.rows`.
 
     If a link has no cluster label, its cluster is the one that peerd found at the link's address.
     """
@@ -92,7 +93,7 @@ class Side(Record, frozen=True):
 
 
 async def read_sides(clusters: Iterable[Cluster], attempt: Attempt) -> list[Side]:
-    """Read all clusters that can be read. *attempt* reports the errors of the others."""
+    """Read each cluster. If one cannot be read, *attempt* reports the error and the cluster is skipped."""
     sides = []
     for cluster in clusters:
         with attempt():
@@ -101,7 +102,7 @@ async def read_sides(clusters: Iterable[Cluster], attempt: Attempt) -> list[Side
 
 
 async def read_side(cluster: Cluster) -> Side:
-    """Read the cluster data that the commands need; raises like `read_overview`."""
+    """Read the cluster data that the commands need. Raises the same errors as `read_overview`."""
     overview = await read_overview(cluster)
     trusted = overview.gateway_namespaces.remote
     gateways = [

@@ -38,12 +38,14 @@ def east_west_gateway(
 
 
 def service_type(tree: Tree) -> str:
-    """Return how an east-west gateway is reached, as its annotation says; empty without the annotation."""
+    """Return the service type in an east-west gateway's annotation, or "" if the annotation is missing."""
     return annotation(tree, SERVICE_TYPE).lower()
 
 
 def remote_gateway(name: str, where: str, card: Card, here: Overview, *, pin: bool) -> dict[str, Any]:
-    """Return the link from cluster *here* to the cluster of *card*. With *pin*, the peer must keep its CA.
+    """Return the link from cluster *here* to the cluster of *card*.
+
+    If *pin* is true, the link works only while the peer keeps its current CA.
 
     Values that are the same in both clusters, or that peerd learns from the peer, are left out.
     """

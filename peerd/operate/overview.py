@@ -21,7 +21,7 @@ class Certificate(_Part, frozen=True):
 
 
 class Certificates(_Part, frozen=True):
-    """The CAs that certify this cluster, the issuing one first, and the roots that it trusts."""
+    """This cluster's CA chain and the roots that the cluster trusts. `chain` starts with the issuing CA."""
 
     chain: tuple[Certificate, ...] = ()
     roots: tuple[Certificate, ...] = ()
@@ -65,7 +65,7 @@ async def read_overview(cluster: Cluster) -> Overview:
     """Return the page of the first replica that answers.
 
     Raises:
-        NotDoneError: no peerd runs there, or an old one.
+        NotDoneError: no peerd runs in the cluster, or its peerd is too old.
         PageError: no replica answers.
         ApiError, ApiUnreachableError: the Pods cannot be listed.
     """

@@ -1,7 +1,8 @@
 """A local port that leads to a port of a Pod, through the API server, like `kubectl port-forward`.
 
 Each local connection is one WebSocket to the API server with the subprotocol `v4.channel.k8s.io`. The first
-byte of a message is its channel (0: data, 1: errors). The first message of each channel repeats the port.
+byte of a message is its channel (0: data, 1: errors). The first message on each channel only repeats the port
+number.
 """
 
 import asyncio
@@ -24,8 +25,8 @@ _PIECE = 64 * 1024
 class PortForward:
     """Listens on loopback while its `async with` block runs.
 
-    `port` is the local port: *local_port*, or a free one. `error` is the last error of a connection, because
-    the local client only sees that its connection ends.
+    `port` is the local port. It is *local_port*, or a free port if *local_port* is 0. `error` keeps the last
+    connection error, because the local client only sees that its connection ends.
     """
 
     def __init__(

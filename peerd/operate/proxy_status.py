@@ -18,7 +18,7 @@ _CORE = ("CDS", "LDS", "EDS", "RDS")
 """These come first, in istioctl's order."""
 
 _LATE_SECONDS = 10.0
-"""A client counts as late after this many seconds without an answer. Before that, it is only busy."""
+"""A client counts as late after this many seconds without an answer. Until then, it counts as busy."""
 
 _SERVES_ZTUNNELS = {"standalone", "split"}
 """Modes of peerd in which every ztunnel should be connected."""
@@ -28,7 +28,7 @@ _REDIRECTION = "ambient.istio.io/redirection"
 
 
 class TypeState(Record, frozen=True):
-    """One type that a client follows. `status` uses istiod's terms.
+    """The state of one resource type that a client follows. `status` uses istiod's terms.
 
     `seconds` is the time since the last push.
     """
@@ -79,7 +79,10 @@ class Client(Record, frozen=True):
 
     @property
     def rank(self) -> tuple[bool, bool, float, str]:
-        """The order of rows: failed ones, late ones by age, then all others by name."""
+        """The sort key.
+
+        Failed clients come first, then late clients (longest wait first), then the rest by name.
+        """
         waits = max((each.seconds or 0.0 for each in self.types if each.late), default=0.0)
         return not self.failed, not self.late, -waits, self.name
 
@@ -143,7 +146,11 @@ def _order(state: TypeState) -> tuple[int, str]:
 
 
 async def expected_ztunnels(cluster: Cluster) -> list[str]:
-    """Return the ztunnels that a control plane should serve: all that run, and one on each ambient Node."""
+    """Return the ztunnels that a control plane should serve.
+
+    The list has all running ztunnels. It also has a placeholder for each Node that has ambient Pods but no
+    ztunnel.
+    """
     pods = [pod for pod in await cluster.client.list(POD, labels="app=ztunnel") if _is_alive(pod)]
     names = [f"{pod['metadata']['name']}.{pod['metadata']['namespace']}" for pod in pods]
     covered = {pod["spec"].get("nodeName") for pod in pods}
@@ -168,7 +175,7 @@ def _is_alive(pod: Tree) -> bool:
 
 
 async def read_mesh(cluster: Cluster) -> list[Tree]:
-    """Return a control plane's view of all clusters; raises as `read_clients`."""
+    """Return a control plane's view of all clusters. Raises the same errors as `read_clients`."""
     replicas = await running_replicas(cluster)
     clusters: list[Tree] = await read_page(cluster, replicas[0], "mesh")
     return clusters
@@ -192,7 +199,10 @@ def mesh_rows(clusters: Iterable[Tree]) -> list[list[str]]:
 
 
 def rows(clients: Sequence[Client], *, verbose: bool) -> list[list[str]]:
-    """Return the table with istioctl's columns. The last column also has the problems."""
+    """Return the table with istioctl's columns.
+
+    Unless *verbose* is true, the last column shows problems too.
+    """
     clients = sorted(clients, key=lambda each: each.rank)
     if not verbose:
         head = ["NAME", "CLUSTER", "ISTIOD", "VERSION", "SUBSCRIBED TYPES"]

@@ -28,12 +28,13 @@ from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import TypeView
 
 _CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds
-_MANY, _MOST = 0.05, 0.5  # shares of failed connections; a few always fail, as when a caller resets one
-_SOME = 10  # fewer failed connections than this give only a warning
+# Thresholds for the share of failed connections. A few always fail, for example if the caller resets them.
+_MANY, _MOST = 0.05, 0.5
+_SOME = 10  # if fewer connections than this have failed, the finding is only a warning
 
 
 class Level(IntEnum):
-    """The severity of a finding, the worst first. UNKNOWN means that peerd has no data."""
+    """The severity of a finding; lower values are worse. UNKNOWN means that peerd has no data."""
 
     ERROR = 0
     WARNING = 1
@@ -53,7 +54,7 @@ class Finding(Record, frozen=True):
 
 
 def worst_first(*findings: Finding) -> tuple[Finding, ...]:
-    """Return the findings about one thing, the worst first. The first one is its state."""
+    """Return the findings about one thing, the worst first. The first finding is shown as its state."""
     return tuple(sorted(findings, key=lambda finding: finding.level))
 
 
@@ -105,7 +106,10 @@ def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> 
 
 
 def root_expiry(certificates: CertificatesView, now: float) -> Finding:
-    """Return a finding about the root that expires first. An unused root gives at most a warning."""
+    """Return a finding about the root that expires first.
+
+    If that root is not in use, the finding is at most a warning.
+    """
     worst = expiry(certificates.roots, now, "roots")
     used = tuple(each for each in certificates.roots if each.key_sha256 == certificates.root)
     if worst.level is not Level.ERROR or not used or expiry(used, now, "roots").level is Level.ERROR:
@@ -114,7 +118,7 @@ def root_expiry(certificates: CertificatesView, now: float) -> Finding:
 
 
 def rotation(roots: Sequence[Stage]) -> Finding | None:
-    """The rotation of a root over the whole mesh; None if there is none."""
+    """Return a finding about the root rotation in the whole mesh, or None if no rotation is in progress."""
     if not roots:
         return None
     summary = "; ".join(f"{each.root.name}: {each.text}" for each in roots)
@@ -155,7 +159,7 @@ def peer(snapshot: PeerSnapshot, path: Path) -> tuple[Finding, ...]:
     if snapshot.remote.outdated:
         findings.append(Finding(Level.WARNING, "old address", snapshot.remote.outdated, "drift"))
     if path is Path.UNREACHABLE:
-        text = "no east-west gateway of this cluster answers with the expected identity"
+        text = "none of its east-west gateways answers with the expected identity"
         findings.append(Finding(Level.ERROR, "gateway silent", text, "data"))
     elif path is Path.UNKNOWN and snapshot.counts.services:
         text = "no address of its east-west gateway is known, so requests do not reach its services"
@@ -182,15 +186,18 @@ def _connection(snapshot: PeerSnapshot) -> Finding:
 
 
 def member(cluster: MeshCluster) -> Finding:
-    """The state of a cluster, from its shared view; unknown while it is not connected."""
+    """Return the state of a cluster, based on the view that it shares.
+
+    The state is unknown while the cluster is not connected.
+    """
     if cluster.known_by:
         return Finding(
-            Level.UNKNOWN, "not linked", f"{cluster.known_by} is linked to it, this cluster is not"
+            Level.UNKNOWN, "not linked", f"{cluster.known_by} has a link to it, but this cluster has none"
         )
     if cluster.unknown_since is not None:
-        return Finding(Level.UNKNOWN, "unknown", "it is not connected, so this is what it showed last")
+        return Finding(Level.UNKNOWN, "unknown", "it is not connected, so its last known data is shown")
     if cluster.view is None:
-        return Finding(Level.NONE, "not shown", "it does not share its view, or has an older version")
+        return Finding(Level.NONE, "not shown", "it does not share its view, or its peerd is too old")
     if cluster.trouble:
         first, more = cluster.trouble[0], len(cluster.trouble) - 1
         text = f"its link to {first.cluster}{f' and {more} more' if more else ''}: {first.state}"
@@ -208,7 +215,7 @@ def pair(counts: Pair) -> Finding:
     if not counts.opened and not counts.failed:
         text = f"no new connection in the last {MINUTES} minutes"
         if counts.requested or counts.answered:
-            return Finding(Level.GOOD, "works", f"{text}, but older ones are in use")
+            return Finding(Level.GOOD, "works", f"{text}, but older connections are in use")
         return Finding(Level.NONE, "idle", text)
     share = counts.failed / max(counts.opened, counts.failed)
     reasons = ", ".join(f"{number:,} {reason}" for reason, number in counts.reasons.items())
@@ -222,7 +229,7 @@ def pair(counts: Pair) -> Finding:
 
 
 def traffic(answer: Traffic) -> Finding | None:
-    """Return a finding with the reason if there is no traffic data, else None."""
+    """Return a finding that says why there is no traffic data, or None if there is data."""
     if answer.fault:
         return Finding(Level.UNKNOWN, "unknown", f"Prometheus {answer.server}: {answer.fault}", "prometheus")
     if not answer.counted:
@@ -235,7 +242,7 @@ def traffic(answer: Traffic) -> Finding | None:
 
 
 def served_name(name: ServedName) -> tuple[Finding, ...]:
-    """Whether a cluster serves a global name, and whether the clusters agree on it."""
+    """Return findings that say whether any cluster serves a global name, and whether the clusters agree."""
     state = _service(name.clusters)
     if not name.conflict:
         return (state,)
@@ -270,7 +277,10 @@ def client_kind(stream: StreamView) -> str:
 
 
 def client(stream: StreamView, now: float) -> Finding:
-    """Whether a client is in sync with peerd. The worst state among its resource types is used."""
+    """Return a finding that says whether a client is in sync with peerd.
+
+    The finding shows the worst state among the client's resource types.
+    """
     if not stream.types:
         return Finding(Level.GOOD, "connected")
     return worst_first(*(_subscription(view, now) for view in stream.types))[0]
@@ -303,7 +313,7 @@ def problem(diagnostic: Diagnostic) -> Finding:
 
 
 def cluster_findings(snapshot: Snapshot, clusters: Sequence[MeshCluster]) -> Iterator[tuple[str, Finding]]:
-    """Yield the findings about this cluster in the mesh of *clusters*, each with its title."""
+    """Yield the findings about this cluster, each with its title. *clusters* is the whole mesh."""
     now, certificates = snapshot.taken_at, snapshot.certificates
     yield "State", readiness(snapshot)
     yield "Writes status", writer(snapshot.publishing)

@@ -12,7 +12,7 @@ _EMPTY = frozenset({"br", "circle", "hr", "input", "line", "link", "meta", "path
 
 
 class Markup(str):
-    """Text that is HTML already. Only this module makes it."""
+    """Text that is HTML already. Only this module creates instances."""
 
     __slots__ = ()
 
@@ -23,8 +23,8 @@ Content: TypeAlias = "str | Iterable[Content]"
 def element(name: str, /, *content: Content, **attributes: str | int | None) -> Markup:
     """Return `<name attributes>content</name>`.
 
-    In names of attributes, `_` stands for `-`, and one at the end is dropped (`class_`). None leaves an
-    attribute out.
+    In attribute names, `_` stands for `-`. A trailing `_` is dropped, as in `class_`. An attribute whose
+    value is None is left out.
     """
     written = "".join(
         f' {key.rstrip("_").replace("_", "-")}="{_escape(str(value))}"'
@@ -37,22 +37,28 @@ def element(name: str, /, *content: Content, **attributes: str | int | None) -> 
 
 
 def join(*content: Content) -> Markup:
-    """Return all *content* one after the other."""
+    """Concatenate all parts of *content*."""
     return Markup("".join(_parts(content)))
 
 
 def name(text: str) -> Markup:
-    """Return a name that users or peers chose. Its writing direction does not affect the text around."""
+    """Return HTML for a name that a user or a peer chose.
+
+    The writing direction of the name does not affect the surrounding text.
+    """
     return element("bdi", text)
 
 
 def prose(text: str) -> Markup:
-    """Return one of peerd's own texts. Parts between backticks are formatted as code."""
+    """Return HTML for one of peerd's own texts. Parts between backticks are formatted as code."""
     return join(element("code", part) if number % 2 else part for number, part in enumerate(text.split("`")))
 
 
 def style_sheet(css: str) -> Markup:
-    """Return a `<style>` element. *css* is ours, and a style sheet has no HTML escapes."""
+    """Return a `<style>` element.
+
+    *css* is not escaped, because peerd wrote it and browsers do not decode HTML escapes in a style sheet.
+    """
     return Markup(f"<style>{css}</style>")
 
 

@@ -21,7 +21,7 @@ _Point = tuple[float, float]
 
 
 class Site(NamedTuple):
-    """A cluster, or several in the same state."""
+    """One box in the picture: a cluster, or a group of clusters that are in the same state."""
 
     id: str
     label: str
@@ -31,7 +31,8 @@ class Site(NamedTuple):
 class Link(NamedTuple):
     """A link between two sites. The picture also has the links that other clusters report.
 
-    `connections` is the number of new connections between the two, and `traffic` their state. None: unknown.
+    `connections` is the number of new connections between the two sites, or None if it is unknown. `traffic`
+    is the state of these connections.
     """
 
     start: str
@@ -42,7 +43,10 @@ class Link(NamedTuple):
 
 
 def draw_mesh(own: Site, others: Sequence[Site], links: Iterable[Link]) -> Markup:
-    """Return the picture: *own* in the middle, *others* around it. Links of unknown sites are left out."""
+    """Return the picture: *own* in the middle, *others* around it.
+
+    A link is left out if one of its ends is not in the picture.
+    """
     places = {own.id: _MIDDLE}
     for number, site in enumerate(others):
         angle = 2 * pi * number / len(others) - pi / 2
@@ -84,7 +88,10 @@ def group(sites: Sequence[Site]) -> tuple[Site, ...]:
 
 
 def _line(start: _Point, end: _Point, level: Level) -> Markup:
-    """Return a link's line. It is straight if it leads to the middle site, and an arc between outer sites."""
+    """Return the line of a link.
+
+    A link to the middle site is straight. A link between two outer sites is an arc.
+    """
     bend = ((start[0] + end[0]) / 2, (start[1] + end[1]) / 2)
     if _MIDDLE not in (start, end):
         away = (bend[0] - _MIDDLE[0], bend[1] - _MIDDLE[1])
@@ -97,7 +104,7 @@ def _line(start: _Point, end: _Point, level: Level) -> Markup:
 
 
 def _number(start: _Point, end: _Point, link: Link) -> Markup:
-    """Return the number of connections, in the middle of a straight line."""
+    """Return a label with the number of connections, placed in the middle of a link's straight line."""
     count = link.connections or 0
     unit = next((each for each in ((1e9, "G"), (1e6, "M"), (1e3, "k")) if count >= each[0]), (1, ""))
     return element(

@@ -1,4 +1,4 @@
-"""The whole page, from one snapshot."""
+"""Renders the whole status page from one snapshot."""
 
 from base64 import b64encode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -26,7 +26,7 @@ POLICY = (
     f"default-src 'none'; style-src 'sha256-{_HASH}'; img-src data:; form-action 'self'; base-uri 'none';"
     " frame-ancestors 'none'"
 )
-"""The Content-Security-Policy of the page: only its own style sheet and icon."""
+"""The Content-Security-Policy of the page. It allows only the page's own style sheet and icon."""
 
 _ICON = (
     "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'>"
@@ -45,12 +45,12 @@ _DATA = ("overview", "peers", "mesh", "traffic", "names", "syncz", "diagnostics"
 def page(
     snapshot: Snapshot, names: ServedNames, query: Mapping[str, str], traffic: Traffic | None = None
 ) -> bytes:
-    """Return the page as UTF-8. With 20,000 global names this takes half a second: call it in a thread.
+    """Return the page as UTF-8. Call this function in a thread: 20,000 global names take half a second.
 
-    *traffic* is None if no Prometheus is named.
+    *traffic* is None if no Prometheus is configured.
     """
     choice, clusters = Choice(query), mesh(snapshot)
-    is_shared = any(each.view for each in clusters[1:])  # another cluster announces its view
+    is_shared = any(each.view for each in clusters[1:])  # true if any other cluster shares its view
     mesh_table = [tables.mesh_table(clusters, snapshot.taken_at)] if is_shared else []
     shown = (
         tables.peers(snapshot),
@@ -192,7 +192,10 @@ def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], traffic: Traff
 
 
 def _connections(own: str, traffic: Traffic | None) -> dict[str, tuple[int, Level]]:
-    """Return the number of connections with each other cluster, and the state of the worse direction."""
+    """For each remote cluster, return the number of new connections and their state.
+
+    If the two directions have different states, the worse state is returned.
+    """
     by_cluster: dict[str, tuple[int, Level]] = {}
     for pair in () if traffic is None else traffic.pairs:
         other = pair.destination if pair.source == own else pair.source
@@ -203,7 +206,10 @@ def _connections(own: str, traffic: Traffic | None) -> dict[str, tuple[int, Leve
 
 
 def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> Iterator[Link]:
-    """Yield the links that the clusters of *sites* report. If the two ends disagree, use the worse state."""
+    """Yield the links that the clusters of *sites* report.
+
+    If the two ends of a link report different states, the worse state is used.
+    """
     ids = {site.label: site.id for site in sites}
     levels: dict[tuple[str, str], Level] = {}
     for cluster in clusters:

@@ -1,4 +1,7 @@
-"""The style sheet of the page. Each text colour has a contrast of at least 4.5 to its background."""
+"""The style sheet of the page.
+
+Each text colour has a contrast ratio of at least 4.5 against its background.
+"""
 
 CSS = """
 :root{color-scheme:light dark;

@@ -15,12 +15,12 @@ from peerd.observe.page.findings import Finding, Level
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose
 
 _SIGNS = {Level.ERROR: "✕", Level.WARNING: "!", Level.UNKNOWN: "?", Level.GOOD: "✓", Level.NONE: "–"}
-_LONG = 400  # characters; reasons have up to 4,096
+_LONG = 400  # a text with more characters is collapsed; a reason can have up to 4,096 characters
 _UNITS = ((86_400, "days"), (3_600, "h"), (60, "min"))
 
 
 class Row(NamedTuple):
-    """One row, before it is shown. There may be 100,000 of them."""
+    """One row, before it is rendered. A table may have 100,000 rows."""
 
     level: Level
     key: str
@@ -41,14 +41,14 @@ class Shown(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table of the page. `rows` are in order; the table shows the worst first."""
+    """A table of the page. The worst rows are shown first; rows of one level keep their order."""
 
     id: str
     title: str
     row: str
-    """The noun for one row, in the singular."""
+    """The singular noun for what one row describes, such as "peer"."""
     columns: tuple[str, ...]
-    """The titles of the cells. The titles for state and reason are added."""
+    """The column titles. The columns for the state and the reason are added automatically."""
     rows: Sequence[Row]
     show: Callable[[Any], Shown]
     empty: str
@@ -61,7 +61,10 @@ class Table:
 
 
 class Choice:
-    """The reader's search text and chosen page of each table. Links on the status page preserve both."""
+    """What the reader has chosen: a search text, automatic refresh, and the page number of each table.
+
+    Links on the status page preserve the search text and the refresh setting.
+    """
 
     def __init__(self, query: Mapping[str, str]) -> None:
         self.search = query.get("q", "").strip()
@@ -74,7 +77,7 @@ class Choice:
         return min(max(int(text), 1), pages) if text.isdecimal() and len(text) < 7 else 1
 
     def link(self, anchor: str = "", **changes: str) -> str:
-        """Return the address of the page with other choices."""
+        """Return the URL of the status page, with *changes* applied to its query parameters."""
         query = {"q": self.search, "refresh": "10" if self.refresh else "", **changes}
         known = {key: value for key, value in query.items() if value}
         return f"/?{urlencode(known)}{anchor}" if known else f"/{anchor}"
@@ -94,7 +97,7 @@ def badges(*findings: Finding) -> Markup:
 
 
 def reasons(findings: Iterable[Finding], about: str, fix: str = "") -> Markup:
-    """Return why something is in its state, and what to do."""
+    """Return HTML with the reason of each finding, and with advice on what to do."""
     parts: list[Markup] = []
     for finding in findings:
         if finding.reason:
@@ -116,7 +119,7 @@ def _long(text: str) -> Markup:
 
 
 def age(then: float, now: float) -> Markup:
-    """Return how long ago *then* was, with the exact time."""
+    """Return an element that shows the time elapsed since *then*. Its tooltip has the exact time."""
     if not then:
         return element("span", "never")
     seconds = max(0, int(now - then))
@@ -181,7 +184,7 @@ def _counts(table: Table) -> Markup:
 
 
 def _table(table: Table, rows: Iterable[Row]) -> Markup:
-    # A narrow screen shows each row as a block. The ARIA roles let browsers still treat it as a table.
+    # A narrow screen shows each row as a block. The ARIA roles tell browsers that this is still a table.
     titles = [table.columns[0], "State", *table.columns[1:]]
     shown = [table.show(row.item) for row in rows]
     why = [reasons(row.findings, row.title, row.fix) for row in shown]

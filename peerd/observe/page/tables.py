@@ -36,7 +36,8 @@ def peers(snapshot: Snapshot) -> Table:
         ],
         partial(_peer, snapshot),
         _unless_unknown(
-            snapshot, "peerd connects to no other cluster. A Gateway of class istio-remote adds one."
+            snapshot,
+            "peerd connects to no other cluster. To add one, create a Gateway of class istio-remote.",
         ),
     )
 
@@ -90,7 +91,11 @@ def _pair(pair: Pair | Finding) -> Shown:
 
 
 def global_names(snapshot: Snapshot, names: ServedNames, search: str) -> Table:
-    """Return the table of global names. Names that contain *search* (lower case) are checked first."""
+    """Return the table of global names.
+
+    Only a limited number of names get a row, so names that contain *search* come first. *search* must be in
+    lower case.
+    """
     keys = names.keys()
     if search:
         keys.sort(key=lambda key: search not in key.lower())
@@ -113,14 +118,14 @@ def global_names(snapshot: Snapshot, names: ServedNames, search: str) -> Table:
         partial(_global_name, names),
         _unless_unknown(
             snapshot,
-            "No Service is shared between clusters. The label solo.io/service-scope=global shares one.",
+            "No Service is shared between clusters. To share one, label it solo.io/service-scope=global.",
         ),
     )
 
 
 def _global_name(names: ServedNames, key: str) -> Shown:
     served = names.get(key)
-    if served is None:  # it may also be gone since the table was made
+    if served is None:  # this is the row "more names", or the name was removed after the table was made
         return Shown(key, "", (Finding(Level.UNKNOWN, "unknown", "search for a name to see it"),), ("",))
     service = f"Service {served.namespace}/{served.name}"
     return Shown(served.host, service, findings.served_name(served), (_clusters(served),))

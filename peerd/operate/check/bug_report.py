@@ -1,7 +1,8 @@
 """Write the facts of a check into a directory, for people without access to the clusters.
 
-No Secret is read. The report has only the arguments of known programs and the values of known variables,
-because others may hold passwords. At the end, everything that looks like a token or a private key is removed.
+No Secret is read. The report includes arguments only for known programs, and values only for known
+environment variables. Other arguments and values may hold passwords. At the end, everything that looks like a
+token or a private key is removed.
 """
 
 import re
@@ -55,7 +56,7 @@ services and accounts.
 
 
 async def write(directory: Path, clusters: Sequence[Cluster], mesh: Mesh, result: report.Report) -> None:
-    """Write the report of *result* into *directory*, which is created."""
+    """Create *directory*, and write the bug report for *result* into it."""
     files: dict[str, bytes] = {
         "findings.txt": "\n".join(report.text(result, symbols=False, verbose=True)).encode(),
         "findings.json": json_lines(report.tree(result)),
@@ -95,7 +96,7 @@ async def write(directory: Path, clusters: Sequence[Cluster], mesh: Mesh, result
 
 
 def _objects(here: ClusterFacts) -> Iterator[tuple[str, Iterator[Tree]]]:
-    """Yield the relevant objects, each group with its file name."""
+    """Yield the objects for the bug report in groups, each group with its file name."""
     yield "gateways", map(_clean, here.objects.get("gateways", ()))
     services = [
         tree
@@ -152,7 +153,10 @@ def _container(container: Tree) -> Tree:
 
 
 async def _ask(cluster: Cluster, here: ClusterFacts) -> AsyncIterator[tuple[str, bytes | str]]:
-    """Yield more files for the report: the name, and the content or the reason why it is missing."""
+    """Yield the name and content of more files for the report.
+
+    If a file cannot be read, the reason is yielded as a string instead of the content.
+    """
     transport = HttpTransport(cluster.credentials)
     server = (await transport.request("GET", "/version")).body.decode(errors="replace")
     pages = {each.name: each.pages.get("overview") or {} for each in here.replicas}

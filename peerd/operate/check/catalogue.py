@@ -11,7 +11,8 @@ from peerd.operate.check.findings import Level, Line, only
 class Check(Record, frozen=True):
     """One check.
 
-    `look` takes a cluster and the Mesh, or only the Mesh. With `linked`, --precheck skips the check.
+    `look` is the function that does the check. It takes a cluster and the Mesh, or only the Mesh if the check
+    compares clusters. If `linked` is true, --precheck skips the check.
     """
 
     id: str
@@ -20,16 +21,20 @@ class Check(Record, frozen=True):
     linked: bool = False
 
     def run(self, *facts: ClusterFacts | Mesh) -> tuple[Line, ...]:
-        """Run the check and return its report lines. Unreadable facts give a line of level UNKNOWN."""
+        """Run the check and return its report lines.
+
+        If the facts cannot be read, the last line has the level UNKNOWN.
+        """
         lines = []
         try:
             for line in self.look(*facts):
                 lines.append(line)  # noqa: PERF402 (the lines before an error stay)
         except UnknownError as error:
             lines.append(only(Level.UNKNOWN, f"not known: {error}"))
-        except (LookupError, TypeError, ValueError) as error:  # another version of peerd has other pages
+        # The debug pages of a different peerd version may have a different format.
+        except (LookupError, TypeError, ValueError) as error:
             text = f"this peerd does not understand the facts: {type(error).__name__} {error}"
-            lines.append(only(Level.UNKNOWN, text, fix="use the version of the cluster's peerd"))
+            lines.append(only(Level.UNKNOWN, text, fix="use the same peerd version as the cluster"))
         return tuple(lines)
 
 

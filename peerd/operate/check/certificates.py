@@ -1,4 +1,4 @@
-"""Checks of certificates: their expiry, and whether clusters trust each other's."""
+"""Checks of certificates: when they expire, and whether clusters trust each other's certificates."""
 
 from collections.abc import Collection, Iterator
 from contextlib import suppress
@@ -22,7 +22,7 @@ def certs(mesh: Mesh) -> Iterator[Line]:
     findings = [finding for here in mesh.clusters for finding in _expiry(here)]
     findings += [finding for here, other in _pairs(mesh) for finding in _trusts(here, other)]
     findings += _absent(mesh)
-    fine = "the CAs are valid, and linked clusters trust each other's"
+    fine = "the CAs are valid, and linked clusters trust each other's CAs"
     yield Line(summary(findings, fine if len(mesh.clusters) > 1 else "the CA is valid"), tuple(findings))
 
 
@@ -48,19 +48,25 @@ def _expiry(here: ClusterFacts) -> Iterator[Finding]:
             reason="" if left > 0 else "new connections between clusters and between Pods fail",
             since="" if left > 0 else ca["notAfter"],
             works="everything until then" if left > 0 else "open connections",
-            fix="make a new one with `peerd certs rotate`, and put its files into the Secret",
+            fix="make a new CA with `peerd certs rotate`, and put its files into the Secret",
         )
 
 
 def _pairs(mesh: Mesh) -> Iterator[tuple[ClusterFacts, ClusterFacts]]:
-    """Yield the pairs of clusters that must trust each other: linked pairs, or all pairs with --pre."""
+    """Yield the pairs of clusters that must trust each other.
+
+    These are the linked pairs. With --precheck, all pairs are yielded.
+    """
     for here, other in permutations(mesh.clusters, 2):
         if mesh.precheck or _linked(here, other) or _linked(other, here):
             yield here, other
 
 
 def _absent(mesh: Mesh, known: Collection[str] = ()) -> Iterator[Finding]:
-    """Yield a finding if linked clusters are not among the contexts, nor among the *known* ones."""
+    """Yield a finding that names the linked clusters for which no context was given.
+
+    Clusters in *known* are left out.
+    """
     names = set()
     for here in mesh.clusters:
         with suppress(UnknownError):
@@ -117,7 +123,7 @@ def roots(mesh: Mesh) -> Iterator[Line]:
     findings += [finding for here in mesh.clusters if stages for finding in _outdated(here)]
     findings += _absent(mesh, {each.cluster for each in members if each.trust is not None})
     fine = (
-        "there are several roots, and all clusters have those in use"
+        "there are several roots, and all clusters have the roots that are in use"
         if stages
         else "all ztunnels and gateways have the roots that are in use"
     )
@@ -136,7 +142,7 @@ def _stage(stage: Stage) -> Iterator[Finding]:
 
 
 def _outdated(here: ClusterFacts) -> Iterator[Finding]:
-    """Yield the programs that still have certificates from before the last step."""
+    """Yield a finding for each program that still has certificates from before the last rotation step."""
     for replica in here.replicas:
         certificates = (replica.pages.get("overview") or {}).get("certificates") or {}
         for each in certificates.get("outdated") or ():
@@ -147,7 +153,7 @@ def _outdated(here: ClusterFacts) -> Iterator[Finding]:
 
 
 def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
-    """Yield the roots that ztunnels and gateways of a cluster need but do not have.
+    """Yield a finding for each root that the ztunnels and gateways of a cluster need but do not have.
 
     Only clusters of the same trust domain matter: ztunnels of different trust domains do not call each other.
     """

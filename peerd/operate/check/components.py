@@ -19,7 +19,7 @@ _PROGRAMS = {
     "ztunnel": "install Istio's chart ztunnel",
     "istio-cni": "",
 }
-"""What to do if a program has no Pods; empty if it need not run."""
+"""For each program, the fix to show if it has no Pods. The fix is empty for an optional program."""
 
 
 def licence(_here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -80,7 +80,7 @@ def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         yield only(
             Level.WARNING,
             f"versions are far apart: {text}",
-            reason="Istio supports neighbouring minor versions",
+            reason="Istio supports a gap of at most one minor version",
             fix=f"upgrade {minors[min(minors)]}",
         )
     else:
@@ -96,7 +96,7 @@ def _tags(trees: Iterable[Tree]) -> list[str]:
 
 
 def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) -> Line:
-    """Return the line about the Pods of one program. *needed* is the fix if it has no Pods."""
+    """Return the report line about the Pods of one program. *needed* is the fix to show if there are none."""
     present = [
         tree
         for tree in trees
@@ -113,7 +113,7 @@ def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) 
 
 
 def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | None:
-    """Return the problem of a Pod."""
+    """Return a finding about the problem of a Pod, or None if the Pod is healthy."""
     metadata, status = tree["metadata"], tree["status"]
     name = f"Pod/{key_of(tree)}"
     logs = "logs", metadata["name"], "--namespace", metadata["namespace"]
@@ -145,7 +145,7 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
     unscheduled = scheduled.get("message", "") if scheduled.get("status") == "False" else ""
     return Finding(
         Level.WARNING if is_starting else Level.ERROR,
-        f"{metadata['name']} {'starts' if is_starting else 'is not ready'}",
+        f"{metadata['name']} {'is starting' if is_starting else 'is not ready'}",
         name,
         reason="; ".join(waiting) or unscheduled or str(condition.get("message", "")),
         since=str(condition.get("lastTransitionTime") or ""),

@@ -1,4 +1,4 @@
-"""Checks of control planes: istiod's flags, a replica that writes, rights, and no old objects."""
+"""Checks of control planes: istiod's flags, the lease holder, peerd's permissions and leftover objects."""
 
 from collections.abc import Iterator
 
@@ -14,7 +14,7 @@ from peerd.publish.generated_manifests import GATEWAY
 from peerd.sources.validation import without_nulls
 
 _LEASE_SECONDS = 60.0
-"""A Lease that was not renewed for this long has no holder, even if the clocks differ a little."""
+"""A Lease that was not renewed for this long has no holder. The time allows for a small clock skew."""
 
 
 def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -55,7 +55,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         flags.where,
         f"spec.template.spec.containers[discovery].env[{flags.flag}]" if flags.flag else "",
         works="ordinary Services; global names reach other clusters, but no endpoints of this one",
-        fix=f"{set_flag}, and the same in istiod's Helm values"
+        fix=f"{set_flag}, and set the same flag in istiod's Helm values"
         if flags.flag
         else "wait for the rollout, or set --istiod-flags of peerd",
     )
@@ -123,7 +123,7 @@ def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def _entries(here: ClusterFacts) -> Iterator[Finding]:
-    """Yield generated WorkloadEntries of links that do not exist."""
+    """Yield a finding if generated WorkloadEntries belong to links that do not exist."""
     gateways = {key_of(tree) for tree in here.items("gateways")}
     left = [
         tree
@@ -142,7 +142,7 @@ def _entries(here: ClusterFacts) -> Iterator[Finding]:
 
 
 def _secrets(here: ClusterFacts) -> Iterator[Finding]:
-    """Yield Istio's remote Secrets, whose names peerd reports."""
+    """Yield a finding for each Istio remote Secret that peerd reports as left over."""
     namespace = here.overview("systemNamespace")
     views = [(replica.pages.get("overview") or {}).get("writer") or {} for replica in here.replicas]
     for name in dict.fromkeys(name for view in views for name in view.get("leftoverSecrets", ())):
@@ -150,6 +150,6 @@ def _secrets(here: ClusterFacts) -> Iterator[Finding]:
             Level.WARNING,
             f"Secret {name} still holds credentials of another cluster",
             f"Secret/{namespace}/{name}",
-            reason="peering does not need them, and an istiod that reads them watches that cluster",
+            reason="peering does not need them, and they make an istiod watch that cluster",
             fix=here.kubectl("delete", "secret", name, "--namespace", namespace),
         )

@@ -1,4 +1,7 @@
-"""The results of `/debug/probe` of each peerd: new connections to its peers, and fixes for failed ones."""
+"""Turns the results of `/debug/probe` into findings, with a fix for each failed dial.
+
+A dial is a new test connection from a peerd to one of its peers.
+"""
 
 import shlex
 from collections.abc import Iterator
@@ -71,7 +74,10 @@ def _describe_steps(dial: Tree) -> str:
 
 
 def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
-    """Return the result in the Gateway's status. A good result there may be out of date."""
+    """Return a finding based on the Gateway's status, for a link that was not dialled.
+
+    A good status may be out of date, so it is reported as unknown.
+    """
     condition = conditions(link.tree).get(_CONDITIONS[plane]) or {}
     if condition.get("status") == "False":
         return Finding(
@@ -85,7 +91,7 @@ def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
     problems = [each.problems["probe"] for each in here.replicas if "probe" in each.problems]
     why = problems[0] if problems else here.unknown.get("peerd", "peerd could not be reached")
     if "no such page" in why:
-        why = "peerd is too old for it; upgrade it"
+        why = "peerd is too old for this check; upgrade it"
     status_note = f"; its status says {condition['reason']}" if condition else ""
     return Finding(Level.UNKNOWN, f"{link.peer} was not dialled{status_note}", link.object, reason=why)
 

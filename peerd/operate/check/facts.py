@@ -10,11 +10,11 @@ from peerd.operate.links import Link, find_links
 from peerd.operate.trees import Tree
 
 TRUST_DOMAIN = "gateway.istio.io/trust-domain"
-"""The annotation of a link that names the peer's trust domain; default: our own."""
+"""This annotation of a link names the peer's trust domain. The default is our own trust domain."""
 
 
 class UnknownError(Exception):
-    """A check needs something that could not be read. The text names it and gives the reason."""
+    """A check needs something that could not be read. The message says what is missing, and why."""
 
 
 class ReplicaFacts(Record, frozen=True):
@@ -52,7 +52,7 @@ class ClusterFacts(Record, frozen=True):
         raise UnknownError(self.unknown.get(name, f"{name} were not read"))
 
     def page(self, name: str) -> Any:
-        """Return a debug page of the first peerd that gave it; raises UnknownError."""
+        """Return the debug page *name* from the first replica that has it; raises UnknownError."""
         for replica in self.replicas:
             if name in replica.pages:
                 return replica.pages[name]
@@ -65,7 +65,7 @@ class ClusterFacts(Record, frozen=True):
         page = self.page("overview")
         if name in page:
             return page[name]
-        raise UnknownError(f"this cluster's peerd is too old to say its {name}; upgrade it")
+        raise UnknownError(f"this cluster's peerd is too old to report its {name}; upgrade it")
 
     @property
     def name(self) -> str:
@@ -107,7 +107,7 @@ class ClusterFacts(Record, frozen=True):
         return self.kubectl("describe", kind, metadata["name"], "--namespace", metadata["namespace"])
 
     def helm(self, release: str, chart: str, namespace: str, value: str) -> str:
-        """Return the command that changes one value of a release."""
+        """Return the command that changes one value of a Helm release."""
         where = "--kube-context", self.context, "--namespace", namespace
         return shlex.join(("helm", "upgrade", release, chart, *where, "--reuse-values", "--set", value))
 
@@ -131,7 +131,10 @@ def containers(tree: Tree) -> Iterator[Tree]:
 
 
 def variable(tree: Tree, name: str) -> str | None:
-    """Return an environment variable of any container; None if it is not set or comes from elsewhere."""
+    """Return the value of an environment variable from the first container that sets it, or None.
+
+    Variables that use `valueFrom` are ignored.
+    """
     for container in containers(tree):
         for each in container.get("env") or ():
             if each["name"] == name and "valueFrom" not in each:

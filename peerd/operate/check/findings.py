@@ -23,11 +23,12 @@ class Finding(Record, frozen=True):
     Args:
         level: the severity.
         text: describes the problem, or the good result.
-        object: `<Kind>/<namespace>/<name>` of the object to correct, and `field` in it.
+        object: the object to correct, as `<Kind>/<namespace>/<name>`.
+        field: the field to correct in that object.
         reason: the cause, for example the last error.
         since: when the problem began, as RFC 3339.
         works: what still works meanwhile.
-        fix: the command or the change that fixes it.
+        fix: the command or the change that fixes the problem.
         details: lines for `--verbose`.
     """
 
@@ -43,9 +44,11 @@ class Finding(Record, frozen=True):
 
 
 class Line(Record, frozen=True):
-    """One line of the report with its findings. `part` follows the check's title, such as `(ztunnel)`.
+    """One line of the report with its findings.
 
-    With `listed`, findings without a problem are shown too.
+    `part` is a text such as `(ztunnel)` that is printed after the check's title.
+
+    If `listed` is true, findings without a problem are shown too.
     """
 
     text: str
@@ -60,12 +63,16 @@ class Line(Record, frozen=True):
 
 
 def only(level: Level, text: str, *about: Any, part: str = "", **more: Any) -> Line:
-    """Return a line with one finding, which has the same text. The other arguments are those of `Finding`."""
+    """Return a line with a single finding. Both get *text*; *about* and *more* are passed to `Finding`."""
     return Line(text, (Finding(level, text, *about, **more),), part)
 
 
 def summary(findings: Sequence[Finding], fine: str) -> str:
-    """Return *fine* for no problems, the problem's text for one, and the number of problems for several."""
+    """Return the text for a report line.
+
+    If there is no problem, the text is *fine*. A single problem is shown with its own text. Several problems
+    are only counted.
+    """
     bad = [finding for finding in findings if finding.level > Level.INFO]
     if not bad:
         return fine

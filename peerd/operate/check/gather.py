@@ -66,7 +66,7 @@ async def gather_all(clusters: Sequence[Cluster], *, precheck: bool, probes: boo
 
 
 async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
-    """Return all facts of a cluster. With *probes*, its peerds dial their peers now."""
+    """Return all facts of a cluster. If *probes* is true, each peerd replica also dials its peers."""
     facts = ClusterFacts(cluster.context, time.time())
     try:
         await _list(
@@ -106,7 +106,7 @@ def _reason(error: Exception) -> str:
 
 
 async def _replicas(cluster: Cluster, *, probes: bool) -> tuple[tuple[ReplicaFacts, ...], str]:
-    """Return the facts of each peerd replica, and the reason if no replica was found."""
+    """Return the facts of each peerd replica. If none was found, the second value says why."""
     try:
         replicas = await find_replicas(cluster)
     except (ApiError, ApiUnreachableError) as error:
@@ -133,7 +133,7 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
     async def probe(gateway: str) -> Any:
         if loop.time() < end:
             return await read("probe", gateway=gateway)
-        problems["probe"] = "too many peers do not answer; there was no time for this one"
+        problems["probe"] = "too many peers do not answer; no time was left to dial this peer"
         return None
 
     links = [each["gateway"] for each in pages["peers"] or () if each["state"] != "self"] if probes else []
@@ -149,7 +149,7 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
 
 
 async def _in_turns(read: Callable[[str], Awaitable[Any]], names: Iterable[str]) -> list[Any]:
-    """Read several pages, a few at a time: each needs a connection through the API server."""
+    """Read pages only a few at a time, because each needs a connection through the API server."""
     turns = asyncio.Semaphore(4)
 
     async def one(name: str) -> Any:

@@ -16,8 +16,8 @@ from peerd.operate.times import moment, seconds_of
 from peerd.operate.trees import Tree, annotation, conditions, key_of
 from peerd.publish.conditions import ACCEPTED, CONNECTED, PROGRAMMED, SUCCEEDED
 
-_NAMED = 5  # the most services that one text names
-_CONNECT_SECONDS = 120.0  # peerd tries again after a minute at the latest
+_NAMED = 5  # the maximum number of services that one message lists
+_CONNECT_SECONDS = 120.0  # time for a peerd to reconnect; it tries again after a minute at the latest
 
 
 def gateway(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
@@ -25,7 +25,7 @@ def gateway(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     gateways = here.gateways
     if not gateways:
         level = Level.WARNING if mesh.precheck else Level.INFO
-        text = "there is none, so only clusters on the same network can call this one"
+        text = "there is no gateway, so only clusters on the same network can call this cluster"
         fix = shlex.join(("peerd", "multicluster", "expose", "--context", here.context))
         yield only(level, text, fix=fix)
         return
@@ -59,7 +59,10 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
 
 
 def _entrances(here: ClusterFacts, tree: Tree) -> list[str]:
-    """Return the gateway's addresses for peers. For a NodePort, only peerd's debug page has them."""
+    """Return the addresses at which peers reach the gateway.
+
+    For a NodePort gateway, only peerd's debug page has these addresses.
+    """
     if annotation(tree, "peering.solo.io/data-plane-service-type").lower() == "nodeport":
         try:
             return [f"{each['value']}:{each['port']}" for each in here.overview("gateway")["addresses"]]
@@ -106,7 +109,7 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
         return
     row = next(iter(rows.values()))
     if row["state"] == "self":
-        yield Finding(Level.INFO, f"{link.key} leads to this very cluster", link.object)
+        yield Finding(Level.INFO, f"{link.key} leads back to this cluster", link.object)
         return
     syncing = any(each["state"] == "syncing" for each in rows.values())
     yield Finding(
@@ -141,7 +144,7 @@ def _connects_again(here: ClusterFacts, link: Link, replica: str, row: Tree) -> 
 
 
 def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
-    """Return the result in the Gateway's status, for use when peerd's pages cannot be read."""
+    """Return a finding based on the Gateway's status, for use when peerd's debug pages cannot be read."""
     by_type = conditions(link.tree)
     connected, synced = by_type.get(CONNECTED), by_type.get(SUCCEEDED) or {}
     if connected is None:
@@ -153,7 +156,7 @@ def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
             fix=here.describe(link.tree),
         )
     if connected["status"] == "True":
-        details = ("as its status says; peerd itself could not be reached",)
+        details = ("according to the Gateway's status; peerd itself could not be reached",)
         text = f"Connected to {link.peer} via {link.address}"
         return Finding(Level.OK, text, link.object, since=connected["lastTransitionTime"], details=details)
     works = "imported services stay" if synced.get("status") == "True" else ""
@@ -250,12 +253,12 @@ def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     if not pages:
         yield only(Level.INFO, "this peerd shows no other clusters")
         return
-    # Each replica has its own connections. It is enough if one of them is connected to a cluster.
+    # Each replica has its own connections. A cluster counts as connected if any replica is connected to it.
     rows = {row["cluster"]: row for page in pages for row in sorted(page, key=lambda row: bool(row["heard"]))}
     findings = [
         _member(row)
         for name, row in sorted(rows.items())
-        # Nothing else in the report is about these clusters.
+        # Keep only the clusters that no other part of the report covers.
         if name != here.name and mesh.find(name) is None and (row["shown"] or row["knownBy"])
     ]
     if not findings:
@@ -276,7 +279,7 @@ def _member(row: Tree) -> Finding:
     first = broken[0]
     return Finding(
         Level.WARNING,
-        f"{name}: {len(broken)} broken links, such as that to {first['cluster']} ({first['state']})",
+        f"{name}: {len(broken)} broken links, such as the link to {first['cluster']} ({first['state']})",
         reason=first["reason"],
         since=first["since"],
         fix=f"look in cluster {name}: peerd multicluster check",

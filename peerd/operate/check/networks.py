@@ -28,7 +28,7 @@ def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Findin
     if peer is not here and written != actual:
         yield Finding(
             Level.ERROR,
-            f"the link to {link.peer} says trust domain {written}, but it is {actual}",
+            f"the link to {link.peer} names trust domain {written}, but the peer has {actual}",
             link.object,
             f"metadata.annotations[{TRUST_DOMAIN}]",
             works="services that were imported before",
@@ -37,14 +37,20 @@ def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Findin
 
 
 def _set(here: ClusterFacts, tree: Tree, what: str, value: str) -> str:
-    """Return the command that sets a label or an annotation (*what*: `label`, `annotate`) of a Gateway."""
+    """Return the command that sets a label or an annotation of a Gateway.
+
+    *what* is the kubectl verb: `label` or `annotate`.
+    """
     metadata = tree["metadata"]
     where = "--namespace", metadata["namespace"], "--overwrite"
     return here.kubectl(what, "gateway.gateway.networking.k8s.io", metadata["name"], value, *where)
 
 
 def network(mesh: Mesh) -> Iterator[Line]:
-    """Check that Namespace, gateways, ztunnels and links agree on the name of each cluster's network."""
+    """Check that each cluster's network has the same name everywhere.
+
+    The name appears in the system Namespace, the gateways, the ztunnels and the links.
+    """
     findings = [*_ids(mesh)]
     names = {}
     for here in mesh.clusters:
@@ -79,14 +85,14 @@ def _ids(mesh: Mesh) -> Iterator[Finding]:
             f"the clusters of contexts {other.context} and {here.context} both have the id {name}",
             f"Deployment/{here.system_namespaces[0]}/peerd",
             "--cluster-id",
-            reason="peerd refuses a peer with its own id",
+            reason="peerd refuses a peer that has the same id as its own cluster",
             works="each cluster by itself",
             fix=here.helm("peerd", "CHART", here.system_namespaces[0], "clusterId=OTHER"),
         )
 
 
 def _network(here: ClusterFacts) -> str:
-    """Return the network as peerd uses it, or else as the system Namespace says."""
+    """Return the network name that peerd uses. If peerd cannot be read, use the system Namespace's label."""
     try:
         return str(here.page("overview")["network"])
     except UnknownError:
@@ -126,7 +132,7 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
         if written and name and written != name:
             yield Finding(
                 Level.ERROR,
-                f"the gateway of {here.name} says network {written}, but it is {name}",
+                f"the gateway of {here.name} names network {written}, but the cluster is on {name}",
                 f"Gateway/{key_of(tree)}",
                 f"metadata.labels[{labels.NETWORK}]",
                 fix=_set(here, tree, "label", f"{labels.NETWORK}={name}"),
@@ -143,7 +149,7 @@ def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
         if written != name and name:
             yield Finding(
                 Level.ERROR,
-                f"ztunnels of {here.name} have network {written or '(none)'}, but it is {name}",
+                f"ztunnels of {here.name} have network {written or '(none)'}, but the cluster is on {name}",
                 f"DaemonSet/{key_of(tree)}",
                 "spec.template.spec.containers[istio-proxy].env[NETWORK]",
                 reason="Pods of their own cluster look remote to them",
@@ -170,7 +176,7 @@ def _links(here: ClusterFacts, mesh: Mesh, names: dict[str, str]) -> Iterator[Fi
         if written and name and written != name:
             yield Finding(
                 Level.ERROR,
-                f"{here.name}'s link to {link.peer} says network {written}, but it is {name}",
+                f"{here.name}'s link to {link.peer} names network {written}, but the peer is on {name}",
                 link.object,
                 f"metadata.labels[{labels.NETWORK}]",
                 reason="peerd refuses the peer",

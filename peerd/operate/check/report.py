@@ -62,12 +62,12 @@ class Report(Record, frozen=True):
 
     @property
     def not_asked(self) -> bool:
-        """Whether a cluster could not be reached."""
+        """Whether at least one cluster could not be reached."""
         return any(section.problem for section in self.sections)
 
 
 def run(mesh: Mesh, wanted: Collection[str]) -> Report:
-    """Run the *wanted* checks, by their ids."""
+    """Run the checks whose ids are in *wanted*."""
     sections = [_cluster(here, mesh, wanted) for here in mesh.clusters]
     asked = Mesh(tuple(each for each in mesh.clusters if not each.problem), mesh.precheck)
     if asked.clusters:

@@ -1,4 +1,4 @@
-"""Checks of global services: other clusters reach them, and their policies admit callers there."""
+"""Checks that other clusters can reach global services, and that policies admit callers from there."""
 
 from collections.abc import Iterator
 
@@ -20,7 +20,7 @@ _PROBLEMS = {
     TAKEOVER: ("False", "the ordinary name of {} stays local", "its global name"),
     PROBLEM: ("True", "{} has a field that does not work as written", "the Service without that field"),
 }
-"""By condition: the status that means a problem, the problem, and what still works."""
+"""For each condition type: the status that shows a problem, the problem's text, and what still works."""
 
 _FIELDS = {
     "PortConflict": "spec.ports",
@@ -30,7 +30,7 @@ _FIELDS = {
     "Sidecars": "spec.selector",
     "Waypoint": "metadata.labels[istio.io/use-waypoint]",
 }
-"""The field to correct, by the condition's reason."""
+"""Maps the reason of a condition to the field that the user must correct."""
 
 
 def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -133,7 +133,7 @@ def _is_about(policy: Tree, service: Tree, root: str) -> bool:
 
 
 def _admits(policy: Authorization, domain: str) -> bool:
-    """Whether some rule may match a caller of a trust domain."""
+    """Whether any rule of *policy* may match a caller from the trust domain *domain*."""
     return any(
         all(any(_may_match(match, domain) for match in clause.matches) for clause in rule.clauses)
         for rule in policy.rules

@@ -1,1 +1,1 @@
-"""One description of a cluster, and the commands that install it with upstream's charts and ours."""
+"""Turns the description of a cluster into commands that install Istio's and peerd's Helm charts."""

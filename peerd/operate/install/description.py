@@ -1,4 +1,4 @@
-"""Reads a user's description of a cluster: a ServiceMeshController, or a file with only its fields."""
+"""Reads a user's description of a cluster: a ServiceMeshController, or just the fields of its `spec`."""
 
 import difflib
 from collections.abc import Iterator, Mapping
@@ -13,7 +13,7 @@ KIND = "ServiceMeshController"
 
 
 class InvalidDescriptionError(Exception):
-    """The description cannot be used. There is one text for each problem, with field and fix."""
+    """The description cannot be used. Each text in `problems` names a field and says how to fix it."""
 
     def __init__(self, *problems: str) -> None:
         super().__init__("; ".join(problems))
@@ -21,7 +21,7 @@ class InvalidDescriptionError(Exception):
 
 
 class Description(Record, frozen=True):
-    """A cluster with its part of the mesh."""
+    """The settings for installing the mesh in one cluster."""
 
     cluster: str
     network: str
@@ -38,7 +38,7 @@ class Description(Record, frozen=True):
     """Where Istio's images are; empty for upstream's registry."""
     pull_secrets: tuple[str, ...] = ()
     istio_charts: str = "https://istio-release.storage.googleapis.com/charts"
-    """A repository, an OCI registry or a directory."""
+    """Where Istio's charts are: a Helm repository, an OCI registry or a directory."""
     skips_tls_verify: bool = False
     takes_ownership: bool = False
     """Whether to take over objects that other tools created."""
@@ -57,9 +57,9 @@ def _choice(what: str, *words: str) -> Form:
 
 
 _CHARTS = Form(
-    forms.WORD.pattern, "is not a place of charts", "name a URL, oci://REGISTRY/PATH or a directory"
+    forms.WORD.pattern, "is not a location of charts", "name a URL, oci://REGISTRY/PATH or a directory"
 )
-_TEXTS = {  # by field: its attribute in Description (empty if it has none), and its format
+_TEXTS = {  # For each text field: its attribute in Description (empty if it has none), and its format.
     "cluster": (
         "cluster",
         Form(
@@ -110,15 +110,15 @@ _NAMES = (*_TEXTS, "image.secrets", "repository.secrets", _SWITCH, "values")
 _GROUPS = {name.partition(".")[0] for name in _NAMES if "." in name}
 _NEEDED = {
     "cluster": "write the name by which other clusters know this one, such as east",
-    "network": "name the network of its Pods, such as east-net; Pods in one network reach each other",
+    "network": "name the cluster's network, such as east-net; Pods in one network reach each other",
     "version": "name a release of Istio for ztunnel and istio-cni, such as 1.30.2",
 }
-_OLDEST = (1, 26)  # the first ztunnel that calls other networks
-_CLEAR_NAMES = (1, 29, 2)  # older Envoys can confuse two global names
+_OLDEST = (1, 26)  # the first Istio version whose ztunnel can call other networks
+_CLEAR_NAMES = (1, 29, 2)  # the Envoy of older Istio versions can confuse two global names
 
 
 def read_description(raw: bytes, mode: str = "") -> tuple[Description, tuple[str, ...]]:
-    """Return the description in a file, and warnings.
+    """Parse the content of a file, and return the description and the warnings about it.
 
     *mode* replaces the mode in the file. Raises InvalidDescriptionError with all problems.
     """
@@ -145,7 +145,10 @@ class _Reader:
         self._is_theirs = False
 
     def choose(self, documents: list[Any]) -> dict[Any, Any]:
-        """Return the fields of the only description among the documents of a file."""
+        """Return the fields of the description.
+
+        Exactly one of the file's *documents* must be a description.
+        """
         trees = [each for each in documents if isinstance(each, dict)]
         theirs = [each for each in trees if each.get("kind") == KIND]
         plain = [each for each in trees if "kind" not in each]
@@ -166,7 +169,7 @@ class _Reader:
         return spec if isinstance(spec, dict) else {}
 
     def read(self, spec: dict[Any, Any]) -> Description:
-        """Return the description. If there are problems, it must not be used."""
+        """Return the description. Do not use it if `problems` is not empty."""
         given = dict(self._fields(spec))
         fields: dict[str, Any] = dict.fromkeys(_NEEDED, "")
         for name, value in given.items():
@@ -234,7 +237,10 @@ class _Reader:
             return ""
 
     def _names(self, field: str, value: Any) -> Iterator[str]:
-        """Yield the names of Secrets, which are written as names or as references."""
+        """Yield the Secret names in the list *value*.
+
+        Each item is a name, or a mapping with the key `name`.
+        """
         for each in value if isinstance(value, list) else [None]:
             name = each.get("name") if isinstance(each, dict) else each
             if isinstance(name, str) and forms.fits(forms.OBJECT, name):
@@ -244,7 +250,7 @@ class _Reader:
                 return
 
     def _doubts(self, wanted: Description, given: dict[str, Any]) -> Iterator[str]:
-        """Yield warnings about fields that depend on each other or on peerd."""
+        """Yield warnings about values that are valid but do not fit the other fields or peerd."""
         numbers = tuple(int(each) for each in wanted.version.partition("-")[0].split("."))
         if numbers[:2] < _OLDEST:
             self.problems.append(f"version {wanted.version}: cannot call other clusters; use 1.26 or later")
@@ -259,7 +265,7 @@ class _Reader:
         if "repository.secrets" in given:
             yield "repository.secrets: has no meaning for peerd; use `helm registry login`"
         if given.get("trafficCaptureMode") == "InitContainer":
-            yield "trafficCaptureMode InitContainer: has no meaning for peerd; istio-cni does it"
+            yield "trafficCaptureMode InitContainer: has no meaning for peerd; istio-cni captures the traffic"
         if not wanted.image:
             yield "peerd.image: is not set; name the image that you built, like registry.example.com/peerd"
 

@@ -1,4 +1,7 @@
-"""The Helm releases that make up a cluster's mesh. One description gives all values, so they agree."""
+"""The Helm releases that make up a cluster's mesh.
+
+All Helm values come from one description, so the releases are consistent with each other.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -23,7 +26,10 @@ class Release(Record, frozen=True):
 
 
 class _Scale(Record, frozen=True):
-    """The values of a scaling profile. The values of istiod are those of the ServiceMeshController."""
+    """The values of a scaling profile.
+
+    istiod gets the same values as with this profile in a ServiceMeshController.
+    """
 
     replicas: int
     size: str
@@ -73,13 +79,17 @@ class _Plan:
         self._wanted = wanted
         self._scale = _SCALES[wanted.scaling]
         self._suffix = f"-{wanted.revision}" if wanted.revision else ""
-        # The namespace of the programs on nodes, which need privileges.
+        # The namespace of ztunnel and istio-cni, which run on each node and need privileges.
         self._nodes = "kube-system" if wanted.platform == "openshift" else wanted.namespace
 
     # -- of upstream ---------------------------------------------------------------------------------------
 
     def istio_base(self) -> Release:
-        """Without an istiod, turn its webhook off. Otherwise the API server refuses Istio's objects."""
+        """Return the release of Istio's chart `base`.
+
+        If no istiod runs, the validating webhook is turned off, because the API server would otherwise refuse
+        Istio's objects.
+        """
         is_validated = self._wanted.mode != "standalone"
         values = {"defaultRevision": (self._wanted.revision or "default") if is_validated else ""}
         return self._upstream("istio-base", "base", "Istio's CustomResourceDefinitions", values)
@@ -163,7 +173,8 @@ class _Plan:
             "clusterId": wanted.cluster,
             "mode": wanted.mode,
             "network": wanted.network,
-            "trustDomain": "",  # use the mesh configuration, written by this chart or by istiod's
+            # Take it from the mesh configuration, which this chart or istiod's chart writes.
+            "trustDomain": "",
             "revision": wanted.revision,
         }
         if wanted.mode == "standalone":
@@ -182,7 +193,7 @@ class _Plan:
         return self._ours("peerd", "The control plane", values, scale)
 
     def peering(self) -> Release:
-        """Return the release of the gateway. Links that are already in its values are kept."""
+        """Return the release of the gateway. An upgrade keeps the links in the installed release's values."""
         values = {"cluster": self._wanted.cluster, "network": self._wanted.network}
         scale = {"create": True, "deployment": {"replicas": self._scale.gateways}}
         return self._ours(
@@ -204,7 +215,7 @@ class _Plan:
 
 
 def _merged(first: Mapping[str, Any], second: Mapping[str, Any]) -> Values:
-    """Merge both sets of values; *first* wins a conflict."""
+    """Merge both sets of values; if they conflict, the value in *first* is used."""
     merged = dict(first)
     for key, value in second.items():
         if isinstance(value, Mapping) and isinstance(merged.get(key), Mapping):

@@ -71,7 +71,10 @@ class _Script:
                 )
 
     def _guard(self) -> str:
-        """Return a step that refuses a mode change: calls fail if istiod or ztunnels are not ready for it."""
+        """Return a step that stops the script if peerd already runs in a different mode.
+
+        A change of mode makes calls fail unless istiod and the ztunnels were prepared for it.
+        """
         path = "{.items[*].spec.template.spec.containers[0].args}"
         return (
             f'case "$({self._kubectl} get deployments --namespace {self._wanted.namespace}'
@@ -89,7 +92,7 @@ class _Script:
         )
         if self._wanted.certificates:
             return (
-                "# The cluster's CA, unless it has one\n"
+                "# Create the cluster's CA Secret, unless it exists\n"
                 f"{secret}{self._kubectl} create secret generic cacerts --namespace {self._wanted.namespace}"
                 f" --from-file={shlex.quote(self._wanted.certificates)}\n"
             )
@@ -124,5 +127,8 @@ def _chart(release: Release) -> str:
 
 
 def _inline(tree: Mapping[str, Any]) -> str:
-    """Return *tree* as a YAML here-document. Multi-line strings are indented, so they cannot end it early."""
+    """Return *tree* as a YAML here-document.
+
+    Multi-line strings are indented, so none of their lines can end the here-document early.
+    """
     return f"<<'END'\n{write_yaml([tree], marked=False)}END\n"

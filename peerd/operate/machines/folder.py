@@ -1,4 +1,7 @@
-"""The folder that sets up a machine: it is copied to `/etc/ztunnel` there (docs/machines.md)."""
+"""The folder that sets up a machine.
+
+The user copies it to the machine's `/etc/ztunnel` (docs/machines.md).
+"""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -12,7 +15,7 @@ PLACE = "/etc/ztunnel"
 """Where the folder is on the machine."""
 
 _MARK = 1337
-"""Marks ztunnel's own packets, which must not go through ztunnel again."""
+"""The packet mark of ztunnel's own packets, which must not go through ztunnel again."""
 
 
 class Access(Record, frozen=True):
@@ -42,12 +45,12 @@ def write_folder(folder: Path, files: Mapping[str, str]) -> None:
     for name, text in files.items():
         path = folder / name
         path.touch(mode=0o600)
-        path.chmod(0o600)  # before the text is written
+        path.chmod(0o600)  # restrict an existing file too, before the text is written
         path.write_text(text)
 
 
 def read_owner(folder: Path) -> str:
-    """Return `NAMESPACE/NAME` of the machine whose folder this is, or an empty text."""
+    """Return `NAMESPACE/NAME` of the machine that *folder* belongs to, or "" if there is none."""
     try:
         lines = (folder / "ztunnel.env").read_text("utf-8", "replace").splitlines()
     except OSError:
@@ -160,7 +163,7 @@ nat -A PREROUTING -j ZTUNNEL_IN
 
 _RENEW = f"""\
 #!/bin/sh
-# Show the present token to peerd, and keep the new one that it gives. ztunnel reads the file at each use.
+# Send the current token to peerd, and save the new token it returns. ztunnel reads the file at each use.
 set -eu
 umask 077
 cd "$(dirname "$0")"

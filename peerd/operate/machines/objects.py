@@ -13,7 +13,10 @@ _PROTOCOLS = {"http", "http2", "https", "grpc", "tls", "tcp", "mongo"}
 
 
 class Port(Record, frozen=True):
-    """A port of the machine's service, and where the application listens. The name may say the protocol."""
+    """A port of the machine's service.
+
+    `target` is the port on which the application listens. `name` may start with the protocol.
+    """
 
     name: str
     number: int
@@ -38,10 +41,10 @@ class Machine(Record, frozen=True):
 
     @property
     def entry(self) -> str:
-        """The name of its WorkloadEntry.
+        """The name of the machine's WorkloadEntry.
 
-        ztunnel finds its own workload by name. So this name must differ from the ServiceEntry's name, which
-        the ServiceEntry's endpoints also have.
+        ztunnel finds its own workload by name. The endpoints of a ServiceEntry are named after the
+        ServiceEntry. So the WorkloadEntry needs a different name than the machine's ServiceEntry.
         """
         return f"{self.name}-machine"
 
@@ -108,8 +111,9 @@ def _workload_entry(machine: Machine) -> Tree:
 def _service_entry(machine: Machine, domain: str) -> Tree:
     """Return the machine's service.
 
-    On another network, the machine calls through gateways. But this cluster still calls the machine directly
-    at its address. So the service has an endpoint of its own instead of the WorkloadEntry.
+    A machine on a different network sends its calls through gateways. But this cluster still calls the
+    machine directly at its address. So in that case the ServiceEntry lists the address as an endpoint, and
+    does not select the WorkloadEntry.
     """
     metadata = _metadata(machine, machine.name)
     metadata["labels"]["app"] = machine.name

@@ -45,8 +45,8 @@ async def plan(cluster: Cluster, machine: Machine) -> tuple[Overview, list[tuple
     overview = await read_overview(cluster)
     if overview.mode == "beside":
         raise NotDoneError(
-            f"context {cluster.context}: an istiod serves the ztunnels of this cluster; machines need a peerd"
-            " that does (`peerd serve --mode standalone` or `split`)"
+            f"context {cluster.context}: an istiod serves the ztunnels of this cluster; machines need peerd"
+            " to serve them (`peerd serve --mode standalone` or `split`)"
         )
     if machine.namespace == overview.system_namespace:
         raise NotDoneError(f"{machine}: is in the namespace of peerd; use a namespace for applications")
@@ -60,9 +60,9 @@ async def plan(cluster: Cluster, machine: Machine) -> tuple[Overview, list[tuple
 async def add(
     cluster: Cluster, machine: Machine, folder: Path, say: Callable[[str], None], *, control_plane: str
 ) -> None:
-    """Write the objects of a machine, and its folder; raises like `plan`.
+    """Write the objects and the folder of a machine. Raises the same errors as `plan`.
 
-    *control_plane* is where the machine reaches peerd; empty to look it up.
+    *control_plane* is the address at which the machine reaches peerd. If it is empty, it is looked up.
     """
     check_folder(folder, machine)
     overview, objects = await plan(cluster, machine)
@@ -86,7 +86,7 @@ async def renew(
     *,
     control_plane: str,
 ) -> None:
-    """Write the folder of a machine again, with a new token; raises like `plan`."""
+    """Write the folder of a machine again, with a new token. Raises the same errors as `plan`."""
     entries = await _objects(cluster, resources.WORKLOAD_ENTRY, namespace, name)
     if not entries:
         raise NotDoneError(f"there is no machine {namespace}/{name}; add it with `peerd machine add`")
@@ -96,7 +96,7 @@ async def renew(
     overview = await read_overview(cluster)
     control_plane = control_plane or await find_entrance(cluster, overview)
     await _write_folder(cluster, overview, machine, folder, control_plane)
-    say(f"{folder} has a new token, which is valid for {TOKEN_SECONDS // 3600} hours; copy it there")
+    say(f"{folder} has a new token, which is valid for {TOKEN_SECONDS // 3600} hours; copy it to the machine")
 
 
 async def table(cluster: Cluster) -> list[list[str]]:
@@ -123,9 +123,10 @@ async def table(cluster: Cluster) -> list[list[str]]:
 
 
 async def remove(cluster: Cluster, namespace: str, name: str, say: Callable[[str], None]) -> None:
-    """Delete the objects of a machine that `add` has made.
+    """Delete the objects that `add` has made for a machine.
 
-    Raises NotDoneError: there are none, a deployment tool would make them again, or the API server refuses.
+    Raises NotDoneError if there are no such objects, if a deployment tool would create them again, or if the
+    API server refuses a request.
     """
     with refusals_of(f"context {cluster.context}"):
         objects = [
@@ -151,7 +152,7 @@ async def remove(cluster: Cluster, namespace: str, name: str, say: Callable[[str
             else:
                 await _delete(cluster, resource, tree, say)
         if accounts:
-            say(f"Namespace {namespace} still has machines: WorkloadEntries that name an account")
+            say(f"Namespace {namespace} still has machines, because other WorkloadEntries name an account")
         else:
             forgotten = {"metadata": {"labels": {labels.MACHINES: None}}}
             await cluster.client.merge(NAMESPACE, "", namespace, forgotten, manager=MANAGER)
@@ -196,7 +197,8 @@ async def _write(cluster: Cluster, resource: Resource, tree: Tree) -> str:
     if resource is resources.SERVICE_ACCOUNT:
         present = await cluster.client.get(resource, metadata["namespace"], metadata["name"])
         if present is not None:
-            return "unchanged"  # another program may use it, so `remove` must not delete it
+            # Do not label the account: another program may use it, so `remove` must not delete it.
+            return "unchanged"
     outcome = await apply(cluster, resource, tree)
     if outcome.owner is not None and (outcome.changes or resource is not NAMESPACE):
         changes = f" ({', '.join(outcome.changes)})" if outcome.changes else ""
@@ -231,14 +233,16 @@ async def _write_folder(
 
 
 async def check_names(cluster: Cluster, machine: Machine, objects: Iterable[tuple[Resource, Tree]]) -> None:
-    """Raise NotDoneError if somebody else's object has the name of one of *objects*.
+    """Raise NotDoneError if a name in *objects* is taken by an object that is not this machine's.
 
-    A Service with the machine's name is refused too, because it would get the machine's calls.
+    A Service with the machine's name is refused too, because it would get the calls that are meant for the
+    machine.
     """
     names = [
         (resource, tree["metadata"]["name"])
         for resource, tree in objects
-        if resource not in {NAMESPACE, SERVICE_ACCOUNT}  # a machine may share these with other workloads
+        # A machine may share its Namespace and ServiceAccount with other workloads.
+        if resource not in {NAMESPACE, SERVICE_ACCOUNT}
     ]
     if machine.ports:
         names.append((SERVICE, machine.name))
@@ -252,7 +256,7 @@ async def check_names(cluster: Cluster, machine: Machine, objects: Iterable[tupl
 
 
 def check_fields(machine: Machine) -> None:
-    """Raise NotDoneError if the WorkloadEntry has values that are invalid as settings of a machine."""
+    """Raise NotDoneError if the WorkloadEntry has an invalid account, network or address."""
     try:
         forms.check(forms.OBJECT, "spec.serviceAccount", machine.account)
         if machine.network:
