@@ -22,14 +22,15 @@ from tests.support.apiserver.binaries import Binaries
 from tests.support.go_build import EVERYTHING
 
 # Use the same examples each time, even on a slow machine, so that only code changes affect the result.
-# `pytest --hypothesis-profile=search` looks for new ones.
+# `pytest --hypothesis-profile=search` tries new examples.
 settings.register_profile(
     "repeated", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
 )
 settings.register_profile("search", settings.get_profile("repeated"), derandomize=False, max_examples=1_000)
 settings.load_profile("repeated")
 
-# With one thread, the API server needs a third less processor time. Its tests send few requests at once.
+# With one thread, the API server needs a third less processor time. One thread is enough, because the tests
+# send few requests at once.
 os.environ.setdefault("GOMAXPROCS", "1")
 
 # libyaml parses the tests' YAML ten times faster.
@@ -59,7 +60,7 @@ def log_restored() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def api_binaries() -> Binaries:
-    """The API server's programs. If they are missing, one line says why."""
+    """The API server's programs. If they are missing, the test is skipped or fails with the reason."""
     try:
         return find()
     except MissingError as missing:
@@ -100,20 +101,23 @@ def two_api_servers(_first: ApiServer, _second: ApiServer) -> Iterator[tuple[Api
 
 @pytest.fixture(scope="module")
 def module_api_servers(_first: ApiServer, _second: ApiServer) -> Iterator[tuple[ApiServer, ApiServer]]:
-    """Two clusters for all tests of a module together."""
+    """Two clusters that all tests of a module share."""
     with _first.used(), _second.used():
         yield _first, _second
 
 
 @pytest.fixture
 def new_api_server(api_binaries: Binaries) -> Iterator[Callable[..., ApiServer]]:
-    """Starts API servers of the test's own; takes `flags` and `with_crds` of ApiServer."""
+    """A function that starts an API server for this test only.
+
+    The function takes the options `flags` and `with_crds` of ApiServer.
+    """
     with ExitStack() as stack:
         yield lambda **options: _start(stack, api_binaries, **options)
 
 
 def _start(stack: ExitStack, binaries: Binaries, **options: object) -> ApiServer:
-    # Socket paths are limited to 108 characters, and pytest's directories are too long.
+    # Do not use pytest's directories: their paths are too long for the 108 characters of a socket path.
     root = Path(tempfile.mkdtemp(prefix="apiserver-"))
     stack.callback(shutil.rmtree, root, ignore_errors=True)
     server = ApiServer(root, binaries, **options)  # type: ignore[arg-type]
@@ -124,7 +128,7 @@ def _start(stack: ExitStack, binaries: Binaries, **options: object) -> ApiServer
 
 @pytest.fixture(scope="session")
 def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A root and the CAs of three clusters, as `peerd certs` makes them: made once, only read."""
+    """A root and the CAs of three clusters, as `peerd certs` makes them. Tests must not change them."""
     directory = tmp_path_factory.mktemp("certs")
     root = ca_create.make_root("test", time.time())
     ca_create.write_new(directory, ca_create.root_files(root))

@@ -112,10 +112,10 @@ class DebugTypes:
 
     Args:
         registry: the open streams.
-        instance: this replica's name. It must be unique, because istioctl merges the answers of all replicas
-            by it.
+        instance: this replica's name. It must be unique, because istioctl uses it as the key when it merges
+            the answers of all replicas.
         view: returns the body of a debug page, or None for an unknown one. It receives the page's name and an
-            argument: the proxy for `config_dump`, else the empty string.
+            argument. For `config_dump` the argument names the proxy; for other pages it is empty.
     """
 
     types = frozenset((DEBUG, DEBUG_SYNCZ, DEBUG_CONFIG_DUMP))
@@ -137,7 +137,7 @@ class DebugTypes:
     async def serve(self, stream: Stream, check_type: Callable[[str], None]) -> None:
         """Answer all requests of a stream.
 
-        *check_type* raises StreamClosed if the caller may not have a type.
+        *check_type* raises StreamClosed if the caller is not allowed to request the given type.
         """
         while (message := await stream.receive()) is not None:
             try:
@@ -217,7 +217,7 @@ def client_status(connection: Connection) -> ClientStatus:
 
 
 def status_of(view: TypeView) -> ConfigStatus:
-    """Return the status by istiod's rules."""
+    """Return the sync status of a subscription, by the same rules as istiod."""
     if view.error:
         return ConfigStatus.ERROR
     if not view.sent:

@@ -1,7 +1,7 @@
-"""One delta stream: the protocol machine (`peerd/xds/core/server.py`) between a transport and the store.
+"""One delta stream: connects the protocol's state machine (`peerd/xds/core/server.py`) to a transport.
 
-The handler's task reads requests. A second task writes one response at a time. The usual case needs
-neither task: `wake` sends a small response at once, and the transport passes its ACK to `_acknowledge`.
+The handler's task reads requests. A second task writes one response at a time. The usual case needs neither
+task: `wake` sends a small response at once, and the transport passes the client's ACK to `_acknowledge`.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ class DeltaStream:
 
     Args:
         stream: the stream of the transport.
-        machine: the protocol machine, made for this stream.
+        machine: the protocol's state machine, made for this stream.
         clock: monotonic time.
         large_requests: a lock that all streams of a service share. A stream holds it while it processes a
             large request, so that many large requests at once do not delay other streams.
@@ -52,7 +52,7 @@ class DeltaStream:
         self._clock = clock
         self._large_requests = large_requests
         self._loop = asyncio.get_running_loop()
-        self._idle: asyncio.Future[Outgoing] | None = None  # the writer waits for it
+        self._idle: asyncio.Future[Outgoing] | None = None  # the idle writer task waits for this future
         self._timer: asyncio.TimerHandle | None = None
         self._reader: asyncio.Task[object] | None = None
         self._ending: StreamClosed | None = None  # the status that `end` was called with
@@ -70,11 +70,14 @@ class DeltaStream:
         await self.transport.send(outgoing.frame.message)
 
     def try_send(self, outgoing: Outgoing) -> bool:  # noqa: ARG002
-        """Like `send`, but only if no waiting is needed. Return whether the response was sent."""
+        """Send the response if that needs no waiting. Return whether the response was sent."""
         return False
 
     def next_response(self) -> Outgoing | None:
-        """Return the next response. If there is none, return None and schedule `wake` for `wake_at`."""
+        """Return the next response.
+
+        If there is none, return None and schedule a call of `wake` at the time `machine.wake_at`.
+        """
         now = self._clock.monotonic()
         outgoing = self.machine.next(now)
         if outgoing is None and self.machine.wake_at is not None:
@@ -89,7 +92,8 @@ class DeltaStream:
         """Serve until the client closes its side.
 
         Raises:
-            StreamClosed: the stream ended in another way. Its cause is the ProtocolError, if there was one.
+            StreamClosed: the stream ended in another way. If a ProtocolError ended it, that error is the
+                exception's `__cause__`.
         """
         self._reader = reader = asyncio.current_task()
         if reader is not None and self._ending is not None:
@@ -142,7 +146,10 @@ class DeltaStream:
             self.wake()
 
     def end(self, closed: StreamClosed) -> None:
-        """End the stream with a status, from outside its tasks. Only the first call has an effect."""
+        """End the stream with a status.
+
+        This is for callers outside the stream's own tasks. Only the first call has an effect.
+        """
         if self._ending is None:
             self._ending = closed
             if self._reader is not None:
@@ -164,7 +171,7 @@ class DeltaStream:
                 if self.machine.comparing:
                     async with self._large_requests:
                         await self._compare()
-            del message  # free it now: it may be megabytes, and the next message may come much later
+            del message  # free it now, because it may be megabytes, and the next message may come much later
             self.wake()
 
     async def _compare(self) -> None:

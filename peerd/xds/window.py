@@ -12,7 +12,7 @@ from peerd.xds.core.store import ResourceStore
 
 _BATCH = 200  # wake this many streams, then let other tasks run
 _REMEMBERED = 256  # keep the opening times of this many windows, to measure how long changes take
-_AT_ONCE = 2_000  # names; publishing them takes 5 ms, and more are published in slices
+_AT_ONCE = 2_000  # publish up to this many names in one step (5 ms), and larger windows in slices
 
 
 class Wakeable(Protocol):
@@ -44,7 +44,7 @@ class MergeWindow:
         self._closing: asyncio.Task[None] | None = None
         self._now: Callable[[], float] = lambda: 0.0
         self._opened_at = 0.0
-        self._opening_times: dict[int, float] = {}  # by revision, of the last windows
+        self._opening_times: dict[int, float] = {}  # revision -> when its window opened; only recent windows
         store.when_opened(self._opened)
 
     def close(self) -> None:
@@ -55,7 +55,7 @@ class MergeWindow:
             self._closing = None
 
     def age(self, revision: int) -> float | None:
-        """Return the seconds since the first change of the window *revision*, or None if it is too old."""
+        """Return the seconds since the window of *revision* opened, or None if that window is too old."""
         opened = self._opening_times.get(revision)
         return None if opened is None else self._now() - opened
 
@@ -94,7 +94,7 @@ class MergeWindow:
         self._wake(iter(list(self._streams())))
 
     def _opened(self) -> None:
-        self._now = asyncio.get_running_loop().time  # cached: finding the loop takes a system call
+        self._now = asyncio.get_running_loop().time  # cached, because finding the loop takes a system call
         self._opened_at = self._now()
         self._start_timer()
 

@@ -1,7 +1,8 @@
 """Checks ServiceImports against the recorded answers of CoreDNS 1.14.7 for objects that peerd wrote.
 
-Its plug-in `kubernetes` had `multicluster clusterset.local`. It reads only the type, the IPs, and the names,
-numbers and protocols of ports.
+In the recording, the CoreDNS plug-in `kubernetes` had the option `multicluster clusterset.local`. The plug-in
+reads only the fields `type`, `ips` and `ports` of a ServiceImport. Of each port, it reads the name, the
+number and the protocol.
 """
 
 import msgspec
@@ -29,7 +30,7 @@ def answers(address, **ports):
         ("reviews", (HTTP,), {}, answers("240.123.205.61", http=80)),
         ("multi", (HTTP, GRPC, DNS), {}, answers("240.117.128.178", http=80, grpc=9000)),
         ("plain", (ServicePort(port=80),), {}, answers("240.105.115.141", unnamed=80)),
-        ("headless", (HTTP,), {"clusterIP": "None"}, None),  # NXDOMAIN: it looks for EndpointSlices
+        ("headless", (HTTP,), {"clusterIP": "None"}, None),  # NXDOMAIN: CoreDNS looks for EndpointSlices
     ],
 )
 def test_service_imports_have_the_fields_that_coredns_reads(name, ports, fields, answered):

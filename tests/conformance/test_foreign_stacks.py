@@ -1,6 +1,7 @@
 """Other gRPC libraries and protos can talk to the server, so it really speaks Envoy's protocol.
 
-They are grpcio's synchronous client with the messages and stubs of `xds-protos`, and grpclib.
+The tests use two libraries: grpclib, and the synchronous client of grpcio. The grpcio client uses the
+messages and stubs of `xds-protos`.
 """
 
 import asyncio

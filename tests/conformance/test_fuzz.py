@@ -1,7 +1,7 @@
-"""Damaged requests never break a decoder or the protocol machine.
+"""Damaged requests never break a decoder or the protocol's state machine.
 
 Only inputs that decode as messages are counted. `pytest -s tests/conformance/test_fuzz.py` prints which
-branches of `peerd/xds/core` they reach.
+branches of `peerd/xds/core` these inputs reach.
 """
 
 import asyncio
@@ -36,9 +36,9 @@ from tests.support.delta import NODE, Driver, drop, names, policy, put, ztunnel_
 from tests.support.memory_transport import MemoryNetwork, MemoryServer
 
 COUNTED = 20_000
-PER_STREAM = 40  # requests to one machine before a new one is used
-TRACED = 50  # branches are traced in one of this many machines
-BOUND = 128 * 1024 * 1024  # growth of the process during the whole run
+PER_STREAM = 40  # requests to one state machine before a new state machine is used
+TRACED = 50  # one in this many state machines has its branches traced
+BOUND = 128 * 1024 * 1024  # bytes by which the process may grow during the whole run
 SEED = 20_261_121
 
 TRANSCRIPTS = Path(__file__).parent / "transcripts"
@@ -84,7 +84,10 @@ class Mutator:
         self._seeds = recorded_requests()
 
     def next(self, nonces):
-        """Return a request: a damaged recording, or random fields. *nonces* are the outstanding ones."""
+        """Return a damaged copy of a recorded request, or a request with random fields.
+
+        *nonces* are the nonces of the responses that are not answered yet.
+        """
         if self._random.random() < 0.5:
             return self._damaged()
         return self._random_request(nonces)
@@ -130,7 +133,7 @@ class Mutator:
 
 
 class Branches:
-    """Records which jumps from line to line `peerd/xds/core` takes."""
+    """Records each jump from one line to another while the code in `peerd/xds/core` runs."""
 
     def __init__(self):
         self.taken = set()
@@ -157,7 +160,10 @@ class Branches:
 
 
 def one_stream(mutator, outcomes):
-    """Send requests to a machine until it ends the stream. Return how many were messages."""
+    """Send up to PER_STREAM requests to one state machine, and stop if it ends the stream.
+
+    Return how many of the requests could be decoded.
+    """
     driver = Driver(ztunnel_store(log_names=6))
     driver.publish(*WORLD)
     counted = 0
@@ -209,7 +215,7 @@ def test_damaged_requests_cause_no_unexpected_exception():
     assert grown < BOUND
     assert outcomes["ok"] > COUNTED / 4, "over a quarter of the requests must be accepted"
     assert {"MalformedMessageError", "BehindError", "LimitExceededError"} & outcomes.keys()
-    # Both kinds of subscription, resumes and NACKs were reached.
+    # The requests reached the code for resumes, for NACKs, and for both kinds of subscription.
     assert {
         "server.py",
         "subscription.py",

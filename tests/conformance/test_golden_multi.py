@@ -1,7 +1,7 @@
-"""Recordings of two clusters with open source Istio, and where peerd differs on purpose.
+"""Compares peerd with recordings of two clusters that ran open source Istio.
 
-Only `*.svc.cluster.local` is compared, because Istio has no `mesh.internal`. Each difference is in
-DIFFERENCES or is a line of `as_istiod_has_it`, with its reason.
+Only `*.svc.cluster.local` is compared, because Istio has no `mesh.internal`. peerd differs from Istio on
+purpose in a few places. The comments below explain these differences.
 """
 
 import json
@@ -17,9 +17,10 @@ GOLDEN = Path(__file__).with_name("golden_multi")
 EXPECTED = json.loads((GOLDEN / "expected-east.json").read_bytes())["addresses"]
 SPLIT = "west/SplitHorizonWorkload/istio-system/eastwest/198.51.100.20/"
 
-# Istiod counted every endpoint, peerd only the ready ones (D27): one Pod of reviews is not ready.
+# Istiod counted every endpoint, but peerd counts only ready endpoints (D27). One Pod of `reviews` is not
+# ready.
 CAPACITY = {"reviews": 2, "headless": 2}
-# exists only in west: east has neither Service nor Namespace
+# This service exists only in west. East has neither the Service nor its Namespace.
 ONLY_WEST = "only-west/ratings.only-west.svc.cluster.local"
 
 
@@ -39,19 +40,19 @@ def east():
 
 
 def local_names(services):
-    """Return names of `cluster.local`, with ports by number."""
+    """Return only the entries of *services* whose names end in `.svc.cluster.local`."""
     return {name: entry for name, entry in services.items() if name.endswith(".svc.cluster.local")}
 
 
 def service_as_istiod_has_it(name):
     expected = json.loads(json.dumps(EXPECTED[name]["service"]))
-    # only VIPs of our network, because nobody here can reach those of others
+    # Keep only the VIPs of east's network, because clients in east cannot reach VIPs of other networks.
     own = [entry for entry in expected.get("addresses", ()) if entry["network"] == "east"]
     expected["addresses"] = own
     if "subject_alt_names" in expected:
         expected["subject_alt_names"].sort()  # istiod's order differs from run to run
     if name == ONLY_WEST:
-        del expected["ip_families"]  # istiod takes them from west's addresses
+        del expected["ip_families"]  # istiod takes the IP families from west's addresses
     return expected
 
 
@@ -59,7 +60,7 @@ def service_as_istiod_has_it(name):
 def test_a_service_is_what_istiod_makes_of_it(east, name):
     actual = address_json(east.service(name))["service"]
     if name == ONLY_WEST:
-        # istiod uses west's VIP. peerd gives such a name one of our own addresses per IP family.
+        # istiod uses west's VIP. peerd gives such a name addresses in east's network, one per IP family.
         assert [entry["network"] for entry in actual["addresses"]] == ["east", "east"]
         actual["addresses"] = []
     actual.setdefault("addresses", [])

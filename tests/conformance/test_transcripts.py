@@ -1,4 +1,4 @@
-"""Recorded connections of ztunnel and istioctl with istiod, repeated with peerd.
+"""Replays against peerd the recorded connections that ztunnel and istioctl made to istiod.
 
 The client's bytes are sent as recorded, with peerd's nonces and versions. peerd's answers must mean the same
 as istiod's.
@@ -31,8 +31,9 @@ from tests.support.delta import drop, put, resource
 from tests.support.golden import input_of
 
 RECORDED = Path(__file__).parent / "transcripts"
-# These belong to the recorded world, but not to its objects: the API server's own Service, and a Gateway with
-# an address only in its spec (decision D7 accepts it, istiod waits for a status).
+# Two resources differ between the recording and peerd's answers. Only the recording has the API server's own
+# Service. Only peerd serves a Gateway whose address is only in its spec (decision D7), because istiod waits
+# for a status.
 KUBERNETES = "default/kubernetes.default.svc.cluster.local"
 SPEC_ADDRESS = "NetworkGateway/net5/198.51.100.5/15008"
 
@@ -103,7 +104,7 @@ def recorded_names(response):
 
 
 async def nothing_more(ads):
-    """Check that nothing is sent for longer than a merge window and a response take."""
+    """Check that nothing more is sent. The wait is long enough for a merge window and a response."""
     await asyncio.sleep(0.3)  # a response is counted when it is written, and may be received before that
     before = sum(ads.registry.pushes.values())
     await asyncio.sleep(0.1)
@@ -111,7 +112,7 @@ async def nothing_more(ads):
 
 
 async def status(ads):
-    """Return the types of the only connection, by URL."""
+    """Return the status of each subscription of the only connection, by type URL."""
     (connection,) = ads.registry
     return {view.type_url: view for view in connection.views()}
 
@@ -124,7 +125,7 @@ async def until(condition):
 
 
 async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
-    """`ztunnel-wildcard.json` has four streams, which are repeated message by message."""
+    """`ztunnel-wildcard.json` has four streams, which are replayed message by message."""
     name = "ztunnel-wildcard"
     recorded = server_messages(name, 1)
     async with running_ads(world()) as ads:
@@ -190,7 +191,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
                 " unsupported tunnel protocol: legacy istio mtls",
             }
             assert view.error == nack.error_detail.message
-            await nothing_more(ads)  # peerd does not send them again
+            await nothing_more(ads)  # peerd does not send the refused resources again
 
             # Later updates are still sent, including the removal of the refused resources.
             ads.commit([drop(gone) for gone in refused])
@@ -200,7 +201,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
             take(response)
             await until(lambda: not next(iter(ads.registry)).views()[1].rejected)
 
-        # Stream 2: peerd sends only new resources and the removals of missing ones.
+        # Stream 2: peerd sends only the new resources, and removals of resources that no longer exist.
         ads.publish([drop("Kubernetes//Pod/nets/inj-good"), put("Kubernetes//Pod/nets/new-2", b"again")])
         async with stream_to(ads.address, DELTA_METHOD) as stream:
             address, authorization, ack_address, ack_authorization = client_messages(name, 2)
@@ -247,7 +248,10 @@ async def test_wildcard_an_older_ztunnel_with_empty_versions_gets_all_resources_
 
 
 async def test_on_demand_a_ztunnel_asks_for_what_it_needs():
-    """`ztunnel-on-demand.json` has the node's own Pods, a request for a VIP, and two for unknown names."""
+    """In `ztunnel-on-demand.json`, the client first gets the Pods of its own node.
+
+    Then it sends one request for a VIP, and two requests for an unknown name.
+    """
     name = "ztunnel-on-demand"
     recorded = server_messages(name, 1)
     async with running_ads(world()) as ads, stream_to(ads.address, DELTA_METHOD) as stream:
@@ -280,7 +284,7 @@ async def test_on_demand_a_ztunnel_asks_for_what_it_needs():
             assert missing.removed == ("net1/10.77.77.77",)
             await replay(stream, ack_absent, missing.nonce)
 
-        # peerd remembers the name: it sends the resource when it appears, and its changes.
+        # peerd remembers the name: once the resource appears, peerd sends it and every later change to it.
         ads.commit([put("late", b"1", aliases=("net1/10.77.77.77",))])
         assert names(await next_of(stream, ADDRESS)) == {"late"}
         ads.commit([put("elsewhere", b"1", aliases=("net1/10.1.2.3",))])
@@ -290,7 +294,7 @@ async def test_on_demand_a_ztunnel_asks_for_what_it_needs():
 
 
 async def test_istioctl_reads_syncz_as_from_istiod():
-    """In `istioctl.json`, `proxy-status`, `-v 1` and `-o json` each send the same request."""
+    """The flags `-v 1` and `-o json` do not change the request of `proxy-status` (see `istioctl.json`)."""
     entries = recording("istioctl")
     requests = [base64.b64decode(e["bytes"]) for e in entries if e["from"] == "client"]
     answers = [e["decoded"] for e in entries if e["from"] == "server"]
@@ -335,5 +339,5 @@ async def test_istioctl_internal_debug_is_answered_where_it_is_allowed():
 
 
 def test_versions_of_opaque_test_resources_are_content_hashes():
-    """Test resources that bypass the validator have versions of the same kind."""
+    """Test resources bypass the validator, but get their versions in the same way as real resources."""
     assert resource("a", b"1").version == resource("b", b"1").version != resource("a", b"2").version

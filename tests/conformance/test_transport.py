@@ -1,6 +1,7 @@
 """The transport contract (peerd/transport/base.py), tested with every implementation.
 
-To add one, add a `Kit` to KITS: how to listen, how to connect, and a small message limit.
+To test another implementation, add a `Kit` to KITS. A `Kit` says how to listen and how to connect, and its
+server must have a small message limit.
 """
 
 import asyncio
@@ -21,14 +22,14 @@ from tests.simulation.network import Fabric, Host, SimChannel
 from tests.support.memory_transport import MemoryNetwork, MemoryServer
 
 METHOD = "/peerd.test.Service/Method"
-LIMIT = 64 * 1024  # the most that servers accept here
+LIMIT = 64 * 1024  # the largest message that the servers of these tests accept
 BIG = 1024 * 1024  # larger than a window
 SOON = 30.0  # for things that should happen at once; only failures wait this long
 
 
 @dataclass(frozen=True)
 class Kit:
-    """A transport: a server and a channel to it, both plain text."""
+    """A transport: a server and a channel to it, both without TLS."""
 
     name: str
     server: Callable[[Mapping[str, Handler]], Server]
@@ -80,7 +81,7 @@ def kit(request):
 
 @asynccontextmanager
 async def running(kit, handler):
-    """Run a server with one handler, and a channel to it. No task is left after the test."""
+    """Run a server with one handler, and open a channel to it. Check that no task is left at the end."""
     before = asyncio.all_tasks()
     server = kit.server({METHOD: handler})
     channel = kit.channel(await server.start())
@@ -115,7 +116,7 @@ async def echo(stream):
 
 
 async def status(stream):
-    """Return how the stream ends, after all messages."""
+    """Read all remaining messages, and return the status with which the stream ends."""
     try:
         while await stream.receive() is not None:
             pass
@@ -202,7 +203,7 @@ async def test_rule_2_the_far_end_s_status_arrives_after_what_it_sent(kit, code)
 
 
 async def test_rule_2_a_handler_learns_that_its_client_cancelled(kit):
-    """`receive` raises StreamClosed, so the handler can tell this from its own cancellation."""
+    """`receive` raises StreamClosed, so the handler does not confuse this with a cancelled task."""
     seen = asyncio.get_running_loop().create_future()
     reading = asyncio.Event()
 
@@ -284,7 +285,7 @@ async def test_an_address_that_is_taken_is_an_os_error(kit):
 
 
 async def test_rule_3_a_far_end_that_does_not_read_makes_send_wait(kit):
-    """Reading wakes the sender. Nothing is buffered here in the meantime."""
+    """The sender goes on when the far end reads. Until then, the transport does not queue more messages."""
     sent = 0
 
     async def handler(stream):
@@ -297,7 +298,7 @@ async def test_rule_3_a_far_end_that_does_not_read_makes_send_wait(kit):
     async with opened(kit, handler) as stream:
         await stream.send(b"go")
         before = -1
-        while before != sent:  # until the number no longer changes
+        while before != sent:  # wait until the handler stops sending
             before = sent
             await asyncio.sleep(0.3)
         assert sent < 20, "flow control lets a few windows through, not everything"
@@ -443,7 +444,8 @@ async def test_rule_7_a_message_past_the_limit_ends_the_stream_with_resource_exh
     async with running(kit, echo) as (channel, _):
         other = await channel.open(METHOD)
         stream = await channel.open(METHOD)
-        with suppress(StreamClosed):  # the refusal may arrive during the send, as both sides are one process
+        # The refusal may arrive during the send, as both sides run in one process.
+        with suppress(StreamClosed):
             await within(stream.send(b"x" * (LIMIT + 1)))
         assert (await within(status(stream))).code is StatusCode.RESOURCE_EXHAUSTED
         await other.send(b"fine")
@@ -513,7 +515,7 @@ async def test_a_closed_channel_ends_its_streams(kit):
 
 
 async def test_streams_of_one_channel_do_not_wait_for_each_other(kit):
-    """The far end of one stream does not read."""
+    """One stream is blocked because its client does not read. A second stream still gets its answer."""
 
     async def handler(stream):
         first = await stream.receive()

@@ -1,4 +1,4 @@
-"""The table of waypoints in docs/global-services.md is true, row by row, by the model of ztunnel (D30)."""
+"""Checks each row of the waypoint table in docs/global-services.md against the model of ztunnel (D30)."""
 
 import re
 from itertools import product

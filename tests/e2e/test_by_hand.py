@@ -17,7 +17,7 @@ PORTS = ("16012", "16013", "16014", "26012", "26013", "26014")
 
 
 def commands(ports):
-    """Return the code blocks of the first part of the page, with unused ports."""
+    """Return the code blocks of the first part of the page, with its ports replaced by unused ports."""
     section = (ROOT / "docs" / "by-hand.md").read_text("utf-8").partition("\n## ")[0]
     assert all(port in section for port in ports)
     return re.findall(r"^```\n(.*?)^```", replaced(section, ports), re.MULTILINE | re.DOTALL)
@@ -43,7 +43,7 @@ def shell(command, home):
 
 
 def peer(look, home, wanted):
-    """Return the first peer on the page when it is as *wanted*."""
+    """Repeat the command *look* until the first peer in its output satisfies *wanted*. Return that peer."""
     deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
         with contextlib.suppress(json.JSONDecodeError, LookupError):

@@ -32,7 +32,7 @@ def steps():
 
 
 def comparable(output):
-    """Return the lines in a fixed order, without random parts of names, hashes, and ztunnel's version."""
+    """Return the sorted lines. Hashes, ztunnel's version and the random parts of names are masked."""
     for pattern, text in (
         (r"\b(peerd|istio-eastwest|ztunnel)-[a-z0-9-]+", r"\1-…"),
         (r"\b[0-9a-f]{64}\b", "…"),

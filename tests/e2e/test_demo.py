@@ -1,4 +1,7 @@
-"""`peerd demo` in real processes: every step, a fault in each of them, and messages for wrong setups."""
+"""Runs `peerd demo` in real processes.
+
+Tests a complete run, runs in which a step fails, and the messages for wrong setups.
+"""
 
 import os
 import re
@@ -58,7 +61,7 @@ NOT_ANSWERED = "does not answer: the gateway answers CONNECT"
     ("fault", "patience", "reason"),
     [
         ("nobody-answers", PATIENCE, f"east: reviews.books.mesh.internal {NOT_ANSWERED}"),
-        # This needs more time, because the step before the resync waits for the next dial.
+        # This case needs more time, because the step before the resync waits until the peer is dialled again.
         ("disable-resume", 60, "east: the resync moved"),
     ],
 )

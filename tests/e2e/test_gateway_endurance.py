@@ -52,7 +52,7 @@ async def calling(cluster):
 
 
 async def answered(cluster):
-    """Return the answer over a new connection."""
+    """Send a request over a new connection, and return the answer."""
     async with calling(cluster) as caller:
         return await caller.request(NAME, (REVIEWS,), b"hello")
 
@@ -73,7 +73,7 @@ async def until_answered(cluster, wanted):
 
 
 async def until_connected(cluster):
-    """Wait until the gateway has reconnected to its peerd, and has ACKed."""
+    """Wait until the gateway has reconnected to its peerd, and has ACKed every response."""
     assert cluster.peerd is not None
     async with asyncio.timeout(3 * PATIENCE):  # Envoy waits up to 30 s between attempts
         while True:
@@ -84,7 +84,7 @@ async def until_connected(cluster):
 
 
 async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
-    """Open and new connections work in the meantime. Later only changes are sent."""
+    """Both open and new connections work while peerd is down. After the restart, peerd sends only changes."""
     first = f"west {west.block}.10 hello".encode()
     async with calling(west) as held:
         assert await held.request(NAME, (REVIEWS,), b"hello") == first
@@ -115,7 +115,7 @@ async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
 
 
 async def test_a_replica_that_lost_its_directory_begins_anew(west):
-    """The replica gets a new key and certificate, and the same configuration."""
+    """The replica gets a new key and a new certificate. Its configuration stays the same."""
     replica: GatewayReplica = west.replicas[0]
     before = (replica.directory / IDENTITY_FILE).read_text()
     await replica.close()
@@ -132,7 +132,10 @@ def serial(certificate):
 
 
 async def shown(gateway, own):
-    """Return the serial number of the gateway's certificate. Raises an error if the gateway refuses *own*."""
+    """Return the serial number of the gateway's certificate.
+
+    Raises an error if the gateway refuses the client certificate in *own*.
+    """
     pipe = SocketPipe(*await asyncio.open_connection(*gateway.hbone))
     http = await tunnel_through(pipe, own, (GATEWAY_IDENTITY,), "the gateway")
     try:
@@ -145,7 +148,7 @@ async def shown(gateway, own):
 
 @asynccontextmanager
 async def static(directory):
-    """Return a gateway without a peerd, and its Pod."""
+    """Run a gateway without a peerd, and one Pod behind it. Yield the gateway."""
     block = address_block()
     gateway = StaticEnvoy(directory, {NAME: [f"{block}.10"]})
     pod = Receiver((f"{block}.10", 15008), material(gateway.ca, REVIEWS), (NAME,), lambda request: request)
@@ -193,7 +196,10 @@ async def test_certificates_are_renewed_under_traffic_and_no_request_fails(tmp_p
 
 
 async def test_a_root_that_was_taken_away_admits_nobody_any_more(tmp_path):
-    """This holds from the next handshake on, as sessions are not resumed (D42). Open connections stay."""
+    """Callers are refused from their next handshake on, because TLS sessions are not resumed (D42).
+
+    Open connections stay.
+    """
     async with static(tmp_path) as gateway:
         old = gateway.ca
         before = material(old, FRONT)
@@ -210,7 +216,8 @@ async def test_a_root_that_was_taken_away_admits_nobody_any_more(tmp_path):
                     break
                 except (HboneError, OSError):
                     await asyncio.sleep(0.02)
-        # The gateway trusts us, but we no longer trust it. So check its certificate with the new root.
+        # This caller shows a certificate from the old root. It trusts the new root, so that only the gateway
+        # can refuse the handshake.
         stranger = TlsMaterial(before.certificate_chain, before.private_key, after.roots)
         with pytest.raises((HboneError, OSError)):
             await shown(gateway, stranger)

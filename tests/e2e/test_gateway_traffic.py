@@ -42,7 +42,7 @@ async def clusters(tmp_path, certificates):
 
 
 async def joined(east, *others):
-    """Start every cluster with one replica, link it with east through the gateways, and wait for the sync."""
+    """Start each cluster with one gateway replica. Link *others* with east, and wait for the sync."""
     for cluster in (east, *others):
         cluster.own_gateway(1)
         await cluster.start()
@@ -57,7 +57,7 @@ async def joined(east, *others):
 
 
 async def until_capacity(east, count):
-    """Wait until east's ztunnel knows that number of healthy endpoints behind gateways."""
+    """Wait until east's ztunnel knows of *count* healthy endpoints behind gateways."""
     client = east.discovery
     assert client is not None
 
@@ -84,7 +84,10 @@ async def until_answered(east, by, host=HOST):
 
 
 async def test_a_request_arrives_at_the_right_pod_and_the_answer_returns(clusters):
-    """East calls a service of west. Both tunnels check identities, and the log names all of them."""
+    """East calls a service of west.
+
+    Both tunnels check identities, and the gateway's log names the caller, the service and the Pod's address.
+    """
     east, west, _ = clusters
     await west.deploy("reviews", 10, 11)
     await west.deploy("ratings", 20, everywhere=False)
@@ -108,13 +111,13 @@ async def test_a_request_arrives_at_the_right_pod_and_the_answer_returns(cluster
     assert west.peerd is not None
     synced, seen = dict.fromkeys((CLUSTER, ENDPOINT, LISTENER, ROUTE), "SYNCED"), {}
     async with asyncio.timeout(PATIENCE):
-        while seen != synced:  # its last ACK may be on its way
+        while seen != synced:  # the gateway's last ACK may be on its way
             rows = {each["proxy"]: each for each in debug.syncz(west.peerd.snapshot())}
             resources = rows[f"gateway-{gateway.address}.istio-system"]["resources"]
             seen = {url: each["status"] for url, each in resources.items()}
             await asyncio.sleep(0.05)
 
-    # When the CA of east's workloads is revoked, they are refused, also over an open connection.
+    # When east's CA is revoked, the gateway refuses east's workloads, even over an open connection.
     assert await east.request(HOST, node=1)
     west.write("revoked", revocation_list(east))
     status = 0
@@ -149,7 +152,10 @@ status: {{phase: Running, podIP: {address}, conditions: [{{type: Ready, status: 
 
 
 async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_path):
-    """Call as a sidecar of another cluster. The Pod sees the caller's certificate. Other SNIs fail."""
+    """The caller acts as a sidecar of another cluster.
+
+    The Pod sees the caller's certificate. Other SNIs fail.
+    """
     _, west, _ = clusters
     address = f"{west.block}.10"
     west.write(
@@ -237,7 +243,7 @@ async def test_scaled_to_zero_and_back(clusters):
 
 
 async def test_a_service_moves_to_a_third_cluster_and_fails_over_to_it(clusters):
-    """West serves first, then north joins, then west stops. East always gets an answer."""
+    """First west and north both serve, then only north, then only west. East always gets an answer."""
     east, west, north = clusters
     await west.deploy("reviews", 10)
     await north.deploy("reviews", 10, 11)
@@ -260,7 +266,7 @@ async def test_a_service_moves_to_a_third_cluster_and_fails_over_to_it(clusters)
 
 
 async def test_no_request_fails_when_a_pod_dies_unnoticed(clusters):
-    """The control plane still names a dead Pod, and the gateway tries the next one."""
+    """The control plane still lists the dead Pod, so the gateway retries the request with another Pod."""
     east, west, _ = clusters
     await west.deploy("reviews", 10, 11, 12)
     await joined(east, west)
@@ -278,7 +284,7 @@ async def test_no_request_fails_when_a_pod_dies_unnoticed(clusters):
 
 
 async def test_one_of_two_replicas_drains_under_load_and_no_request_fails(clusters):
-    """There are twenty requests a second through a load balancer with probes."""
+    """East sends twenty requests a second through a load balancer that probes the replicas."""
     east, west, _ = clusters
     await west.deploy("reviews", 10, 11, 12)
     west.own_gateway(1, 2, 9)
@@ -333,7 +339,7 @@ class Load:
             await self._changed.wait_for(lambda: self.done >= count)
 
     async def stop(self):
-        """Send no more, and wait for the open ones."""
+        """Stop sending, and wait for the open requests to end."""
         self._ticking.cancel()
         await asyncio.gather(self._ticking, return_exceptions=True)
         await asyncio.gather(*self._tasks)
@@ -364,7 +370,7 @@ class Load:
 
 
 class LoadBalancer:
-    """The load balancer of a gateway: passes TCP to the replicas that answer their probe, in turn."""
+    """A gateway's load balancer. It passes TCP connections round-robin to the replicas that are ready."""
 
     def __init__(self, address, replicas):
         self._address = address

@@ -1,6 +1,6 @@
 """Installs clusters with the commands of README and docs/install.md, and tests their behaviour.
 
-Nothing is added to what the charts render: see tests/support/installed.
+The tests add nothing to the objects that the charts render (see tests/support/installed).
 """
 
 import asyncio
@@ -87,14 +87,14 @@ def commands(text):
 
 
 def files(text, shell):
-    """Write each YAML block that begins with a file name to that file."""
+    """Write each YAML block of *text* to the file that its first line names."""
     for language, words in BLOCK.findall(text):
         if language == "yaml":
             (shell.directory / words.split()[1]).write_text(words)
 
 
 def in_west(text):
-    """Adapt README's text for east to west."""
+    """Turn README's text for east into the same text for west."""
     swapped = {"east": "west", "west": "east", ADDRESSES["west"]: ADDRESSES["east"]}
     return re.sub(r"\beast\b|\bwest\b|203\.0\.113\.7", lambda match: swapped[match[0]], text)
 
@@ -114,7 +114,9 @@ def problem_of(cluster, gateway):
 
 
 async def install_by_readme(servers, clusters, istio=None):
-    """Run README's commands in order, with west's own names in west. East's directory has the certificates.
+    """Run README's commands in order in both clusters. For west, the cluster names are swapped.
+
+    East's directory has the certificates.
 
     With *istio* each cluster gets an istiod first, and peerd runs next to it.
     """
@@ -161,8 +163,10 @@ class PodPorts(dict[tuple[str, int], int]):
 
 
 async def answers(ends, host, expected):
-    """Send requests until the right answer comes. A gateway may not yet know the Pod, and each replica of
-    peerd notices separately that a gateway has moved.
+    """Send requests until the right answer comes.
+
+    The first requests may fail, because a gateway may not yet know the Pod. Also, each replica of peerd
+    notices at a different time that a gateway has moved.
     """
     async with asyncio.timeout(60):
         while True:
@@ -172,7 +176,10 @@ async def answers(ends, host, expected):
 
 
 async def test_readme_installs_two_clusters_and_a_gateway_gets_another_address(two_api_servers, clusters):
-    """The clusters call each other. After a gateway's Service is deleted, the link is reported outdated."""
+    """The clusters call each other.
+
+    After a gateway's Service is deleted, peerd reports that the link to this gateway is outdated.
+    """
     installed = await install_by_readme(two_api_servers, clusters)
     (east, in_east), (west, there) = installed["east"], installed["west"]
     share = README[-1]
@@ -262,7 +269,10 @@ async def move_node_port(east, in_east, west, there):
 
 
 def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
-    """Run all commands of the page on one cluster. Only the objects that the page names remain."""
+    """Run all commands of docs/install.md on one cluster.
+
+    After the uninstall, only the objects that the page names remain.
+    """
     east, shell = clusters.add("east", api_server)
     install = section("docs/install.md", "Install")
     for name in ("base", "cni", "ztunnel"):
@@ -300,7 +310,7 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
 
 
 def test_the_manifests_install_and_uninstall_without_helm(api_server, clusters):
-    """Apply `manifests/crds` and `manifests/base` unchanged, then uninstall as the page says."""
+    """Apply `manifests/crds` and `manifests/base` unchanged, then uninstall as docs/install.md says."""
     cluster, shell = clusters.add("east", api_server)
     apply = re.findall(r"`(kubectl apply -k [^`]+)`", section("docs/install.md", "Install"))
     shell.run("\n".join(["kubectl create namespace istio-system", *apply]))
@@ -312,7 +322,7 @@ def test_the_manifests_install_and_uninstall_without_helm(api_server, clusters):
 
 
 def test_migration_removes_istiod_and_its_webhook(api_server, clusters):
-    """The commands of docs/migration.md, after an installation as Istio's own pages describe it."""
+    """Install Istio as its own documentation says, then run the commands of docs/migration.md."""
     cluster, shell = clusters.add("east", api_server)
     for name in ("base", "istiod"):
         stand_in(shell.directory / "istio" / name)
@@ -337,7 +347,7 @@ def test_migration_removes_istiod_and_its_webhook(api_server, clusters):
     ids=lambda values: next(iter(values)),
 )
 def test_other_values_start_too(api_server, clusters, values):
-    """The installation uses another namespace."""
+    """peerd is installed in the namespace `mesh` instead of `istio-system`."""
     cluster, shell = clusters.add("east", api_server)
     (shell.directory / "values.yaml").write_text(yaml.safe_dump(with_values({"clusterId": "east", **values})))
     shell.run(
@@ -355,7 +365,7 @@ def replicas(cluster, deployment, count):
 
 
 def stand_in(chart):
-    """Make a stub of a third-party chart, which only stores its values in a ConfigMap."""
+    """Make a stub of a third-party chart. The stub only stores its values in a ConfigMap."""
     (chart / "templates").mkdir(parents=True)
     (chart / "Chart.yaml").write_text(f"apiVersion: v2\nname: {chart.name}\nversion: 0.0.0\n")
     (chart / "templates" / "values.yaml").write_text(

@@ -1,7 +1,7 @@
 """docs/machines.md: its commands connect a machine, and remove it.
 
-The machine's ztunnel sends recorded requests. `make test-ztunnel` uses a real ztunnel. Then the machine also
-calls services of both clusters, and receives calls.
+By default, the machine has a fake ztunnel that sends recorded requests. `make test-ztunnel` uses a real
+ztunnel. In that case, the machine also calls services of both clusters, and receives calls.
 """
 
 import asyncio

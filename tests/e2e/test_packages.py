@@ -1,4 +1,4 @@
-"""Tests the wheel and `make demo` on each Python of this machine."""
+"""Tests the wheel and `make demo` with each Python version on this machine."""
 
 import json
 import os
@@ -21,14 +21,15 @@ from tests.support.pythons import NEWEST, ROOT, installed, pythons
 
 PYTHONS = pythons()
 NEWEST_PYTHON = max(PYTHONS, key=lambda each: int(each.partition(".")[2]))
-# The demo below runs on the newest Python. All other tests use the current one.
+# Two versions are left out by default: the demo test below covers the newest Python, and all other tests
+# cover the Python that runs pytest.
 OTHERS = PYTHONS.keys() - ({} if os.environ.get(NEWEST) else {NEWEST_PYTHON, f"3.{sys.version_info.minor}"})
 pytestmark = pytest.mark.timeout(900)  # the first run downloads packages
 _BUILD = "import sys, setuptools.build_meta as build; print(getattr(build, sys.argv[1])(sys.argv[2]))"
 
 
 def tracked():
-    """Return the files that git knows, and new ones."""
+    """Return the files that git tracks, and untracked files that it does not ignore."""
     command = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
     listed = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
     return [name for name in listed if (ROOT / name).is_file()]
@@ -57,7 +58,7 @@ def wheel(tmp_path_factory):
 
 
 def test_the_wheel_holds_every_file_of_the_package(wheel):
-    """This includes manifests and templates of the demo."""
+    """The wheel also has the demo's manifests and templates."""
     with zipfile.ZipFile(wheel) as archive:
         held = {name for name in archive.namelist() if name.startswith("peerd/")}
     assert held == {name for name in tracked() if name.startswith("peerd/")}
@@ -88,7 +89,7 @@ def test_the_wheel_starts(version, wheel, tmp_path):
 
 
 def says_its_version(peerd, home):
-    """The command runs outside the checkout, because Python would find the checkout's package first."""
+    """Run the command outside the checkout, so that Python does not import the checkout's package."""
     shown = subprocess.run([peerd, "--version"], cwd=home, capture_output=True, text=True, check=False)
     return re.fullmatch(r"peerd, version \d+\.\d+\.\d+\n", shown.stdout) is not None
 
@@ -122,7 +123,7 @@ def test_the_demo_keeps_its_clusters_on_the_newest_python(wheel, tmp_path):
 
 @pytest.mark.skipif(not os.environ.get(NEWEST), reason="a part of `make test-newest`: it fetches 100 MB")
 def test_make_demo_works_from_nothing(tmp_path):
-    """It prints the packages that it installs, and installs no development tools."""
+    """`make demo` prints the packages that it installs, and installs no development tools."""
     for name in tracked():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)

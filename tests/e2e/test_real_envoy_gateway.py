@@ -1,8 +1,9 @@
-"""The recipe for Envoy Gateway in docs/global-services.md, with the real program, Envoy and ztunnel.
+"""Tests the Envoy Gateway recipe in docs/global-services.md with a real Envoy Gateway, Envoy and ztunnel.
 
     make test-envoy-gateway ZTUNNEL=/path/to/ztunnel ENVOY_GATEWAY=/path/to/checkout
 
-The checkout has the program in its folder `bin`, and its chart is not packaged yet.
+The checkout must have the program `envoy-gateway` in its folder `bin`. The test uses the unpackaged chart of
+the checkout.
 """
 
 import asyncio

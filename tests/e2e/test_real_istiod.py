@@ -2,8 +2,8 @@
 
     make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout
 
-The checkout needs `pilot-discovery`, `pilot-agent` and `istioctl` in its folder `out`. Upstream's Envoy
-stands in for Istio's.
+The checkout needs `pilot-discovery`, `pilot-agent` and `istioctl` in its folder `out`. The tests use upstream
+Envoy instead of Istio's build of Envoy.
 """
 
 import asyncio
@@ -38,7 +38,8 @@ pytestmark = [
 GLOBAL = {"solo.io/service-scope": "global"}
 BEHIND_WAYPOINT = GLOBAL | {"istio.io/use-waypoint": "waypoint"}
 
-# West's Services by the columns of the table. `old` has a sidecar that takes no HBONE.
+# West's Services for each column of the table in docs/beside-istiod.md. `old` has a sidecar that does not
+# accept HBONE.
 CALLEES = {
     "ambient": ("plain",),
     "behind a waypoint": ("reviews",),
@@ -97,7 +98,7 @@ metadata:
 spec: {selector: {app: no-NAME}, ports: [{name: http, port: 80, targetPort: 8080}]}
 """
 
-Call = Callable[[str], str]  # gives the answer of a Service of that name
+Call = Callable[[str], str]  # takes the name of a Service, calls it, and returns the answer
 
 
 def table(mode):
@@ -159,7 +160,7 @@ def condition(shell, service):
 
 @pytest.mark.parametrize("mode", ["split", "beside"])
 async def test_calls_between_clusters_match_the_documented_table(two_api_servers, clusters, mode):
-    """Call along each cell of the table in docs/beside-istiod.md. In `split`, also test waypoints."""
+    """Make the calls for each cell of the table in docs/beside-istiod.md. In `split`, also test waypoints."""
     istio = Istio(ISTIO, ISTIO / "out", _definitions(), mode)
     meshes: list[Ambient] = []
     try:

@@ -110,7 +110,7 @@ class Site:
         self._peerd.wait()
 
     def token(self, machine, account, seconds=3600):
-        """Give a machine a token of an account, as a renewal does."""
+        """Give a machine a new token for the service account *account*, as a renewal does."""
         issuer = local_tokens.load_issuer(self._root / "tokens")
         namespace, _, name = account.partition("/")
         token = local_tokens.service_account_token(issuer, namespace, name, time.time(), ttl=seconds)
@@ -129,7 +129,7 @@ _TRY = "set -a; . /etc/ztunnel/ztunnel.env; timeout --signal=KILL 4 /usr/local/b
 
 
 def test_expired_and_foreign_tokens_are_refused(site):
-    """ztunnel never becomes ready with them."""
+    """ztunnel never becomes ready with such a token."""
     site.token("other", "shop/other")
     assert site.machines["other"].run("systemctl start ztunnel.service", 90).returncode == 0
     for account, seconds, reason in (

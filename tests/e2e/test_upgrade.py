@@ -1,6 +1,7 @@
 """Upgrade two clusters from an earlier commit, and roll them back, while Pods call each other.
 
-`make test-upgrade ZTUNNEL=/path/to/ztunnel FROM=commit`. The earlier version runs with today's packages.
+`make test-upgrade ZTUNNEL=/path/to/ztunnel FROM=commit`. The earlier version runs with the Python packages
+that are installed now.
 """
 
 import asyncio
@@ -60,14 +61,17 @@ def earlier(directory):
 
 
 def use_charts(of, operator):
-    """Change to another checkout of the project."""
+    """Make the operator's shell use the charts of the checkout *of*."""
     manifests = operator.directory / "manifests"
     manifests.unlink()
     manifests.symlink_to(of / "manifests")
 
 
 def wait_for_image(cluster, new):
-    """Wait until all Pods of the control plane and of the gateway have the new, or the earlier, version."""
+    """Wait until all Pods of the control plane and of the gateway run the wanted version.
+
+    That is the new version if *new* is true, and the earlier version otherwise.
+    """
 
     def replaced(deployment):
         pods = [pod.manifest for pod in list(cluster.pods.values()) if pod.name.startswith(f"{deployment}-")]
@@ -88,7 +92,7 @@ async def test_an_upgrade_and_a_rollback_lose_no_request(two_api_servers, cluste
     old = images.Image(today.entrypoint, environment, today.user, today.links | {str(before): str(before)})
     monkeypatch.setattr(images, "_ours", lambda: old)
     monkeypatch.setattr(shell, "ROOT", before)
-    # Version 0.1.0 cannot listen on an address without a host, which was its default.
+    # Version 0.1.0 cannot listen on its own default address, because that address has no host.
     works = "--set settings.xds-addr=0.0.0.0:15012 --set clusterId="
     monkeypatch.setattr(
         test_installed, "README", [each.replace("--set clusterId=", works) for each in README]

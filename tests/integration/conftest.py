@@ -35,7 +35,7 @@ class Mesh:
         self._clusters = []
 
     async def add(self, name, api, **options):
-        """Return a cluster that is prepared, with *options* of KubeCluster."""
+        """Add a cluster, prepare it, and return it. *options* are passed to KubeCluster."""
         self._clusters.append(KubeCluster(name, api, self._directory / name, self.issuer, **options))
         await self._clusters[-1].prepare()
         return self._clusters[-1]
@@ -47,7 +47,10 @@ class Mesh:
         ]
 
     def gateway_of_west(self, identity):
-        """Run a server with this identity in place of west's gateway. The result gives its port."""
+        """Run a server with this identity in place of west's gateway.
+
+        The returned context manager yields the server's port.
+        """
         return gateway_of(identities.material(identities.cluster_bundle(self.issuer, "west"), identity))
 
     async def close(self):

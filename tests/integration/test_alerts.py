@@ -11,7 +11,7 @@ CASES = Path(__file__).parent / "alerts.yaml"
 
 
 def test_alerts_fire_and_stay_silent():
-    """promtool tests the rules and the texts that people read."""
+    """promtool tests the alert rules, including the texts of the alerts."""
     promtool("test", "rules", str(CASES))
 
 
@@ -24,7 +24,7 @@ def test_every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not()
 
 
 def test_alerts_name_pages_where_the_project_is_published():
-    """Without `docsUrl`, alerts link to the page's path inside the project."""
+    """Without `docsUrl`, an alert links to its docs page by a path relative to the repository root."""
     for url, start in (("", "docs/"), ("https://example.com/peerd", "https://example.com/peerd/docs/")):
         values = {"prometheusRule": {"create": True, "docsUrl": url}}
         rendered = template("peerd", values, namespace="istio-system")

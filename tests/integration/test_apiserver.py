@@ -43,7 +43,7 @@ def test_objects_are_cleaned_up_between_tests(api_server):
 
 
 def test_every_kind_that_peerd_reads_is_served(api_server):
-    """This includes CRDs. Each kind is requested in the first version that the table lists."""
+    """Kinds from CRDs are served too. Each kind is requested in the first version that KINDS lists for it."""
     for kind in KINDS:
         version = f"{kind.group}/{kind.versions[0]}" if kind.group else kind.versions[0]
         assert isinstance(api_server.admin.items(version, kind.name), list)
@@ -89,7 +89,7 @@ def assets(directory, binaries):
 
 
 def test_binaries_of_envtest_are_taken_where_they_are_named(api_binaries, tmp_path, monkeypatch):
-    """KUBEBUILDER_ASSETS wins over what was built."""
+    """The binaries in KUBEBUILDER_ASSETS are preferred to locally built binaries."""
     directory = assets(tmp_path / "assets", api_binaries)
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(directory))
     monkeypatch.setenv("PEERD_CRDS", str(api_binaries.crds))
@@ -109,7 +109,7 @@ def test_a_missing_envtest_binary_is_reported(api_binaries, tmp_path, monkeypatc
 
 
 def test_missing_crds_are_reported(api_binaries, tmp_path, monkeypatch):
-    """Envtest has no definitions of Istio and the Gateway API."""
+    """Envtest does not include the CRDs of Istio or of the Gateway API."""
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(assets(tmp_path / "assets", api_binaries)))
     monkeypatch.setenv("PEERD_CRDS", str(tmp_path / "none"))
     with pytest.raises(MissingError, match="name a directory with those of Istio"):

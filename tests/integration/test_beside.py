@@ -1,6 +1,6 @@
-"""peerd next to an istiod, as processes on real API servers: it writes, changes and deletes objects.
+"""peerd writes, changes and deletes objects next to an istiod. It runs as a process on real API servers.
 
-tests/support/istiod_stand_in.py stands in for istiod. East runs with it, and west is a peer.
+tests/support/istiod_stand_in.py stands in for istiod. This stand-in runs in east, and west is east's peer.
 """
 
 import asyncio
@@ -41,7 +41,7 @@ class East(BesideCluster):
         return generated(self.api)
 
     async def until_written(self, wanted, seconds=30):
-        """Wait until exactly these exist. Names may end in `*`."""
+        """Wait until the generated objects are exactly *wanted*, which has keys as `short` returns them."""
 
         def there():
             trees = self.written()
@@ -55,7 +55,10 @@ class East(BesideCluster):
 
 @pytest.fixture
 async def clusters(two_api_servers, tmp_path):
-    """Return east with its istiod, linked to west, which exports `reviews`. No peerd runs yet."""
+    """Return east and west.
+
+    East has an istiod and is linked to west. West exports `reviews`. No peerd runs yet.
+    """
     async with linked(East, two_api_servers, tmp_path) as both:
         yield both
 
@@ -78,7 +81,9 @@ AWAY = {
 
 
 async def test_entries_for_imports_are_written_and_deleted(clusters):
-    """Entries follow a peer's service and its capacity, and are deleted with the link. Other objects stay.
+    """The generated entries follow a peer's service and its capacity.
+
+    The peer's entries are deleted when the link is deleted. Other objects stay.
 
     peerd has exactly the rights of manifests/beside. It uses all of them, and none is missing.
     """
@@ -133,7 +138,10 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
 
 
 async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
-    """Wrong flags put entries into the system namespace, with a warning. Right flags move them out."""
+    """If istiod's flags are wrong, peerd warns and writes the entries into the system namespace.
+
+    Once the flags are right, peerd moves the entries to the namespace of their Service.
+    """
     east, west = clusters
     east.istiod.flags({})
     east.istiod.rolled_out()

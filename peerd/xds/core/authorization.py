@@ -100,8 +100,9 @@ def decode_policy(payload: bytes) -> Authorization:
     """Decode an `istio.security.Authorization`.
 
     Raises:
-        DecodeError: the bytes are not an Authorization, scope or action are unknown (ztunnel rejects both),
-            or a string match is empty (ztunnel ignores it, and then the whole match may never apply).
+        DecodeError: the bytes are not a valid Authorization. An unknown scope or action is invalid, because
+            ztunnel rejects it. An empty string match is invalid too: ztunnel ignores it, so the `Match` that
+            contains it may never apply.
     """
     try:
         message = pb.Authorization.FromString(payload)

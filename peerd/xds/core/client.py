@@ -1,7 +1,7 @@
-"""The client side of a delta stream, without IO. The demo's ztunnel and tests use it.
+"""The client side of a delta stream, without IO. The tests and the demo's ztunnel use it.
 
 `receive` decodes a response; other methods return requests, which the caller sends. Answer each response in
-order with `accept` or `reject`: only then the client has its resources.
+order with `accept` or `reject`. The client applies a response only when it is answered.
 """
 
 from collections.abc import Iterable, Mapping
@@ -30,8 +30,9 @@ class _Subscription:
 class DeltaClient:
     """One client. It keeps its resources when it reconnects with a new stream.
 
-    *types* are the type URLs in the order of their first requests. *on_demand* are those without a wildcard
-    subscription: the first request subscribes to `*` and unsubscribes again (wire-contract §1.5).
+    *types* are the type URLs in the order of their first requests. *on_demand* are the types without a
+    wildcard subscription. The first request for such a type both subscribes to `*` and unsubscribes from it
+    (wire-contract §1.5).
     """
 
     def __init__(
@@ -59,7 +60,10 @@ class DeltaClient:
         return self._held[type_url].accepted
 
     def start(self) -> list[bytes]:
-        """Return the first requests of a new stream, one for each type, with the node and known versions."""
+        """Return the first requests of a new stream, one for each type.
+
+        Each request carries the node and the versions that the client has.
+        """
         requests = []
         for url, held in self._held.items():
             held.answered = held.accepted = False
@@ -113,7 +117,7 @@ class DeltaClient:
 
     @staticmethod
     def acknowledge(response: DeltaResponse) -> bytes:
-        """Return an ACK without applying anything, as ztunnel answers an unknown type."""
+        """Return an ACK without applying anything, as ztunnel does for an unknown type."""
         return delta_request(response.type_url, nonce=response.nonce)
 
     def _of(self, response: DeltaResponse) -> _Subscription:

@@ -26,7 +26,10 @@ class FrameWriter:
     def write(
         self, span: str, revision: int, resources: Iterable[bytes], removals: Iterable[str]
     ) -> tuple[Frame, ...]:
-        """Return one or more responses with *resources* (frames) and *removals*. Nonces contain *span*."""
+        """Return one or more responses with the encoded *resources* and the *removals*.
+
+        Their nonces contain *span*.
+        """
         head = numbered_field(_SYSTEM_VERSION, f"{self._instance}/{revision}".encode())
         fields = [numbered_field(_REMOVED, name.encode()) for name in removals]
         chunks = list(self._chunks(resources, fields))
@@ -85,13 +88,15 @@ class Prepared:
         self.published: list[Published] = []
         self.puts: dict[str, Resource] = {}
         self.unindexed: list[Resource] = []  # old resources whose aliases or groups must leave the indexes
-        self.current: dict[str, Resource] | None = None  # all resources, if there are many changes
+        # The new table of all resources, if there are many changes.
+        self.current: dict[str, Resource] | None = None
 
 
 class Collection:
     """The resources of one type, as published with the last closed window.
 
-    The indexes of aliases and groups already include staged resources, so look-ups check each result.
+    The indexes of aliases and groups also include staged resources, which are not published yet. So a look-up
+    checks each result against the published resource.
     """
 
     def __init__(self, type_url: str, writer: FrameWriter, log: ChangeLog) -> None:
@@ -100,8 +105,9 @@ class Collection:
         self._writer = writer
         self._current: dict[str, Resource] = {}
         self._index: VersionIndex | None = None  # exists while clients resume
-        self._asked = False  # `compare` was used since the last `forget_frames`
-        # Most entries have one name and store it directly. A set would need more memory than the resource.
+        self._asked = False  # whether `compare` was used since the last `forget_frames`
+        # Most aliases and groups belong to only one resource. Then the index stores its name without a set,
+        # because a set would need more memory than the resource itself.
         self._aliases: dict[Alias, set[str] | str] = {}
         self._groups: dict[str, set[str] | str] = {}
         self._frames: dict[tuple[str, int, int], tuple[Frame, ...]] = {}
@@ -139,7 +145,10 @@ class Collection:
             _add(self._groups, group, resource.name)
 
     def unindex(self, dropped: Resource | None, *kept: Resource | None) -> None:
-        """Remove a resource from the indexes, except entries that *kept* or the published resource need."""
+        """Remove the aliases and groups of *dropped* from the indexes.
+
+        An alias or group stays if a resource in *kept*, or the published resource of that name, has it.
+        """
         if dropped is None:
             return
         held = [r for r in (*kept, self._current.get(dropped.name)) if r is not None]
@@ -176,7 +185,7 @@ class Collection:
                 window.published.append(Published(name, old, new))
         window.changed += self._revived(window.published, pending)
         if len(window.published) > _SLICE:
-            # With many changes, update a copy now; `publish` then only replaces the original.
+            # With many changes, apply them now to a copy of the table. `publish` then only swaps the tables.
             window.current = dict(current)
             yield
             _remove(window.current, window.removed)
@@ -189,7 +198,8 @@ class Collection:
     ) -> tuple[Published, ...]:
         """Publish a prepared *window*, and return the changes in order.
 
-        *coming* are changes that were staged or committed after the window. They stay in the indexes.
+        *coming* are changes that were staged or committed after the window. Their aliases and groups stay in
+        the indexes.
         """
         if window.current is None:
             _remove(self._current, window.removed)
@@ -199,7 +209,7 @@ class Collection:
                     self._index.publish(change.name, change.old, change.new)
         else:
             self._current = window.current
-            self._index = None  # `compare` makes a new one in slices
+            self._index = None  # `compare` builds a new index in slices
         for old in window.unindexed:
             self.unindex(old, *(gathered.get(old.name) for gathered in coming))
         self.revision = revision
@@ -219,7 +229,7 @@ class Collection:
         return self._frames[key]
 
     def changes(self, since: int, *, removals: bool = True) -> tuple[Frame, ...]:
-        """Return the changes after *since*, with or without removals. Streams share them.
+        """Return the changes after *since*, with or without removals. Streams share these responses.
 
         Raises:
             BehindHorizonError: the log no longer reaches back to *since*.
@@ -241,7 +251,7 @@ class Collection:
         return self._frames[key]
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return a response that removes the names from `gone`. Streams share it.
+        """Return a response that removes the names that `gone` returns. Streams share this response.
 
         Raises:
             BehindHorizonError: the log no longer reaches back to *since*.
@@ -269,9 +279,9 @@ class Collection:
         aliases: bool = False,
         view: Callable[[Resource], Resource] | None = None,
     ) -> tuple[Frame, ...]:
-        """Return a response for one stream, without names that do not exist.
+        """Return a response for one stream. Names in *puts* that have no resource are left out.
 
-        *span* makes its nonce unique on the stream. *view* replaces each resource in it.
+        *span* makes the nonce unique on the stream. If *view* is given, each resource is passed through it.
         """
         resources = [resource for name in puts if (resource := self._current.get(name)) is not None]
         if view is not None:
@@ -280,7 +290,7 @@ class Collection:
         return self._writer.write(f"{span}-{self.revision}", self.revision, frames, removals)
 
     def notice(self, span: str, frames: Iterable[bytes]) -> tuple[Frame, ...]:
-        """Return a response for one stream with resource frames that are not in the collection."""
+        """Return a response for one stream that carries *frames*, which are not in the collection."""
         return self._writer.write(f"{span}-{self.revision}", self.revision, frames, ())
 
     @property
@@ -291,7 +301,7 @@ class Collection:
     def compare(self, versions: Iterable[bytes]) -> Generator[None, None, Difference]:
         """Compare a client's *versions* (map entries) with the published resources, in slices.
 
-        The result may miss changes that are published meanwhile. The change log has them.
+        The result may miss changes that are published meanwhile, but the change log has those changes.
 
         Raises:
             MalformedVersionsError: *versions* has an invalid map entry.
@@ -310,9 +320,9 @@ class Collection:
         return self._digest
 
     def forget_frames(self) -> None:
-        """Free the shared frames, and the index of versions if it was not used since the last call.
+        """Free the shared frames. Also free the index of versions if it was not used since the last call.
 
-        They are made again when they are needed.
+        Both are built again when they are needed.
         """
         self._frames.clear()
         if not self._asked:
@@ -320,7 +330,10 @@ class Collection:
         self._asked = False
 
     def _revived(self, changes: Iterable[Published], pending: Mapping[str, Resource | None]) -> Iterator[str]:
-        """Yield unchanged names that must be sent again, because they are in a new `resend_group`."""
+        """Yield the unchanged members of each group that a resource newly names as its `resend_group`.
+
+        These members must be sent again.
+        """
         for change in changes:
             group = change.new.resend_group if change.new is not None else ""
             if group and (change.old is None or change.old.resend_group != group):

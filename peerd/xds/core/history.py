@@ -39,7 +39,7 @@ class Span(Record, frozen=True):
 
 
 class ChangeLog:
-    """The newest ticks of one type, with at most *limit* names. It always keeps the last tick."""
+    """The newest ticks of one type, with at most *limit* names in total. The last tick is always kept."""
 
     def __init__(self, limit: int) -> None:
         self._limit = limit
@@ -47,10 +47,10 @@ class ChangeLog:
         self._revisions: deque[int] = deque()
         self._names = 0
         self.horizon = 0
-        self.removal_horizon = 0  # the same for removals: the last dropped tick with removals
+        self.removal_horizon = 0  # the revision of the last dropped tick that had removals
         self.newest = 0
         self.newest_removal = 0
-        # The revision that removed a name, as long as the log has this tick and the name is absent.
+        # Name -> the revision that removed it. An entry stays until its tick is dropped or the name returns.
         self._removed_at: dict[str, int] = {}
 
     def append(self, tick: Tick) -> None:
@@ -105,8 +105,8 @@ class ChangeLog:
     def gone(self, since: int, until: int) -> tuple[str, ...]:
         """Return the names that were removed in (since, until] and not changed later.
 
-        Unlike `span` this includes names that were also created in between: a client that gets its removals
-        separately (decision D8) may have them.
+        Unlike `span`, this method includes names that were also created in that interval. A client may have
+        such names if it gets its removals separately (decision D8).
 
         Raises:
             BehindHorizonError: *since* is before the horizon of removals.
@@ -145,18 +145,19 @@ class Difference(Record, frozen=True):
     """How the resources of a resuming client differ from the published ones."""
 
     lacking: tuple[str, ...]  # the client does not have them
-    differing: tuple[str, ...]  # it has another version
-    removals: tuple[str, ...]  # it has them, but they are not published
-    whole: bool  # it needs all resources, and they are many: send the shared first answer
+    differing: tuple[str, ...]  # the client has another version of them
+    removals: tuple[str, ...]  # the client has them, but they are not published
+    whole: bool  # the client needs all resources and there are many, so send the shared first answer
 
 
 class VersionIndex:
     """Finds quickly how a client's `initial_resource_versions` differ from the published ones (decision D4).
 
     For each resource, the index stores the map entry that an up-to-date client would send. Each entry has a
-    place. A comparison marks the places of the client's entries in a byte array; the client lacks the
-    unmarked ones. First run `making` to add *names*. Then pass every later change to `publish`. A
-    comparison that is running does not need later changes, because the client gets them from the change log.
+    number, called its place. A comparison uses a byte array to mark the place of each entry that the client
+    sent. An unmarked place is an entry that the client lacks. First run `making` to add *names*. Then pass
+    every later change to `publish`. A comparison that is running does not need later changes, because the
+    client gets them from the change log.
     """
 
     def __init__(self, names: Iterable[str], get: Callable[[str], Resource | None]) -> None:
@@ -168,7 +169,7 @@ class VersionIndex:
         self.complete = False
 
     def making(self) -> Generator[None, None, None]:
-        """Enter the names in slices. Several callers may do this at once."""
+        """Add the names to the index, in slices. Several callers may do this at once."""
         while not self.complete:
             names = tuple(islice(self._remaining, _SLICE))
             self.complete = len(names) < _SLICE
@@ -209,8 +210,8 @@ class VersionIndex:
         lacking: list[str] = []
         unheld = compress(self._names, held.translate(_INVERT))
         while names := tuple(islice(unheld, _SLICE)):
-            # Leave out names that the client has: either in another version, or published only after the
-            # client's entry was compared.
+            # Leave out names that the client listed. Their places can be unmarked for two reasons: the client
+            # has another version, or the name was published only after its entry was compared.
             lacking += [n for n in names if n is not None and n not in differing and n not in removals]
             yield
         whole = len(self._places) > _SLICE and held.find(1) < 0

@@ -32,13 +32,16 @@ class UnexpectedRequestError(ProtocolError):
 
 
 class LimitExceededError(ProtocolError):
-    """The client requested more than one stream may have."""
+    """The client's requests exceed a limit for a single stream."""
 
     code = 8  # RESOURCE_EXHAUSTED
 
 
 class BehindError(ProtocolError):
-    """The change log no longer reaches back to the client's cursor. It reconnects with its versions (D4)."""
+    """The change log no longer reaches back to the client's cursor.
+
+    The client must reconnect and send its versions (decision D4).
+    """
 
     code = 14  # UNAVAILABLE
 
@@ -46,13 +49,14 @@ class BehindError(ProtocolError):
 class OverdueError(ProtocolError):
     """The client was too slow to read or to answer (decision D8)."""
 
-    code = 10  # ABORTED: ztunnel backs off on it, and does not on DEADLINE_EXCEEDED (wire-contract §1.4)
+    # ABORTED, because ztunnel backs off after it but not after DEADLINE_EXCEEDED (wire-contract §1.4).
+    code = 10
 
 
 _TYPE_URL, _NONCE = 0x12, 0x32  # tags of the fields 2 and 6
-_MANY = 2_000  # entries; copying more would delay other tasks
-_SLICE = 500  # resources; decoding them takes about a millisecond
-_SHORT = 128  # bytes; in shorter messages each length has one byte
+_MANY = 2_000  # entries; copying more than this at once would delay other tasks
+_SLICE = 500  # resources; decoding this many takes about a millisecond
+_SHORT = 128  # bytes; in a shorter message, the length of each field fits into one byte
 
 
 class Node(Record, frozen=True):
@@ -71,9 +75,10 @@ class Node(Record, frozen=True):
 class DeltaRequest(Record, frozen=True):
     """A DeltaDiscoveryRequest.
 
-    `versions` are the encoded entries of `initial_resource_versions`. A long list copies each entry only when
-    it is read, so that a hundred thousand can be read in slices. `error` is the text of `error_detail`, which
-    may be cut off, or None without `error_detail`. Even an empty text makes a NACK (wire-contract §1.4).
+    `versions` are the encoded entries of `initial_resource_versions`. If the list is long, an entry is copied
+    only when it is read. This allows a hundred thousand entries to be read in slices. `error` is the text of
+    `error_detail`, cut off if it is too long. It is None if the request has no `error_detail`. Even an empty
+    text makes the request a NACK (wire-contract §1.4).
     """
 
     type_url: str
@@ -154,7 +159,7 @@ def parse_ack(message: bytes) -> tuple[bytes, str] | None:
 
 
 def delta_ack(type_url: str, nonce: str) -> bytes:
-    """Encode a plain ACK, as `delta_request` does, in a tenth of the time."""
+    """Encode a plain ACK. This gives the same bytes as `delta_request`, ten times faster."""
     return numbered_field(2, type_url.encode()) + numbered_field(6, nonce.encode())
 
 
@@ -195,7 +200,7 @@ def parse_delta_response(message: bytes) -> DeltaResponse:
 
 
 def delta_response_steps(message: bytes) -> Generator[None, None, DeltaResponse]:
-    """Decode a response in slices of a millisecond: it may have thousands of resources."""
+    """Decode a response in slices of a millisecond each, because it may have thousands of resources."""
     try:
         response = discovery.DeltaDiscoveryResponse.FromString(message)
     except DecodeError as error:

@@ -1,4 +1,4 @@
-"""On-demand subscriptions: look-ups of single names, and the changes that follow them (decision D12)."""
+"""On-demand subscriptions: look-ups of single names, and later changes to these names (decision D12)."""
 
 from collections.abc import Iterable
 from typing import Protocol
@@ -34,7 +34,7 @@ class Change(Protocol):
 
 
 class Interest:
-    """Which streams follow which names, aliases and groups. These are called tokens here."""
+    """Which streams follow which tokens. A token is a name, an alias or a group."""
 
     def __init__(self) -> None:
         self._followers: dict[tuple[str, str], set[Follower]] = {}
@@ -56,7 +56,7 @@ class Interest:
                     del self._followers[type_url, token]
 
     def publish(self, type_url: str, changes: Iterable[Change]) -> None:
-        """Notify the followers of published changes."""
+        """Notify each follower that is affected by the published *changes*."""
         if not self._followers:
             return
         for change in changes:
@@ -98,7 +98,7 @@ class Names:
                 self._interest.follow(subscription.type_url, token, self._stream)
 
     def ask(self, subscription: Subscription, name: str) -> None:
-        """Note that the client subscribes to *name*. It gets an answer, and then all changes."""
+        """Note that the client subscribes to *name*. It gets an answer, then every change to *name*."""
         subscription.subscribed.add(name)
         subscription.keys[name] = None
         self.follow(subscription, (name,))
@@ -121,9 +121,10 @@ class Names:
         self.follow(subscription, (name, *member_groups(subscription, name)))
 
     def first(self, subscription: Subscription, node: Node) -> tuple[Frame, ...]:
-        """Return the first answer, which is never empty.
+        """Return the first answer. There is always one, even if it has no resources.
 
-        It has the node's own resources, the requested names, and resources that differ from the client's.
+        The answer has the node's own resources, the requested resources, and the resources that the client
+        has in another version.
         """
         groups = subscription.rules.own_groups
         own = groups(node) if groups is not None else ()
@@ -132,10 +133,11 @@ class Names:
         return self.answer(subscription, always=True)
 
     def answer(self, subscription: Subscription, *, always: bool = False) -> tuple[Frame, ...]:
-        """Return requested names, and changes to followed ones."""
+        """Return a response with the requested resources and the changes to followed names."""
         source = subscription.source
         puts: dict[str, None] = {}
-        # A resuming client has these names, but they were gone at the comparison. Some may exist again.
+        # A resuming client has these names, but they did not exist when its versions were compared. Some of
+        # them may exist again by now.
         removals = {name: None for name in subscription.removals if subscription.get(name) is None}
         puts.update(dict.fromkeys(name for name in subscription.removals if name not in removals))
         subscription.removals = ()
@@ -164,7 +166,7 @@ class Names:
         removals: dict[str, None],
         dirty: Iterable[str],
     ) -> None:
-        """Add the changed resources of *dirty* tokens."""
+        """Add the changed resources of the *dirty* tokens to *puts* and *removals*."""
         source, held = subscription.source, subscription.held
         for token in dirty:
             if token in held and source.get(token) is None and not keep_back(subscription, (), (token,)):
@@ -179,7 +181,10 @@ class Names:
                     puts[name] = None
 
     def _with_members(self, subscription: Subscription, puts: dict[str, None]) -> None:
-        """Note that the client gets *puts*. For each new name, add the members of its groups."""
+        """Note that the client gets *puts*.
+
+        For each name that is new to the client, add the members of its groups to *puts*.
+        """
         source, held = subscription.source, subscription.held
         waiting = list(puts)
         while waiting:

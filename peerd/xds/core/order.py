@@ -1,4 +1,7 @@
-"""The order of types on a stream: new policies before workloads, removed ones after them (decision D8)."""
+"""The order of types on a stream (decision D8).
+
+New policies are sent before workloads. Removals of policies are sent after workloads.
+"""
 
 from collections.abc import Mapping
 
@@ -15,7 +18,7 @@ class Order:
         self.wake_at: float | None = None  # end of the wait for a type that the client has not requested
 
     def predecessor_sent(self, subscription: Subscription, now: float) -> bool:
-        """Return whether the type that goes first has sent everything of the present revision."""
+        """Return whether the type that must go first has been sent up to the present revision."""
         rules = subscription.rules
         if not rules.puts_after:
             return True
@@ -25,7 +28,7 @@ class Order:
         return before.state is LIVE and not before.queue and before.cursor == subscription.source.revision
 
     def removals_until(self, subscription: Subscription, now: float) -> int:
-        """Return up to which revision separate removals may be sent, or -1."""
+        """Return the revision up to which separate removals may be sent now, or -1 if none may be sent."""
         rules, revision = subscription.rules, subscription.source.revision
         due = subscription.late or subscription.source.log.newest_removal > subscription.removed
         if not rules.removals_after or not due:

@@ -1,7 +1,7 @@
 """Encodes parts of delta responses directly, without protobuf objects.
 
-The frame of a resource is encoded once, when the resource changes. A response joins its own few fields and
-these frames, so that nothing is encoded again for each stream.
+The frame of a resource is encoded once, when the resource changes. A response is built by joining these
+frames and a few fields of its own, so no resource is encoded again for each stream.
 """
 
 from enum import IntEnum
@@ -15,7 +15,7 @@ from peerd.model.record import Record
 from peerd.model.resource import DecodeError
 
 
-@lru_cache(maxsize=1 << 12)  # nearly all are short lengths
+@lru_cache(maxsize=1 << 12)  # nearly all values are lengths of short fields, so they repeat
 def varint(value: int) -> bytes:
     """Encode *value* (0 or more) as a protobuf varint."""
     out = bytearray()
@@ -56,7 +56,9 @@ def read_varint(data: bytes, at: int) -> tuple[int, int]:
 
 
 def read_map_entry(data: bytes) -> tuple[str, str]:
-    """Return key and value of a `map<string, string>` entry. They may come in any order, or be absent.
+    """Return the key and the value of a `map<string, string>` entry.
+
+    The two fields may come in any order, or be absent.
 
     Raises:
         ValueError: *data* is cut off, has a field of another wire type, or is not UTF-8.
@@ -106,7 +108,10 @@ class DecodedFrame(Record, frozen=True):
 
 
 def enum_number(value: IntEnum) -> Any:
-    """Return *value* for generated code. Our enums have the same numbers, but its stubs need other types."""
+    """Return *value* unchanged, with a type that the generated protobuf code accepts.
+
+    Our enums have the same numbers as the generated enums, but the type stubs do not accept our classes.
+    """
     return value
 
 
@@ -116,12 +121,12 @@ def field(tag: bytes, content: bytes) -> bytes:
 
 
 def any_header(type_url: str) -> bytes:
-    """Encode the `type_url` field of an Any, once for each type. `frame` needs it."""
+    """Encode the `type_url` field of an Any, which `frame` needs. Call this once for each type."""
     return field(_TYPE_URL, type_url.encode())
 
 
 def version_of(payload: bytes) -> str:
-    """Return the version of a content: lower-case hex of xxh64, without leading zeros (decision D11)."""
+    """Return the version of *payload*: its xxh64 in lower-case hex, without leading zeros (decision D11)."""
     return f"{xxhash.xxh64_intdigest(payload):x}"
 
 
@@ -134,7 +139,10 @@ def frame(name: str, version: str, header: bytes, payload: bytes) -> bytes:
 
 @lru_cache(maxsize=1 << 12)
 def _between(header: bytes, version: int, payload: int, name: int) -> tuple[bytes, bytes, bytes]:
-    """Return the bytes of a frame before its version, its payload and its name, which have these lengths."""
+    """Return the three pieces of a frame that come before its version, its payload and its name.
+
+    *version*, *payload* and *name* are lengths in bytes.
+    """
     value = header + _VALUE + varint(payload)
     first = _VERSION + varint(version)
     second = _RESOURCE + varint(len(value) + payload) + value

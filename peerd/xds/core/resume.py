@@ -1,4 +1,4 @@
-"""Starts subscriptions, and resumes them: compares the versions that a client has with the published ones."""
+"""Starts and resumes subscriptions. A resume compares the client's versions with the published ones."""
 
 from collections.abc import Iterator, Sequence
 
@@ -14,7 +14,7 @@ _OFFERS = {Offer.NONE: Event.VERSIONS, Offer.EQUAL: Event.EQUAL, Offer.WANTED: E
 
 
 class Resuming:
-    """Starts the subscriptions of one stream. Long lists of versions wait for `compare`."""
+    """Starts the subscriptions of one stream. A long list of versions waits until `compare` is run."""
 
     __slots__ = ("_names", "_waiting")
 
@@ -28,7 +28,9 @@ class Resuming:
         return bool(self._waiting)
 
     def begin(self, subscription: Subscription, versions: Sequence[bytes]) -> None:
-        """Start a subscription of a client that has *versions* (map entries). Compare a short list at once.
+        """Start a subscription of a client that has *versions* (map entries).
+
+        If the list of versions is short, it is compared at once.
 
         Raises:
             MalformedMessageError: *versions* has invalid map entries.
@@ -56,7 +58,10 @@ class Resuming:
                     pass
 
     def compare(self) -> Iterator[None]:
-        """Compare all waiting lists, in slices. Run it to its end. Raises the same errors as `begin`."""
+        """Compare all waiting lists of versions, in slices.
+
+        The caller must run the iterator to its end. Raises the same errors as `begin`.
+        """
         while self._waiting:
             _, subscription = self._waiting.popitem()
             versions, subscription.versions = subscription.versions, ()
@@ -73,8 +78,8 @@ class Resuming:
     def _compare_named(self, subscription: Subscription, versions: Sequence[bytes]) -> Iterator[None]:
         """Compare an on-demand subscription. The client follows every name that it has.
 
-        Its list also contains names that it requested on its last stream without getting an answer. They have
-        no version.
+        *versions* also contains names that the client requested on its last stream without getting an answer.
+        These names have no version.
         """
         removals: list[str] = []
         unversioned: list[str] = []
@@ -86,7 +91,8 @@ class Resuming:
                 unversioned.append(name)
             elif not self._holds(subscription, name, version):
                 removals.append(name)
-        # A ztunnel up to 1.30 sends no versions at all. Then assume that it has all names except aliases.
+        # A ztunnel up to 1.30 sends no versions at all. In that case, assume that the client has every name
+        # in its list that is not an alias.
         says_versions = len(unversioned) < len(versions)
         may_ask = not subscription.rules.own_only
         for index, name in enumerate(unversioned):
@@ -107,9 +113,9 @@ class Resuming:
         if present is None and not kept:
             return False
         self._names.hold(subscription, name, version)
-        subscription.dirty.update(member_groups(subscription, name))  # they may have new members
+        subscription.dirty.update(member_groups(subscription, name))  # these groups may have new members
         if equal or kept:
-            subscription.keys.pop(name, None)  # it requests a name that it has: no answer is needed
+            subscription.keys.pop(name, None)  # the client has this name, so a request needs no answer
         if not kept:
             subscription.dirty.add(name)
         return True

@@ -1,4 +1,4 @@
-"""Rules for serving a type. Services define them, so that the delta server works for any type."""
+"""Rules for serving a type. Each gRPC service defines its rules, so the delta server works for any type."""
 
 from collections.abc import Callable, Sequence
 from enum import Enum
@@ -14,7 +14,7 @@ class Offer(Enum):
 
     NONE = "none"  # versions, or nothing: the ordinary resume
     EQUAL = "equal"  # a digest equal to ours: no resources need to be sent
-    WANTED = "wanted"  # another digest: the client must send its versions
+    WANTED = "wanted"  # a digest that differs from ours: the client must send its versions
 
 
 class Resume(Protocol):
@@ -24,11 +24,11 @@ class Resume(Protocol):
         """Return the kind of offer in *versions*, the entries of `initial_resource_versions`."""
 
     def notice(self, type_url: str, offer: Offer) -> bytes:
-        """Return the resource frame that ends a first answer; for WANTED it is the only one."""
+        """Return the resource frame that ends a first answer. For WANTED, the answer has no other frame."""
 
 
 class Withheld(Protocol):
-    """Decides which changes clients do not receive for now. Each method takes a type URL and a name."""
+    """Decides which changes clients do not receive for now. A resource is given by type URL and name."""
 
     def active(self) -> bool:
         """Return whether anything is withheld now. Most of the time nothing is."""
@@ -48,7 +48,7 @@ View = Callable[[Resource], Resource]
 
 
 class _Nothing:
-    """`Withheld` for types of which nothing is withheld."""
+    """The `Withheld` rule for types whose changes are never withheld."""
 
     def active(self) -> bool:
         return False
@@ -69,7 +69,8 @@ NOTHING_WITHHELD: Withheld = _Nothing()
 class TypeRules(Record, frozen=True, gc=True):
     """How one type is served.
 
-    Garbage collection is on, unlike for other records, because the functions may refer back to the rules.
+    Unlike other records, this one is tracked by the garbage collector, because the functions in its fields
+    may refer back to it.
     """
 
     waits_for_ack: bool = True
@@ -77,18 +78,24 @@ class TypeRules(Record, frozen=True, gc=True):
     puts_after: str = ""
     """A type whose resources of the same revision are sent first (decision D8)."""
     removals_after: str = ""
-    """Another type. Removals are sent separately, after the ACK of its changes that caused them (D8)."""
+    """The type whose changes cause removals of this type (decision D8).
+
+    The removals are sent separately, after the client has ACKed those changes.
+    """
     patience: float = 1.0
     """Seconds to wait for the type in `puts_after` or `removals_after` if the client has not requested it."""
     own_groups: Callable[[Node], tuple[str, ...]] | None = None
     """Groups that a client with an on-demand subscription follows without naming them (decision D12)."""
     own_only: bool = False
-    """Whether a client gets only these groups, whatever it requests (decision D37)."""
+    """Whether a client gets only the groups of `own_groups`, whatever it requests (decision D37)."""
     member_groups: Callable[[str], tuple[str, ...]] | None = None
-    """Groups that a client follows together with a name."""
+    """Returns the groups that a client also follows when it follows the given name."""
     withheld: Withheld = NOTHING_WITHHELD
     """Changes that clients do not receive for now (decision D13)."""
     resume: Resume | None = None
     """How clients resume by digest. Only peers resume in this way."""
     view: Callable[[Node], View | None] | None = None
-    """How requested resources look to a client; None for unchanged. `DeltaServer.review` notices changes."""
+    """Returns a client's `View` of requested resources, or None if the client gets them unchanged.
+
+    `DeltaServer.review` notices when the view changes.
+    """

@@ -1,8 +1,8 @@
 """The server side of a delta stream, without IO and without a clock.
 
 `receive` processes a request. `next` returns one response; the caller writes it and then calls `written`.
-There is no queue for each client. Instead, `next` makes a response of all changes between the stream's cursor
-and the present revision, when the stream can take one (decision D4).
+Changes are not queued per client. Instead, when the stream is ready for a response, `next` builds one from
+all changes between the stream's cursor and the present revision (decision D4).
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -33,7 +33,11 @@ WILDCARD = "*"
 
 
 class Outgoing(Record, frozen=True):
-    """A response to write. `first` marks a first answer; their bytes in flight are limited (decision D9)."""
+    """A response to write.
+
+    `first` marks a first answer. Only a limited number of bytes of first answers may be in flight at the same
+    time (decision D9).
+    """
 
     type_url: str
     frame: Frame
@@ -98,7 +102,8 @@ class DeltaServer:
         self._writing: tuple[Subscription | None, str] | None = None
         self.writing_since = 0.0  # when the write of the last response began
         self._started = False
-        # There is nothing to send at this revision, even after more ACKs: the usual case.
+        # The revision at which there is nothing to send, even if more ACKs arrive. Usually this is the
+        # present revision.
         self._idle_at = -1
 
     # -- requests -----------------------------------------------------------------------------------------
@@ -139,7 +144,7 @@ class DeltaServer:
         return self._resuming.waiting
 
     def compare(self) -> Iterator[None]:
-        """Compare the versions of a resuming client, in slices. Run it to its end.
+        """Compare the versions of a resuming client, in slices. Run the iterator to its end.
 
         Raises:
             MalformedMessageError: the versions have invalid map entries.
@@ -198,7 +203,7 @@ class DeltaServer:
 
     @property
     def wake_at(self) -> float | None:
-        """When `next` may have a response without a new event, or None."""
+        """The time at which `next` may have a response even without a new event, or None."""
         return self._order.wake_at
 
     @property
@@ -207,7 +212,7 @@ class DeltaServer:
         return self._idle_at == self._source.revision
 
     def writing(self, now: float) -> None:
-        """Restart the write deadline: the last response had to wait and is written only now."""
+        """Restart the write deadline, because the last response had to wait and is written only now."""
         self.writing_since = now
 
     def written(self, now: float) -> None:
@@ -305,7 +310,7 @@ class DeltaServer:
     def _names(self, subscription: Subscription, request: DeltaRequest, *, first: bool) -> None:
         """Apply the names and the wildcard of a request: first subscribe, then unsubscribe."""
         had = subscription.wildcard
-        # An empty list on the first request is the wildcard (wire-contract §5.5).
+        # An empty list on the first request means a wildcard subscription (wire-contract §5.5).
         on = WILDCARD in request.subscribe or (first and not request.subscribe)
         off = WILDCARD in request.unsubscribe
         subscription.wildcard = (on or had) and not off and not subscription.rules.own_only
@@ -317,7 +322,7 @@ class DeltaServer:
             self._by_name.follow(subscription, subscription.subscribed)
         versions = request.versions
         if subscription.wildcard and not had and (subscription.held or subscription.removals):
-            # The wildcard subscription resumes from the resources that the client has by name.
+            # The client got resources on demand before. The wildcard subscription resumes from them.
             held = (map_entry(name, version) for name, version in subscription.held.items())
             versions = (*versions, *held, *(map_entry(name, "") for name in subscription.removals))
             self._by_name.forget(subscription)
@@ -346,7 +351,10 @@ class DeltaServer:
         return Outgoing(subscription.type_url, frame, first)
 
     def _next_unserved(self, now: float) -> Outgoing | None:
-        """Return the only, empty answer for a type that we do not serve: a newer client may wait for it."""
+        """Return an empty answer for a type that we do not serve, or None if no such answer is due.
+
+        Each such type is answered once, because a newer client may wait for the answer.
+        """
         for type_url, due in self._unserved.items():
             if due:
                 self._unserved[type_url] = False

@@ -72,7 +72,7 @@ class TypeSource(Protocol):
         """Return the changes after *since*; empty if there are none. Raises BehindHorizonError."""
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return a response that removes the names from `gone`. Raises BehindHorizonError."""
+        """Return a response that removes the names that `gone` returns. Raises BehindHorizonError."""
 
     def answer(
         self,
@@ -83,10 +83,10 @@ class TypeSource(Protocol):
         aliases: bool = False,
         view: Callable[[Resource], Resource] | None = None,
     ) -> tuple[Frame, ...]:
-        """Return a response for one stream. *view* replaces each resource in it."""
+        """Return a response for one stream. If *view* is given, each resource is passed through it."""
 
     def notice(self, span: str, frames: Iterable[bytes]) -> tuple[Frame, ...]:
-        """Return a response for one stream with resource frames that are not in the store."""
+        """Return a response for one stream that carries *frames*, which are not in the store."""
 
     def net(self, since: int) -> Change:
         """Return the names that changed after *since*. Raises BehindHorizonError."""

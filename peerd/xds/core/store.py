@@ -1,9 +1,9 @@
 """The store of all resources that streams serve.
 
-Changes go through three steps. They are *staged* in slices, then *committed* as one revision over all types.
-The first commit opens a merge window, and the changes are *published* when it closes (decisions D4, D10).
-Streams see only published resources. So the position of a stream is one revision, called its cursor. Streams
-with the same cursor share the same bytes.
+Changes go through three steps. They are *staged* in slices, then *committed* as one revision that covers all
+types. The first commit opens a merge window, and the changes are *published* when it closes (decisions D4,
+D10). Streams see only published resources. So the position of a stream is one revision, called its cursor.
+Streams with the same cursor share the same bytes.
 """
 
 from collections.abc import Callable, Generator, Iterable, Mapping
@@ -87,9 +87,9 @@ class ResourceStore:
             self._stage(change)
 
     def commit(self, changes: Iterable[ResourceChange] = ()) -> int:
-        """Stage *changes*, then commit everything staged as one revision, and return it.
+        """Stage *changes*, commit everything staged as one revision, and return that revision.
 
-        If nothing differs, the revision stays the same.
+        If the staged resources change nothing, the revision stays the same.
 
         Raises:
             UnknownTypeError: as `stage`; nothing is committed.
@@ -110,10 +110,10 @@ class ResourceStore:
         return self._head
 
     def advance(self, revision: int) -> None:
-        """Raise the head to *revision* if it is lower.
+        """Raise `head` to *revision*, unless it is already that high.
 
-        A client may move from one store to another. Such stores keep the same revision, so that the client's
-        revision never decreases.
+        A client may move from one store to another. This method keeps such stores at the same revision, so
+        that the revision which the client sees never decreases.
         """
         self._head = max(self._head, revision)
 
@@ -124,8 +124,8 @@ class ResourceStore:
     def closing(self) -> Generator[None, None, Mapping[str, tuple[Published, ...]]]:
         """Publish the committed changes: prepare them in slices, then make them visible in one step.
 
-        Run it to its end before the next call. Later commits belong to the next window. Returns the actual
-        changes by type. The result is empty if no window is open.
+        Run the generator to its end before calling this method again. Later commits belong to the next
+        window. Returns the actual changes by type. The result is empty if no window is open.
         """
         self._closing_head = self._head
         self._closing, self._committed = self._committed, {url: {} for url in self._collections}

@@ -30,7 +30,7 @@ class Event(Enum):
     PLAIN = "plain"  # the client starts without versions
     VERSIONS = "versions"  # the client starts with versions
     EQUAL = "equal"  # the client starts with a digest equal to ours
-    WANTED = "wanted"  # the client starts with another digest
+    WANTED = "wanted"  # the client starts with a digest that differs from ours
     COMPARED = "compared"  # the comparison is done
     ANSWERED = "answered"  # the required response is being sent
 
@@ -50,7 +50,8 @@ TRANSITIONS: dict[tuple[State, Event], State] = {
 }
 
 
-DUE, LIVE = State.DUE, State.LIVE  # used for each response; a class look-up is as slow as a call
+# Shortcuts, because every response needs these states and a look-up on the class is as slow as a call.
+DUE, LIVE = State.DUE, State.LIVE
 
 
 class Outstanding(msgspec.Struct, gc=False):
@@ -58,7 +59,7 @@ class Outstanding(msgspec.Struct, gc=False):
 
     base: int  # the client's cursor before this response
     again: tuple[str, ...]  # names that were sent again although the client may have rejected them
-    written: float | None = None  # when; None while it is being written
+    written: float | None = None  # the time when the write ended; None during the write
 
 
 class Rejection(Record, frozen=True):
@@ -84,7 +85,10 @@ class TypeStatus(Record, frozen=True):
 
 
 class Subscription:
-    """One type of one stream, driven by `server.py`. It has slots, because each push visits all streams."""
+    """The subscription of one stream to one type. `server.py` drives it.
+
+    The class uses `__slots__` for speed, because each push visits all streams.
+    """
 
     __slots__ = (
         "_accepted",
@@ -140,8 +144,8 @@ class Subscription:
         self.wildcard = False
         self.base = 0  # the cursor before the answer in `queue`
         self.cursor = 0  # the revision that the client has after it applies everything that was sent
-        self.removed = 0  # the same for removals that are sent separately
-        self.answers = 0  # counts responses for this stream alone, to make their nonces unique
+        self.removed = 0  # like `cursor`, but for removals that are sent separately
+        self.answers = 0  # counts the responses built only for this stream, to make their nonces unique
         self.queue: tuple[Frame, ...] = ()  # the rest of an answer with several messages
         self.outstanding: dict[str, Outstanding] = {}
         self._again: tuple[str, ...] = ()
@@ -154,10 +158,10 @@ class Subscription:
         self.lacking: frozenset[str] = frozenset()  # names in `puts` that the client lacks entirely
         self.whole = False  # the client needs all resources, and there are many
         self.resumed = False  # the client started with versions or a digest
-        self.compared = 0  # the revision with which they were compared
+        self.compared = 0  # the revision with which the client's versions were compared
         self.offer = Offer.NONE
         self.late: tuple[str, ...] = ()  # removals of a resume that wait for another type's ACK
-        self.withheld: dict[str, object] = {}  # name -> our cluster's definition when it was withheld
+        self.withheld: dict[str, object] = {}  # name -> our cluster's definition when withholding began
         # For an on-demand subscription.
         self.keys: dict[str, None] = {}  # requested names without an answer yet, in order
         self.subscribed: set[str] = set()  # requested names
@@ -170,14 +174,17 @@ class Subscription:
         self._error_at: float | None = None
 
     def get(self, name: str) -> Resource | None:
-        """Return a resource as this client sees it, or None. With `own_only` it sees only its own."""
+        """Return a resource as this client sees it, or None.
+
+        With `own_only`, the client sees only the resources in its own groups.
+        """
         resource = self.source.get(name)
         if self.rules.own_only and resource is not None and self._own.isdisjoint(resource.groups):
             return None
         return resource if resource is None or self.view is None or self.wildcard else self.view(resource)
 
     def look(self, node: Node) -> bool:
-        """Update the client's view of resources. Return whether it changed."""
+        """Update the client's view of resources. Return whether the view changed."""
         if self.rules.own_only and self.rules.own_groups is not None:
             self._own = frozenset(self.rules.own_groups(node))
         view = None if self.rules.view is None else self.rules.view(node)
@@ -222,7 +229,7 @@ class Subscription:
         return self._accepted
 
     def span(self, prefix: str) -> str:
-        """Return a unique part of the nonce for a response to this stream alone."""
+        """Return the part that makes a nonce unique, for a response that is built only for this stream."""
         self.answers += 1
         return f"{prefix}{self.answers}"
 
@@ -241,7 +248,7 @@ class Subscription:
             outstanding.written = now
 
     def acknowledge(self, nonce: str, now: float) -> bool:
-        """Note the ACK of *nonce*, which includes earlier responses. Return False for a stale nonce."""
+        """Note the ACK of *nonce*, which also covers earlier responses. Return False for a stale nonce."""
         if not self._answer(nonce):
             return False
         self._acked, self._acked_at = nonce, now
@@ -264,7 +271,10 @@ class Subscription:
         return True
 
     def repeat(self, names: Iterable[str]) -> None:
-        """Note that the next response repeats *names*. Its ACK or NACK replaces earlier rejections."""
+        """Note that the next response repeats *names*.
+
+        The client's ACK or NACK of that response replaces earlier rejections of these names.
+        """
         self._again = tuple(names)
 
     def status(self) -> TypeStatus:

@@ -6,11 +6,11 @@ from peerd.model.resource import Frame
 from peerd.xds.core.subscription import Subscription
 
 _REDEFINED = object()
-"""Marks that the client has the newest definition of a name. Only a removal of this name is withheld."""
+"""Marks a name whose newest definition the client has. For such a name, only a removal is withheld."""
 
 
 def withhold(subscription: Subscription, names: Iterable[str]) -> frozenset[str]:
-    """Withhold the changes of *names* that the rules select, and return these names.
+    """Withhold changes to those of *names* that the rules select, and return the selected names.
 
     The client already has these resources, in other versions.
     """
@@ -18,7 +18,7 @@ def withhold(subscription: Subscription, names: Iterable[str]) -> frozenset[str]
     if not rule.active():
         return frozenset()
     kept = tuple(name for name in names if rule(subscription.type_url, name))
-    for name in kept:  # keep the order: they are released in the same order
+    for name in kept:  # keep the order of the names, because they are later released in this order
         subscription.withheld[name] = rule.definition(subscription.type_url, name)
     return frozenset(kept)
 
@@ -59,7 +59,8 @@ def release(subscription: Subscription) -> tuple[str, ...]:
 def _redefined(subscription: Subscription, name: str) -> bool:
     """Return whether our cluster's definition of *name* changed.
 
-    A removal is ignored, because it may concern only definitions of peers.
+    The removal of the resource does not count as a change, because it may only mean that the definitions from
+    peers are missing.
     """
     rule, before = subscription.rules.withheld, subscription.withheld[name]
     if before is _REDEFINED or subscription.source.get(name) is None:
@@ -71,7 +72,7 @@ def _redefined(subscription: Subscription, name: str) -> bool:
     return True
 
 
-SLICE = 2_000  # map entries that are compared at once: two milliseconds
+SLICE = 2_000  # compare this many map entries (2 ms), then let other tasks run
 
 
 def compare(subscription: Subscription, versions: Sequence[bytes]) -> Iterator[None]:
@@ -110,8 +111,9 @@ def first(subscription: Subscription) -> tuple[Frame, ...]:
     subscription.repeat(list(subscription.rejections))
     if not subscription.resumed:
         return source.snapshot()
-    # The result of the comparison, and the changes since its start. This includes names that were created and
-    # removed meanwhile: they may have existed when the client's version was compared.
+    # Send the result of the comparison, and the changes since the comparison began. Also send removals of
+    # names that were created and removed meanwhile, because such a name may have existed when the client's
+    # version of it was compared.
     net, gone = source.net(since), source.gone(since, source.revision)
     kept = keep_back(subscription, net.puts, gone)
     removals = tuple(
@@ -131,7 +133,7 @@ def first(subscription: Subscription) -> tuple[Frame, ...]:
         rest = source.answer(subscription.span("r"), (), removals) if removals else ()
         return source.snapshot() + rest
     if subscription.rules.resume is not None and not removals and not any(map(source.get, puts)):
-        return ()  # the notice that follows is enough
+        return ()  # no empty response is needed, because the server sends `Resume.notice` next
     return source.answer(subscription.span("r"), puts, removals)
 
 

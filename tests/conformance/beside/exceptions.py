@@ -1,7 +1,7 @@
 """The differences between istiod and a standalone peerd, by scenario, with their reasons.
 
-Two differences exist everywhere and are not listed: istiod has its own addresses (D28), and it has other
-words for the traffic distribution (D26).
+Two differences exist everywhere and are not listed: istiod allocates virtual addresses itself (D28), and it
+uses different names for the kinds of traffic distribution (D26).
 """
 
 from peerd.model.record import Record
@@ -10,7 +10,8 @@ from peerd.model.record import Record
 class Differs(Record, frozen=True):
     """The expected differences of a scenario, and their reason.
 
-    `parts` come from tests/support/beside.py, as `<host>: <field>` or `ways`. `asks` are differing answers.
+    `parts` names what differs in the result of `shape` (tests/support/beside.py). Each part is either
+    `<host>: <field>` or the word `ways`. `asks` are the calls of the scenario that get a different answer.
     """
 
     reason: str

@@ -20,7 +20,7 @@ from tests.support.scenarios import Scenario
 HERE = Path(__file__).parent
 NAMES = sorted(path.stem for path in SCENARIOS.glob("*.yaml"))
 DEFAULTS = Flags(services_select_entries=True)
-# These cover each shape of object, and each way in which objects are created and deleted.
+# These scenarios cover each shape of generated object, and each way in which objects are created and deleted.
 REVIEWED = [
     "endpoints-by-zone", "endpoints-named-target-port", "failover-and-back",
     "names-same-in-two-namespaces", "network-flat", "network-flat-and-separate", "network-flat-takeover",
@@ -47,7 +47,10 @@ def _differences(standalone, beside):
 
 
 def _exports(cluster):
-    """Return exports without the capacity behind waypoints, which accept no calls from other clusters."""
+    """Return the cluster's exports, without the capacity of services that have a waypoint.
+
+    Beside istiod, a waypoint accepts no calls from other clusters.
+    """
     return {
         name: msgspec.structs.replace(export, capacity=()) if export.waypoint else export
         for name, export in cluster.exports.items()
@@ -56,8 +59,9 @@ def _exports(cluster):
 
 @pytest.mark.parametrize("name", NAMES)
 def test_istiod_serves_what_standalone_peerd_would(name):
-    """Services, endpoints, gateways, capacities and identities are equal, and requests arrive where they
-    should. Each exception is listed, and needed.
+    """istiod and peerd serve the same services, endpoints, gateways, capacities and identities.
+
+    Requests arrive where they should. EXCEPTIONS must list exactly the differences that occur.
     """
     standalone, beside = Scenario(SCENARIOS / f"{name}.yaml"), Beside(name)
     differing, misled = set(), set()
@@ -136,7 +140,7 @@ def test_no_ordinary_service_gains_an_endpoint(name, read):
 
 
 def test_wrong_flags_would_be_noticed():
-    """If objects were made for the right flags, an istiod with default flags would change a Service."""
+    """Objects that are generated for the right flags do change a Service if istiod has default flags."""
     beside = Beside("failover-and-back")
     next(beside.play())
     objects = beside.objects("east")

@@ -59,7 +59,7 @@ Resources = dict[tuple[str, str], Resource]
 
 
 def listeners(block):
-    """Return the route, and the listeners of a Gateway that binds an address of *block*."""
+    """Return the route and listener resources for a Gateway that binds an address in *block*."""
     own = {
         "metadata": {
             "name": ACCOUNT,
@@ -78,7 +78,7 @@ def listeners(block):
 
 
 def names(cluster):
-    """Return the names that can be called through a cluster's gateways."""
+    """Return Envoy's cluster and endpoint resources for the names that a cluster's gateways serve."""
     clusters = {(CLUSTER, name): encode_cluster(each) for name, each in cluster.gateway_clusters.items()}
     return clusters | {
         (ENDPOINT, name): encode_endpoints(each) for name, each in cluster.gateway_endpoints.items()
@@ -87,7 +87,11 @@ def names(cluster):
 
 @pytest.fixture(scope="module")
 def corpus():
-    """Return a free address block, and each scenario cluster's states with a gateway in that block."""
+    """Return a free address block and a list of states.
+
+    A state is the gateway configuration of one cluster at one step of a scenario. The gateway listens on an
+    address in the block.
+    """
     block, states = address_block(), []
     own = listeners(block)
     for path in SCENARIOS:
@@ -111,7 +115,7 @@ def test_the_scenarios_give_varied_gateway_configurations(corpus):
 
 
 def test_envoy_accepts_the_configuration_as_a_file(corpus, tmp_path):
-    """Envoy's own messages know every field, and `--mode validate` accepts one file with all of them."""
+    """Envoy's own message types know every field, and `--mode validate` accepts a file with all resources."""
     versions = {(*key, each.version): each for state in corpus[1] for key, each in state.items()}
     listeners, clusters = [], []
     for number, ((kind, name, _), resource) in enumerate(versions.items()):
@@ -151,7 +155,7 @@ def as_envoy(kind, payload):
 
 
 def unknown(message):
-    """Return fields that the type of a message does not know, also in the messages inside it."""
+    """Return the unknown fields of *message* and of all messages nested in it."""
     fields = [f"{message.DESCRIPTOR.full_name}: {each.field_number}" for each in UnknownFieldSet(message)]
     if isinstance(message, any_pb2.Any):
         kind = message_factory.GetMessageClass(

@@ -1,7 +1,7 @@
 """Derivation returns the same as a real istiod, for every recorded case.
 
 `derive/<case>/input.yaml` has the objects as an API server returned them, `expected.json` has istiod's
-answer. All fields are compared, and the version of each address.
+answer. The tests compare all fields, and also the version of each address.
 """
 
 import pytest
@@ -26,7 +26,7 @@ def test_addresses_match_istiod(case):
 
 @pytest.mark.parametrize("case", CASES)
 def test_versions_match_istiod(case):
-    """A mesh that moves from istiod to peerd resends nothing, because versions are equal."""
+    """When a mesh moves from istiod to peerd, no address is sent again, because the versions are equal."""
     ours = {name: encode_address(record).version for name, record in golden.derive(case).addresses if record}
     versions = expected_addresses(case)[1]
     assert {name: ours[name] for name in versions} == versions
@@ -40,9 +40,10 @@ def test_policies_match_istiod(case):
 
 @pytest.mark.parametrize("case", CASES)
 def test_ztunnel_accepts_all_of_it(case):
-    """No record of a recorded case breaks a rule of ztunnel's (wire-contract §1.6).
+    """Nothing that peerd derives from a recorded case breaks one of ztunnel's rules (wire-contract §1.6).
 
-    A workload without an address or a gateway is unreachable, but ztunnel accepts it and istiod sends it.
+    A workload with neither an address nor a gateway is unreachable. The test allows it, because istiod sends
+    it and ztunnel accepts it.
     """
     commit = golden.derive(case)
     records = [record for _, record in (*commit.addresses, *commit.policies) if record is not None]

@@ -1,4 +1,4 @@
-"""Every recorded case again, through a real API server and the Kubernetes source.
+"""Runs every recorded case through a real API server and the Kubernetes source.
 
 The objects are created in their original order (tests/support/golden_cluster.py). The result must equal the
 directory source's, with one difference: a Gateway's address is read only from its status, not from its spec.

@@ -2,7 +2,7 @@
 
 Each field in the `spec` of every recorded policy is renamed, moved to another level, or written twice. A
 model of ztunnel decides who is admitted. Each policy is tried alone, and together with policies that admit
-everybody. Only the second case shows that a DENY became an ALLOW.
+everybody. Only the run with these open policies can show that a mistake turned a DENY into an ALLOW.
 """
 
 import json
@@ -60,7 +60,7 @@ class Twice(dict[str, Any]):
 
 
 def written(value):
-    """Return JSON, which is also YAML."""
+    """Return *value* as JSON text, which is also valid YAML."""
     if isinstance(value, dict):
         pairs = list(value.items())
         if isinstance(value, Twice):
@@ -72,7 +72,7 @@ def written(value):
 
 
 def mappings(value, path=()):
-    """Return all mappings whose fields the API names."""
+    """Yield each mapping whose field names are fixed by the API, together with its path."""
     if isinstance(value, dict):
         if path[-1:] != ("portLevelMtls",):
             yield path, value
@@ -85,7 +85,7 @@ def mappings(value, path=()):
 
 
 def level(path):
-    """Return a path without positions in lists."""
+    """Return *path* without its list indexes."""
     return tuple(part for part in path if isinstance(part, str))
 
 
@@ -99,7 +99,7 @@ def put(tree, path, new):
 
 
 def mistakes(policy):
-    """Return the policy with each mistake, and the name of the mistake."""
+    """For each possible mistake, yield its name and a copy of the policy with that mistake."""
     places = [(path, mapping) for path, mapping in mappings(policy) if path[:1] != ("metadata",)]
     for path, holder in places:
         if not path:

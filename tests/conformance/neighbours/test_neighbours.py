@@ -2,14 +2,14 @@
 
 Each mode of peerd has a folder. `east.yaml` and `west.yaml` are the objects of two clusters that peerd reads.
 `entries.yaml` has the objects that peerd wrote into east. `endpoints.json` has istiod's answers to east's
-Envoys, and in `beside` also to its ztunnel. `waypoint.json` has listeners and clusters of west's waypoint,
-with inline endpoints and certificates.
+Envoys. In the folder `beside`, it also has the answers to east's ztunnel. `waypoint.json` has listeners and
+clusters of west's waypoint, with inline endpoints and certificates.
 
-`sidecars` is another pair in mode `split`, where west's gateway has the port for sidecars. Its
-`endpoints.json` also has the TLS settings with which east's Envoys call each endpoint.
+The folder `sidecars` has another pair of clusters in mode `split`. There, west's gateway has the port for
+sidecars. Its `endpoints.json` also has the TLS settings with which east's Envoys call each endpoint.
 
-`canary.yaml` is another west in mode `split`: all Services but one have a waypoint, and `reviews` has two.
-`envoy-gateway.yaml` is an east without istiod, where Envoy Gateway runs.
+`canary.yaml` is a variant of west in mode `split`. In it, all Services except one have a waypoint, and
+`reviews` has two waypoints. `envoy-gateway.yaml` is a variant of east that runs Envoy Gateway and no istiod.
 """
 
 import asyncio
@@ -66,7 +66,7 @@ def modes():
 
 @pytest.mark.parametrize("folder", ["split", "sidecars", "beside"])
 def test_the_written_objects_match_the_recording(modes, folder):
-    """If this fails, record istiod's answer to the new objects before you expect them here."""
+    """If this fails, record istiod's answer to the new objects before you update `entries.yaml`."""
     written = manifests(modes[folder][0].generated)
     recorded = {}
     for tree in yaml.safe_load_all((HERE / folder / "entries.yaml").read_text("utf-8")):
@@ -82,7 +82,7 @@ def endpoints(folder):
 
 
 def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
-    """ztunnels reach ambient endpoints without a waypoint. Other Services have a warning with the fix."""
+    """ztunnels reach ambient Services that have no waypoint. Other Services get a warning with the fix."""
     recorded = endpoints("beside")
     reached = {host for host, endpoints in recorded.pop("ztunnel").items() if endpoints}
     assert reached == {"plain.shop.mesh.internal"}
@@ -94,7 +94,10 @@ def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
 
 
 def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
-    """As recorded, two waypoints share `reviews` equally. `side`, `old` and `bare` use one waypoint."""
+    """As recorded, two waypoints each get half of the calls to `reviews`.
+
+    `side`, `old` and `bare` use one waypoint.
+    """
     west = cluster("west", "canary.yaml", Generate.SPLIT)
     waypoint, canary, plain = "10.244.2.10", "10.244.2.12", "10.244.2.8"
     weights = {}
@@ -107,7 +110,10 @@ def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
 
 
 def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
-    """The recorded Envoy got the first address for a Service, and the second for a global Backend."""
+    """The two addresses below are those that Envoy got in the recording.
+
+    It got the first address for a Service, and the second for a Backend with a global name.
+    """
     west = cluster("west", "canary.yaml", Generate.SPLIT)
     east = cluster("east", "envoy-gateway.yaml", Generate.STANDALONE)
     east.pull("istio-remote-peer-west", west)
@@ -122,7 +128,10 @@ def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
 
 
 def test_istiod_sends_envoys_to_names_that_the_gateway_knows(modes):
-    """Waypoint and ingress have the gateway as the only endpoint of each global name. A sidecar has none."""
+    """For a waypoint and an ingress gateway, the only endpoint of each global name is west's gateway.
+
+    A sidecar gets no endpoints.
+    """
     recorded = endpoints("split")
     west = modes["split"][1]
     for who in ("waypoint", "ingress"):
@@ -138,7 +147,10 @@ def test_istiod_sends_envoys_to_names_that_the_gateway_knows(modes):
 
 
 def test_istiod_sends_sidecars_and_ingress_gateways_to_a_pod_with_a_sidecar(modes):
-    """They call the gateway's sidecar port. The gateway knows the SNI, and the Pod has the right identity."""
+    """Sidecars and ingress gateways call the sidecar port of west's gateway.
+
+    The gateway knows the SNI, and the Pod has the right identity.
+    """
     recorded = endpoints("sidecars")
     west = modes["sidecars"][1]
     assert recorded.keys() == {"sidecar", "ingress"}
@@ -157,7 +169,11 @@ def test_istiod_sends_sidecars_and_ingress_gateways_to_a_pod_with_a_sidecar(mode
 
 @pytest.fixture
 async def waypoint(tmp_path, certificates):
-    """Run west's waypoint as an Envoy. Return a function that calls a path as an account of namespace web."""
+    """Run west's waypoint as an Envoy.
+
+    Return a function that sends a request for a path to the waypoint. The request has the identity of a
+    service account in the namespace `web`.
+    """
     block, files = address_block(), certificates / "west"
     ca = load_bundle(files, time.time())
     shown = material(ca, "spiffe://cluster.local/ns/shop/sa/wp")

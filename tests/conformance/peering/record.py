@@ -1,7 +1,8 @@
 """Record the transcripts of the peering protocol: `python -m tests.conformance.peering.record`.
 
-Run once per protocol version, and commit what it writes; the replay test keeps all of them for ever. The
-dialling side is the client written from the specification.
+Run this once per protocol version, and commit the files that it writes. The transcripts of all versions are
+kept for ever, and test_transcripts.py replays them. The dialling side is the client written from the
+specification.
 """
 
 import asyncio
@@ -14,7 +15,7 @@ from tests.support.mesh_certs import Authority
 from tests.support.peering import PeeringCluster, service, workload
 
 HERE = Path(__file__).parent / "transcripts"
-# The directory, and whether both sides are on one network and so exchange workloads.
+# Directory name -> whether both sides are on one network. On one network they also exchange workloads.
 KINDS = {"1": False, "1-flat": True}
 
 

@@ -1,7 +1,7 @@
 """A second implementation of the dialling side, written only from api/peering/v1/README.md.
 
-It shares no code with peerd: raw h2, hand-made protobuf, the standard library's TLS. If it cannot do
-something, the specification is incomplete.
+It shares no code with peerd. It uses the `h2` library directly, its own protobuf encoding, and TLS from the
+standard library. If this client cannot do something, the specification is incomplete.
 """
 
 import asyncio
@@ -48,7 +48,7 @@ def text(number: int, value: str | bytes) -> bytes:
 
 
 def fields(message: bytes) -> dict[int, list[bytes | int]]:
-    """Return values by field number; length-delimited ones as bytes, varints as int."""
+    """Return the values of *message* by field number. Length-delimited values are bytes, varints are int."""
     by_number: dict[int, list[bytes | int]] = {}
     at = 0
 
@@ -209,7 +209,7 @@ class Connection:
         return stream
 
     def send(self, stream: int, message: bytes) -> None:
-        """Send a message that fits into the window."""
+        """Send a message. It must fit into the flow-control window."""
         data = b"\0" + len(message).to_bytes(4, "big") + message
         for at in range(0, len(data), 16_000):
             self.h2.send_data(stream, data[at : at + 16_000])
@@ -292,7 +292,7 @@ class SpecClient:
         self.node = text(1, f"peerd~0.0.0.0~{instance}.istio-system~{cluster}") + text(2, cluster)
         self.held = {type_url: Holding() for type_url in ALL_TYPES}
         self.lineage = ""
-        self.order: list[str] = []  # types in the order of their COMPLETE
+        self.order: list[str] = []  # the types, in the order in which they became COMPLETE
         self.transcript: list[tuple[str, bytes]] = []
         self._connection: Connection | None = None
         self._stream = 0
@@ -366,7 +366,8 @@ class SpecClient:
         assert digest({**holding.versions, **refused}) == theirs, "§4"
         self.order.append(type_url)
         if type_url == PEER_INFO:
-            # Ask before updating the lineage, because an offer must name the lineage of the held resources.
+            # Request the other types before updating the lineage, because a digest offer must name the
+            # lineage of the resources that we already have.
             for other in ALL_TYPES[1:]:
                 self._ask(other)
             self.lineage = string(fields(self.held[PEER_INFO].payloads["self"]), 4)

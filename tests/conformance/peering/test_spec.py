@@ -45,7 +45,7 @@ class Dial:
         return connection
 
     async def synced(self, cluster, *words, **fields):
-        """Return a client that has everything."""
+        """Return a client that has finished its first sync."""
         client = spec.SpecClient(*(words or ("east", "one")), **fields)
         client.start(await self(cluster))
         await client.sync()
@@ -211,7 +211,10 @@ async def test_services_of_a_segment_are_for_that_segment(root, dial):
 
 
 async def test_workloads_are_for_a_dialler_on_the_same_network(west, dial):
-    """Other diallers get none. A changed Pod is one resource, and a resume sends nothing again."""
+    """Other diallers get no workloads.
+
+    A changed Pod is sent as one resource, and a resume sends nothing again.
+    """
     one, two = workload("west", 1), workload("west", 2)
     west.export((one.uid, one), (two.uid, two))
     for network in ("", "east-net"):

@@ -21,7 +21,7 @@ from tests.support.mesh_certs import Authority
 from tests.support.peering import PeeringCluster, service, workload
 
 TRANSCRIPTS = Path(__file__).parent / "transcripts"
-# The dialler of the recording was on the server's network.
+# The recordings in which the dialler was on the server's network.
 FLAT = {"1-flat"}
 VERSIONS = sorted(path.name for path in TRANSCRIPTS.iterdir())
 
@@ -58,7 +58,7 @@ class Replayed:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_todays_dialler_understands_what_the_recorded_server_says(version):
-    """The recording has a first sync, updates, a resume without changes, and a resume with a few changes."""
+    """The test replays the first recorded stream, which has a first sync and later updates."""
     replayed = Replayed()
     replayed.importer.set_network("west-net")
     assert replayed.stream(load(version, "first")).in_sync
@@ -72,9 +72,10 @@ def test_todays_dialler_understands_what_the_recorded_server_says(version):
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("name", ["first", "resume", "difference"])
 async def test_todays_server_understands_what_the_recorded_dialler_says(version, name):
-    """The current server gives the recorded answers. The requests get new nonces and offers.
+    """The current server gives the recorded answers.
 
-    Types are independent, so their responses may come in another order.
+    The recorded requests are sent with this server's nonces. Types are independent, so their responses may
+    come in another order.
     """
     root = Authority("root")
     west = PeeringCluster("west", Authority("west", root))
@@ -104,7 +105,7 @@ async def test_todays_server_understands_what_the_recorded_dialler_says(version,
         ]
     )
     complete = 0
-    early = []  # received before the recorded response of its type
+    early = []  # responses that arrived earlier than in the recording
     for end, message in load(version, name):
         if end == "client":
             connection.send(stream, renonced(message, nonces))

@@ -1,4 +1,4 @@
-"""Runs every scenario in this folder, and compares answers and each cluster's view with the expected ones.
+"""Runs every scenario in this folder, and checks its answers and the view of each cluster.
 
 tests/support/scenarios.py describes the language. `Cluster` checks ztunnel's rules after every change.
 """

@@ -1,4 +1,4 @@
-"""A fixture with each kind of cluster, and the two Namespaces of the tests."""
+"""A fixture that provides each kind of cluster, with the two Namespaces that the tests use."""
 
 import pytest
 

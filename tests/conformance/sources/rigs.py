@@ -31,7 +31,7 @@ class Rig(Protocol):
     """One cluster. `put` and `delete` change it, `source` returns a new source."""
 
     validates: bool
-    """Whether it refuses objects of a wrong shape, so that no source gets them."""
+    """Whether the cluster refuses malformed objects, so that they never reach a source."""
 
     async def put(self, *manifests: Tree) -> None: ...
 
@@ -103,7 +103,7 @@ class HttpRig:
 
 
 class JoinedRig:
-    """Namespaces in a directory, and all else in another inventory."""
+    """Namespaces come from a directory, and all other objects from an HTTP endpoint."""
 
     validates = False
 

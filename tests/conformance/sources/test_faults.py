@@ -1,4 +1,7 @@
-"""The API server has all faults at once. Sources report no wrong deletion, and end in the right state."""
+"""Runs the Kubernetes source against a fake API server that has all kinds of faults in one run.
+
+The source must report no wrong deletion, and must end in the right state.
+"""
 
 import asyncio
 from collections import Counter
@@ -21,11 +24,11 @@ _RIGHTS = sorted(
 )
 _Key = tuple[str, ObjectKey]
 _TALK = 1500.0  # virtual seconds of faults
-_CALM = 700.0  # until everything must be correct; a watch that stays silent is noticed by then
+_CALM = 700.0  # seconds to recover after the faults; enough to notice a watch that stays silent
 
 
 class _Truth:
-    """The objects that were really deleted, and the values that existed."""
+    """The objects that were really deleted, and the Pod addresses that really existed."""
 
     def __init__(self):
         self.gone = Counter()
@@ -33,7 +36,7 @@ class _Truth:
 
 
 class _Witness(RecordedSink):
-    """A sink that fails on a deletion or an object that never existed."""
+    """A sink that fails if it is told of a deletion that never happened, or of a wrong Pod address."""
 
     def __init__(self, truth):
         super().__init__()
@@ -94,7 +97,7 @@ class _History:
         self._server.compact()
 
     def backup(self):
-        """Make a backup, and then many writes of other objects, as in a real cluster.
+        """Make a backup. Then simulate the many writes of other objects that a real cluster would have.
 
         Without these writes, a resource version could be reused soon after a restore. No client could detect
         that.
@@ -140,7 +143,10 @@ class _History:
         self._backup = None
 
     def deny(self):
-        """Remove one right for a while. Known objects must stay, and all other kinds must continue."""
+        """Remove one RBAC permission for a while.
+
+        The source must keep the objects that it knows, and must go on watching all other kinds.
+        """
         verb, resource = self._random.choice(_RIGHTS)
         self._server.deny(verb, resource, self._random.uniform(5, 200))
 
@@ -222,7 +228,7 @@ def test_api_server_faults_cause_no_wrong_deletion_and_the_source_recovers(seed)
 
 
 def test_the_seeds_reach_every_fault():
-    """Without these faults, the property above would prove less."""
+    """The test above would prove less if its seeds missed some of these faults."""
     played = [_played(seed) for seed in range(3)]
     faults, acts = (set().union(*(each[part] for each in played)) for part in (0, 1))
     lines = "cut", "garbage", "silence", "twice", "again", "swapped", "broken", "ended", "410", "500"
