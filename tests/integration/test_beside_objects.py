@@ -1,4 +1,4 @@
-"""Objects that peerd generates next to istiod, on a real API server: accepted, read by istiod, deleted."""
+"""A real API server accepts, stores and deletes the objects that peerd generates next to istiod."""
 
 import random
 from typing import Any
@@ -21,7 +21,7 @@ CORPUS = sorted(path.stem for path in SCENARIOS.glob("*.yaml"))
 
 
 class Written:
-    """The generated objects of one cluster of a scenario, and peerd's own writer."""
+    """Writes the generated objects of one cluster in a scenario, using peerd's own writer."""
 
     def __init__(self, server, transport):
         self._server = server
@@ -39,7 +39,7 @@ class Written:
             [*((key, generated[key]) for key in changed), *((key, None) for key in sorted(gone))]
         )
         self._before = dict(generated)
-        while self._writer.pending:  # the writer rechecks later, because no watch reports its writes
+        while self._writer.pending:  # no watch reports the writes, so the writer checks them again later
             wait = await self._writer.work()
             if self._writer.pending:
                 assert wait is not None, self._writer.problems()
@@ -48,9 +48,7 @@ class Written:
         assert self._writer.problems() == ()
 
     def there(self):
-        """Return the objects of the API server by `<Kind>/<namespace>/<name>`, with the fields that peerd
-        sets.
-        """
+        """Return the stored objects by `<Kind>/<namespace>/<name>`, with only the fields that peerd sets."""
         trees = {}
         for kind in RESOURCES:
             for tree in self._server.admin.items(RESOURCES[kind].api_version, kind):
@@ -79,9 +77,9 @@ def _namespaces(server, generated):
 async def test_api_server_holds_what_was_generated(api_server, transport):
     """The API server accepts each object of each scenario step, and returns it unchanged.
 
-    tests/conformance/beside tests how istiod reads them.
+    tests/conformance/beside tests how istiod reads these objects.
     """
-    versions = {}  # of each object, in all scenarios
+    versions = {}  # the distinct versions of each object, from all scenarios
     for name in CORPUS:
         beside = Beside(name)
         for _ in beside.play():

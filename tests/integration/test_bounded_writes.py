@@ -1,7 +1,7 @@
 """How many writes peerd makes next to an istiod: none for replaced Pods, a few for peers that flap (D20).
 
-West's Pods, its announcements, east's derivation and the writer run in virtual time. The objects are first in
-memory and then in a real API server.
+Everything runs in virtual time, from the changes of west's Pods to east's writer. The tests use both an
+in-memory API server and a real one.
 """
 
 import pytest
@@ -62,7 +62,7 @@ async def _pass(rig, link, seconds):
 
 
 async def test_scaling_causes_one_write_for_each_announcement(either_api):
-    """An increase of endpoints causes one write, once their number is stable."""
+    """Adding endpoints causes one write, after the number of endpoints has become stable."""
     rig, west = Rig(either_api), west_with(5)
     link = await _linked(rig, west)
     before = len(rig.api.writes)
@@ -84,7 +84,10 @@ async def _flap(rig, link, seconds, times=50):
 
 
 async def test_peer_that_flaps_fast_costs_a_handful_of_writes(either_api):
-    """A peer becomes stale and fresh 50 times within 100 s: 5 writes at once, then one every 10 s."""
+    """A peer turns stale and fresh again 50 times in 100 s.
+
+    peerd makes 5 writes at once, then one every 10 s.
+    """
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
     await _linked(rig, west_with(20, "north"), "north")
@@ -97,7 +100,10 @@ async def test_peer_that_flaps_fast_costs_a_handful_of_writes(either_api):
 
 
 async def test_peer_that_flaps_slowly_costs_two_writes_each_time(either_api):
-    """A peer is stale for a minute, ten times: the weight of its entry goes down and up."""
+    """A peer is stale for a minute, ten times.
+
+    Each time, the weight of its WorkloadEntry goes down and up.
+    """
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
     await _linked(rig, west_with(20, "north"), "north")
@@ -109,7 +115,7 @@ async def test_peer_that_flaps_slowly_costs_two_writes_each_time(either_api):
 
 
 async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
-    """While no other cluster serves the name, its weight does not change (D21)."""
+    """The peer's weight does not change as long as no other cluster serves the name (D21)."""
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
     before = len(rig.api.writes)
@@ -118,7 +124,10 @@ async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
 
 
 async def test_deleting_a_peer_deletes_only_its_objects(either_api):
-    """The peer's entries and exclusive names are deleted. Shared names only lose the peer's identities."""
+    """peerd deletes the peer's WorkloadEntries, and the names that no other cluster serves.
+
+    The other names only lose the peer's identities.
+    """
     rig = Rig(either_api)
     shared, own = west_with(3), west_with(3, "west", "ratings")
     own.apply([service("reviews", GLOBAL), _pod("reviews", 1)])
@@ -138,7 +147,7 @@ async def test_deleting_a_peer_deletes_only_its_objects(either_api):
 
 @pytest.mark.parametrize("either_api", ["in memory"], indirect=True)
 async def test_new_services_are_written_at_the_stated_pace(either_api):
-    """The limit determines the rate (`make bench NAME=writes`)."""
+    """The limit KUBE_WRITES determines the rate of writes. `make bench NAME=writes` measures the rate."""
     rig = Rig(either_api)
     west = Cluster("west", [system("west")])
     west.apply(
@@ -158,7 +167,7 @@ async def test_new_services_are_written_at_the_stated_pace(either_api):
 
 
 async def test_flat_network_causes_one_write_for_each_changed_pod(either_api):
-    """Each endpoint of our own network has an entry of its own."""
+    """Each remote endpoint on our own network has a WorkloadEntry of its own."""
     rig, beside = Rig(either_api), Beside("network-flat")
     steps = beside.play()
     next(steps)

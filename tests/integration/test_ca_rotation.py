@@ -1,6 +1,4 @@
-"""A rotation of the CA with 50 streams of ztunnels and 5 peers: all continue, and new handshakes use the new
-CA.
-"""
+"""A CA rotation interrupts none of 50 ztunnels and 5 peers, and new handshakes use the new CA."""
 
 import asyncio
 import json
@@ -55,7 +53,7 @@ class Mesh(Cluster):
         self.write("web", json.dumps(pod("web", "web", address)))
 
     async def issuer_of(self, flag):
-        """Return the issuer of the certificate in a new handshake on this port."""
+        """Return the issuer of the certificate in a new handshake on the port that *flag* sets."""
         host, port = split_address(self.bound[flag])
         shown = material(cluster_bundle(self.mesh_root, "probe"), roots=self._every_root)
         context = client_context(shown)
@@ -65,7 +63,7 @@ class Mesh(Cluster):
         return proved.issuer_key_sha256
 
     async def certificate(self):
-        """Request a certificate for web as ztunnel does. Check it with ztunnel's rules and with openssl."""
+        """Request a certificate for `web` as ztunnel does, and check it with ztunnel's rules and openssl."""
         csr = cas.csr(uri=WEB)
         channel = GrpcChannel(self.bound["--xds-addr"], roots=self._every_root, server_name=SERVER_NAME)
         stream = await channel.open(
@@ -136,7 +134,7 @@ async def _connect(mesh):
 
 
 async def test_a_rotation_of_intermediate_and_root_drops_nobody(mesh):
-    """The test first changes the issuer, then the root, and finally leaves a file half-written.
+    """The test changes the issuer, then changes the root, and finally leaves a file half-written.
 
     The root changes in three steps: add the new root, change the issuer, and remove the old root.
     """

@@ -1,4 +1,4 @@
-"""CreateCertificate over the wire, with a client of another library: certificates and refusals."""
+"""A client from another gRPC library calls CreateCertificate, and gets certificates or refusals."""
 
 import time
 from collections.abc import Callable
@@ -33,7 +33,7 @@ def issuer():
 
 @pytest.fixture
 async def call(tmp_path, issuer):
-    """Make one unary call over TLS, like ztunnel: method path, request, metadata."""
+    """Return a function that makes one unary call over TLS, as ztunnel does."""
     ca_create.write_new(tmp_path / "ca", cas.cluster_files(new_root(), "east", START))
     bundle = load_bundle(tmp_path / "ca", time.time())
     (tmp_path / "jwks.json").write_bytes(issuer.jwks)
@@ -92,7 +92,10 @@ async def test_a_foreign_client_gets_what_ztunnel_demands(call, issuer):
     ids=["expired token", "csr"],
 )
 async def test_refusals_arrive_with_code_and_text(call, issuer, options, code, text):
-    """Both match istiod's, so ztunnel logs its usual hints. test_certificate_service.py has all refusals."""
+    """The code and the text match istiod's, so ztunnel logs its usual hints.
+
+    test_certificate_service.py tests all refusals.
+    """
     with pytest.raises(grpc.aio.AioRpcError) as caught:
         await call(CertificateRequest("x"), **_bearer(issuer, **options))
 

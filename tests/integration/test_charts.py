@@ -76,7 +76,7 @@ NEEDS = {
 
 
 def leaves(values, default_keys=()):
-    """Return dotted names of all values. A mapping that is empty by default is one value."""
+    """Return the dotted names of all values. A mapping that is empty by default counts as one value."""
     for key, value in values.items():
         if isinstance(value, dict) and value:
             yield from leaves(value, (*default_keys, key))
@@ -156,7 +156,7 @@ def _closed(schema, path=()):
 
 @pytest.mark.parametrize("chart", ["peerd", "peering"])
 def test_an_unknown_value_is_refused_wherever_it_is_written(chart):
-    """This holds at the top and in every group of values, except inside Kubernetes and Istio objects."""
+    """This holds at the top level and in nested values, except inside Kubernetes and Istio objects."""
     places = list(_closed(json.loads((CHARTS / chart / "values.schema.json").read_text())))
     values: Any = {}
     for path in places:
@@ -171,7 +171,7 @@ def test_an_unknown_value_is_refused_wherever_it_is_written(chart):
 
 
 def test_the_schema_allows_unknown_keys_only_in_kubernetes_and_istio_objects():
-    """Such objects are annotations, labels, parts of Pods, and MeshConfig. Settings have fixed keys."""
+    """These objects are annotations, labels, parts of Pods, and MeshConfig. Settings have fixed keys."""
     schema = json.loads((CHARTS / "peerd" / "values.schema.json").read_text())
     closed = {".".join(path) for path in _closed(schema)}
     groups = {name for name, value in PEERD.items() if isinstance(value, dict)}
@@ -191,7 +191,10 @@ def test_the_api_server_accepts_the_control_plane(charts_cluster, mode, revision
 
 
 def test_each_mode_renders_its_own_objects():
-    """Standalone uses the names that tools expect of istiod. Next to an istiod, no object uses them (D35)."""
+    """In mode standalone, objects have the names that tools expect istiod to have.
+
+    In mode beside, no object has these names (D35).
+    """
     alone = by_name(template("peerd", PEERD, namespace=SYSTEM))
     beside = by_name(template("peerd", with_values({"mode": "beside"}), namespace=SYSTEM))
     assert alone["Service", "istiod"]["spec"]["ports"][0]["port"] == 15012
@@ -232,7 +235,7 @@ def _option(value_name):
 
 
 def test_the_schema_lists_options_without_a_chart_value_as_settings():
-    """So a misspelt option is refused before the installation."""
+    """Because of this list, helm refuses a misspelt option before it installs anything."""
     schema = json.loads((CHARTS / "peerd" / "values.schema.json").read_text())
     own = set(
         arguments(
@@ -277,7 +280,10 @@ def test_wrong_values_are_refused_by_name(chart, values, message):
 
 
 def test_the_kustomize_base_is_what_the_chart_makes(charts_cluster):
-    """The base lists every file of its directory and is up to date. The API server accepts all objects."""
+    """The base is up to date and lists every file in its directory.
+
+    The API server accepts all its objects.
+    """
     base = CHARTS.parent / "base"
     listed = yaml.safe_load((base / "kustomization.yaml").read_text())["resources"]
     files = {path.name for path in base.glob("*.yaml")} - {"kustomization.yaml"}
@@ -312,7 +318,7 @@ plugins:
 
 
 def test_the_control_plane_starts_where_system_priorities_need_a_quota(new_api_server, tmp_path):
-    """On GKE, its Pod is refused without the chart's ResourceQuota."""
+    """On GKE, the control plane's Pod is refused without the chart's ResourceQuota."""
     admission = tmp_path / "admission.yaml"
     admission.write_text(QUOTAS)
     flags = [f"--admission-control-config-file={admission}"]
@@ -338,7 +344,10 @@ def test_the_control_plane_starts_where_system_priorities_need_a_quota(new_api_s
     ],
 )
 def test_gateways_are_refused_where_kubernetes_is_too_old(chart, values):
-    """Below 1.30 the message names the value. Without gateways the chart can be installed there."""
+    """Below Kubernetes 1.30, the error names the chart value that creates gateways.
+
+    Without gateways, the chart can be installed on these versions.
+    """
     old = ("--kube-version", "1.29.9")
     with pytest.raises(HelmError, match=r"create: east-west gateways need Kubernetes 1\.30"):
         template(chart, values, *old, namespace=SYSTEM)

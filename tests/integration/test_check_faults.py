@@ -1,4 +1,4 @@
-"""`peerd multicluster check` names each fault in two linked clusters, with its object and the fix."""
+"""`peerd multicluster check` names each fault in two linked clusters, the faulty object, and the fix."""
 
 import asyncio
 import json
@@ -45,7 +45,7 @@ async def test_faults_of_several_objects_are_all_named(pair):
 
 
 async def test_a_working_pair_is_fine(pair):
-    """This also holds after all faults were undone."""
+    """The pair also passes the checks after the faults of the earlier tests have been undone."""
     checked = await pair.until_fine()
     assert checked.count(Level.UNKNOWN) == 0, "\n".join(report.text(checked, symbols=False, short=True))
 
@@ -95,7 +95,7 @@ async def test_other_valid_links_are_fine(pair, variant):
 
 
 async def test_a_user_with_few_rights_gets_no_errors(pair):
-    """The report names the missing verb and kind."""
+    """The report names the verb and the resource for which the user lacks the right."""
     code, output = await run(pair, "--context", "reader", "--skip", "licence", "--wait", "1m")
     assert code == 0, output
     assert "you lack the right to list pods in all namespaces" in output
@@ -108,6 +108,6 @@ async def test_one_cluster_can_be_checked_before_it_is_linked(pair):
 
 
 async def test_faults_that_peerd_notices_at_its_start(pair):
-    """This is the last test of this file, because the pair does not work after it."""
+    """This test must be the last in this file, because it leaves the two clusters broken."""
     async with AFTER_RESTART[0].inject(pair):
         await pair.until(lambda checked: all(fault.named_in(checked) for fault in AFTER_RESTART), dial=False)

@@ -1,6 +1,7 @@
 """`peerd multicluster check` exits with code 0 for clusters that are unusual but correct.
 
-One mesh has all differences at once. hub is linked with west and north, which do not know each other.
+The test combines all unusual setups in one mesh. The cluster `hub` is linked with west and north, which do
+not know each other.
 """
 
 import asyncio
@@ -34,7 +35,7 @@ DOMAINS = {"hub": "cluster.local", "west": "west.local", "north": "cluster.local
 async def kubeconfig(two_api_servers, new_api_server, tmp_path):
     """All three clusters, running."""
     issuer = ca_create.make_root("test", time.time())
-    # hub has a revision, and its ztunnel and istio-cni are in a namespace of their own.
+    # The cluster `hub` uses an Istio revision. Its ztunnel and istio-cni run in a separate namespace.
     flags = {"hub": ("--revision=blue",)}
     servers = dict(zip(DOMAINS, (*two_api_servers, new_api_server()), strict=True))
     clusters = {
@@ -83,7 +84,7 @@ def link(here, other, hbone):
 
 
 def write_objects(cluster, hbone, root):
-    """Create the objects of other programs, and the mesh configuration with the trust domains."""
+    """Create the objects of other programs, and a mesh configuration that lists the trust domains."""
     admin, is_hub = cluster.api.admin, cluster.name == "hub"
     mesh = {
         "trustDomain": DOMAINS[cluster.name],
@@ -110,7 +111,10 @@ def write_objects(cluster, hbone, root):
 
 
 async def test_clusters_that_differ_from_the_usual_ones_are_fine(kubeconfig):
-    """The mesh has a revision, two namespaces, several trust domains, hub and spokes, and an upgrade."""
+    """The mesh has a hub with two spokes, and several trust domains.
+
+    The hub uses a revision and two namespaces. One spoke is in the middle of an upgrade.
+    """
     command = ("multicluster", "check", "--contexts", "hub,west,north", "--wait", "3m")
     output = (await peerd(*command, config=kubeconfig)).stdout
     for name in ("west", "north"):

@@ -20,7 +20,10 @@ NAMESPACE = kube_object("Namespace", "istio-system")
 
 @pytest.fixture
 async def kubelet(api_server, tmp_path, certificates):
-    """Run two replicas: peerd-0 of cluster east, and peerd-1 of west, so that a test can tell them apart."""
+    """Run the replicas peerd-0 and peerd-1.
+
+    They belong to different clusters, east and west, so that a test can tell them apart.
+    """
     api_server.admin.create(NAMESPACE)
     replicas = [Cluster(name, tmp_path / name, certificates, unused_ports(1)[0]) for name in ("east", "west")]
     for replica in replicas:
@@ -81,7 +84,7 @@ async def test_a_browser_opens_the_page_and_keeps_it_when_the_pod_is_replaced(ap
 
 
 async def test_a_missing_pod_permission_or_port_is_reported(api_server, kubelet):
-    """Without a Pod, a right or a free port, the command prints one line, and opens no browser."""
+    """If a Pod, a permission or a free port is missing, the command prints one line and opens no browser."""
 
     async def failure(*options, code=1):
         process = await run(api_server, *options)

@@ -1,7 +1,7 @@
-"""The commands in README and docs exist, have each flag, and do what the pages say.
+"""The commands and flags in the README and the docs exist, and do what the pages say.
 
-A real API server accepts what helm renders of our charts. Commands of peerd are run, or parsed if they would
-serve or uninstall. Charts of other projects are not tested.
+A real API server accepts the objects that helm renders from our charts. The tests run peerd's commands, but
+only parse those that would start a server or uninstall peerd. Charts of other projects are not tested.
 """
 
 import os
@@ -33,7 +33,7 @@ def blocks(page):
 
 
 def commands(page):
-    """Return every command of the shell blocks of a page, in order, as words."""
+    """Return the commands in the shell blocks of a page, in order. Each command is a list of words."""
     for language, text in blocks(page):
         if language not in {"", "bash", "sh"}:
             continue
@@ -67,7 +67,11 @@ def home(tmp_path_factory):
 
 
 def test_the_docs_cover_the_lifecycle_of_an_installation():
-    """They install, upgrade, roll back and uninstall both charts. Otherwise this file would prove less."""
+    """The docs show how to install, upgrade, roll back and uninstall.
+
+    The other tests in this file run only the documented commands, so they would miss a step that the docs
+    omit.
+    """
     shown = {(words[1], words[2]) for _, words in ALL if words[0] == "helm"}
     assert shown >= {
         ("install", "peerd"), ("install", "peering"), ("upgrade", "peerd"), ("rollback", "peerd"),
@@ -84,7 +88,7 @@ def test_helm_knows_every_flag(words):
 
 @pytest.mark.parametrize("words", [each for each in of("helm") if "manifests/charts" in each.id])
 def test_documented_helm_installs_are_accepted(words, home, charts_cluster):
-    """Objects are rendered with the same values, and the API server validates them strictly."""
+    """The test renders the chart with each command's values, and the API server validates it strictly."""
     release, chart, flags = words[2], words[3], words[4:]
     flags = [flag for flag in flags if flag not in {"--reset-then-reuse-values", "--create-namespace"}]
     files = [str(home / word) if word.endswith(".yaml") else word for word in flags]
@@ -95,7 +99,7 @@ def test_documented_helm_installs_are_accepted(words, home, charts_cluster):
 
 
 def test_readme_describes_the_gateway_that_it_creates(home):
-    """The chart makes that Gateway with the values on the page."""
+    """The chart, with the README's values, creates the Gateway that the README later inspects."""
     (install,) = [words for words in commands("README.md") if words[:3] == ["helm", "install", "peering"]]
     values = yaml.safe_load((home / install[-1]).read_text())
     objects = by_name(template("peering", values, namespace=SYSTEM))
@@ -145,7 +149,7 @@ _MENTIONED = re.compile(r"`(peerd [a-z][^`]*)`")
 
 @pytest.mark.parametrize("page", PAGES)
 def test_every_peerd_command_that_is_mentioned_exists(page):
-    """This includes commands in running text, with their flags."""
+    """The test also checks commands that appear in prose, and their flags."""
     text = (ROOT / page).read_text("utf-8")
     mentioned = [shlex.split(each.replace("\n", " ").replace("…", "")) for each in _MENTIONED.findall(text)]
     for words in [*mentioned, *(words for words in commands(page) if words[0] == "peerd")]:

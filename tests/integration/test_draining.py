@@ -27,7 +27,10 @@ spec:
 
 @pytest.fixture
 async def clusters(tmp_path, certificates):
-    """Return east, which calls `reviews`. West and north have twenty Pods each."""
+    """Return the clusters east, west and north.
+
+    East calls `reviews`, which has twenty Pods in each of the other two clusters.
+    """
     by_name = {
         name: Cluster(name, tmp_path / name, certificates, port)
         for name, port in zip(("east", "west", "north"), unused_ports(3), strict=True)
@@ -41,7 +44,7 @@ async def clusters(tmp_path, certificates):
 
 
 def connections(client, count=10_000):
-    """Return where this many new connections from east go."""
+    """Return how many of *count* new connections from east go to each cluster."""
     ztunnel = Ztunnel([*client.services.values(), *client.workloads.values()])
     targets = ztunnel.request(Client(network="east-net", cluster="east"), HOST, 80)
     weights = [float(each.share) for each in targets]
@@ -50,7 +53,7 @@ def connections(client, count=10_000):
 
 
 async def test_an_annotation_takes_traffic_away_from_a_cluster_and_gives_it_back(clusters):
-    """With weight 75, a quarter of the usual requests remain. With weight 100, none remain."""
+    """At draining weight 75, the cluster gets a quarter of its usual requests. At 100, it gets none."""
     east, west = clusters["east"], clusters["west"]
     await asyncio.gather(*(cluster.start() for cluster in clusters.values()))
     for name in ("west", "north"):

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.namespaces import ON_A_DISK_OF_ITS_OWN, alone, beside, can_be_alone, can_mount
 
-# Each port answers over IPv4 and IPv6. /ready says that the first sync is done.
+# A script that waits until each port answers over IPv4 and IPv6, and then prints the answer of /ready.
 REACH = """
 import socket, sys, time, urllib.request
 def once():

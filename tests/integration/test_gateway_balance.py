@@ -17,7 +17,10 @@ HERE, NEAR, FAR = Locality("r1", "a"), Locality("r1", "b"), Locality("r2", "c")
 
 
 async def test_calls_are_spread_by_weight_over_all_places(tmp_path):
-    """The endpoints are in the gateway's zone, in its region, and far away (two, with weights 1 and 3)."""
+    """One endpoint is in the gateway's zone, and one is in its region.
+
+    Two more are far away, and have the weights 1 and 3.
+    """
     block = address_block()
     weights = {f"{block}.10": 1, f"{block}.11": 1, f"{block}.12": 1, f"{block}.13": 3}
     where = dict(zip(weights, (HERE, NEAR, FAR, FAR), strict=True))
@@ -45,5 +48,5 @@ async def test_calls_are_spread_by_weight_over_all_places(tmp_path):
         await gateway.stop()
         for receiver in receivers:
             await receiver.stop()
-    # One connection belongs to one worker thread, which distributes exactly by weight.
+    # One worker thread handles the whole connection, and it distributes the calls exactly by weight.
     assert {each: round(answers[each] / 20) for each in weights} == weights

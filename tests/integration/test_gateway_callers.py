@@ -1,4 +1,4 @@
-"""Unusual callers of a real gateway: similar identities, and requests that are no plain CONNECT."""
+"""A real gateway gets unusual callers: lookalike identities, and requests other than a plain CONNECT."""
 
 import asyncio
 import json
@@ -40,7 +40,7 @@ async def gateway(tmp_path):
 
 
 def certified(gateway, *names):
-    """Return a certificate of the mesh's CA for any names."""
+    """Return a certificate for *names*, issued by the mesh's CA."""
     key = pem.new_key()
     issued = certificate_signer.issue(gateway.ca, key.public_key(), list(names), 3600, time.time())
     chain = pem.write_certificates(issued) + gateway.ca.intermediates_pem
@@ -48,7 +48,7 @@ def certified(gateway, *names):
 
 
 async def answer(gateway, shown, head):
-    """Return the status of a request; 0 if the connection ends without one."""
+    """Send a request and return the response's status, or 0 if the connection ends without a response."""
     pipe = SocketPipe(*await asyncio.open_connection(*gateway.hbone))
     try:
         http = await tunnel_through(pipe, shown, (GATEWAY_IDENTITY,), "the gateway")
@@ -91,7 +91,10 @@ LOOK_LIKE_OURS = (
 
 
 async def test_a_lookalike_trust_domain_is_refused(gateway):
-    """The caller is refused although our own CA signed its certificate. So is a name that is not a URI."""
+    """The caller is refused although our own CA signed its certificate.
+
+    A caller whose name is not a URI is refused too.
+    """
     for number, name in enumerate(LOOK_LIKE_OURS, 1):
         san = x509_builder.uri_san(name) if name else x509.DNSName("cluster.local")
         assert await answer(gateway, certified(gateway, san), CONNECT) == 0, name
@@ -161,7 +164,7 @@ async def test_only_a_plain_connect_is_forwarded(gateway):
 
 
 async def test_a_caller_cannot_tell_the_gateway_how_to_behave(gateway):
-    """Envoy's own headers have no effect: the number of attempts stays, and there are no new statistics."""
+    """A caller's `x-envoy-*` headers neither change the number of attempts nor create new statistics."""
     headers = [
         ("x-envoy-max-retries", "9"),
         ("x-envoy-retry-on", "connect-failure"),

@@ -1,4 +1,4 @@
-"""Each limit of a gateway's Envoy is reached, and shows in the metric of docs/operations.md."""
+"""The tests reach each limit of a gateway's Envoy, and check the metric that docs/operations.md names."""
 
 import asyncio
 import contextlib
@@ -61,14 +61,17 @@ async def connected(gateway):
 
 
 async def raw(http, *frames):
-    """Send frames without h2. The other side may have closed already."""
+    """Send raw frames, bypassing the h2 library.
+
+    Ignore errors, because Envoy may have closed the connection.
+    """
     with contextlib.suppress(OSError, HboneError):
         for frame in frames:
             await http._pipe.write(frame)
 
 
 async def without_end(http, frames):
-    """Send *frames* again and again. Raise the error that ends this."""
+    """Send *frames* again and again, until a write raises an error."""
     async with asyncio.timeout(60):
         while True:
             await http._pipe.write(frames)
@@ -86,7 +89,7 @@ async def test_ordinary_requests_reach_no_limit(tmp_path):
 
 
 async def test_rapid_reset_ends_the_connection(tmp_path):
-    """GATEWAY_RESETS: streams that are opened and reset at once."""
+    """The test reaches GATEWAY_RESETS by opening streams and resetting them at once."""
     async with running(tmp_path) as gateway, connected(gateway) as http:
         headers = http._state.encoder.encode([(":method", "CONNECT"), (":authority", NAME)])
         for number in range(limits.GATEWAY_RESETS.value * 3):
@@ -112,7 +115,7 @@ async def test_many_headers_are_refused(tmp_path):
 
 
 async def test_long_headers_are_refused(tmp_path):
-    """GATEWAY_HEADER_KIB: Envoy has no metric for it, but logs it."""
+    """Envoy has no metric for headers that exceed GATEWAY_HEADER_KIB, but it logs the refusal."""
     async with running(tmp_path) as gateway, connected(gateway) as http:
         with pytest.raises(HboneError):
             await http.connect(NAME, {"x-long": "a" * (limits.GATEWAY_HEADER_KIB.value * 1024 + 1)})
@@ -164,7 +167,7 @@ async def test_a_connection_without_a_tunnel_ends(tmp_path, monkeypatch):
 
 
 async def test_unfinished_headers_time_out(tmp_path, monkeypatch):
-    """GATEWAY_HEAD_S, here one second: HEADERS without END_HEADERS."""
+    """The test lowers GATEWAY_HEAD_S to one second, and sends a HEADERS frame without END_HEADERS."""
     lower(monkeypatch, limits, "GATEWAY_HEAD_S", 1)
     async with running(tmp_path) as gateway, connected(gateway) as http:
         await http.connect(
@@ -176,7 +179,7 @@ async def test_unfinished_headers_time_out(tmp_path, monkeypatch):
 
 
 async def test_an_unfinished_handshake_times_out(tmp_path, monkeypatch):
-    """GATEWAY_HANDSHAKE_S, here one second: a connection that says nothing."""
+    """The test lowers GATEWAY_HANDSHAKE_S to one second, and opens a connection that sends nothing."""
     lower(monkeypatch, limits, "GATEWAY_HANDSHAKE_S", 1)
     async with running(tmp_path) as gateway:
         reader, writer = await asyncio.open_connection(*gateway.hbone)
@@ -189,7 +192,7 @@ async def test_an_unfinished_handshake_times_out(tmp_path, monkeypatch):
 
 async def third_is_refused(gateway):
     """Return whether Envoy refuses a third connection while two are open, but still accepts a probe."""
-    with contextlib.suppress(HboneError, OSError):  # wait until earlier connections are gone
+    with contextlib.suppress(HboneError, OSError):  # earlier connections may still count against the limit
         async with connected(gateway), connected(gateway):
             try:
                 async with connected(gateway):
@@ -203,11 +206,11 @@ async def third_is_refused(gateway):
 
 
 async def test_connections_above_the_limit_are_not_accepted(tmp_path, monkeypatch):
-    """GATEWAY_CONNECTIONS, here two. Probes and scrapes still work."""
+    """The test lowers GATEWAY_CONNECTIONS to two. Probes and scrapes still work at the limit."""
     lower(monkeypatch, envoy_bootstrap, "GATEWAY_CONNECTIONS", 2)
     async with running(tmp_path) as gateway:
         async with asyncio.timeout(60):
-            # Envoy's workers begin to count a moment after its listeners are ready.
+            # Retry, because Envoy begins to count connections a moment after its listeners are ready.
             while not await third_is_refused(gateway):
                 pass
         await gateway.until_counted("envoy_listener_downstream_global_cx_overflow")
@@ -240,8 +243,9 @@ async def test_tunnels_on_one_connection_are_bounded(tmp_path):
 
 
 async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
-    """GATEWAY_BUFFER_BYTES and GATEWAY_WINDOW_BYTES: Envoy buffers a bounded amount, then flow control stops
-    the sender.
+    """Envoy buffers a bounded amount of data, and then flow control stops the sender.
+
+    GATEWAY_BUFFER_BYTES and GATEWAY_WINDOW_BYTES set the amount.
     """
     sent = 0
     accepted: list[asyncio.StreamWriter] = []
@@ -263,7 +267,7 @@ async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
         for writer in accepted:
             writer.close()
         await asyncio.gather(*(each.wait_closed() for each in accepted), return_exceptions=True)
-    # The kernel's buffers of both connections add to Envoy's.
+    # The bound allows for the kernel's buffers of both connections, as well as for Envoy's buffers.
     assert (
         1024 * 1024
         < sent

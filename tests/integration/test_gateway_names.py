@@ -1,4 +1,4 @@
-"""How a gateway's Envoy answers when names change: behind a waypoint, by a new alias, on a new port."""
+"""A gateway's Envoy routes to a service behind a waypoint, also after it gets a new alias or port."""
 
 import asyncio
 import time
@@ -32,7 +32,7 @@ metadata:
 
 @pytest.fixture
 async def west(tmp_path, certificates):
-    """Return a cluster with one global Service behind a waypoint of istiod."""
+    """Return a cluster with one global Service behind a waypoint that istiod manages."""
     cluster = GatewayCluster("west", tmp_path / "west", certificates, address_block())
     try:
         await cluster.deploy("reviews", 10)
@@ -65,13 +65,17 @@ async def until_answered(west, host, port=80):
 
 
 async def test_a_waypoint_of_istiod_answers_and_a_new_alias_and_port_at_once(west):
-    """The waypoint's Pods are not captured. Unless peerd resends endpoints, Envoy waits 15 s for them."""
+    """ztunnel does not capture the waypoint's Pods.
+
+    After a new alias or port, peerd must resend the endpoints, or Envoy waits 15 s for them.
+    """
     answer = f"west {west.block}.20 hello"
     assert await until_answered(west, HOST) == answer
     west.write("segment", SEGMENT % '{pattern: "{service}.{namespace}.acme.example"}')
     started = time.monotonic()
     assert await until_answered(west, ALIAS) == answer
-    assert time.monotonic() - started < 12  # the documented promise; Envoy alone would wait 15 s
+    # The docs promise this time. If peerd did not resend the endpoints, Envoy would wait 15 s.
+    assert time.monotonic() - started < 12
     labelled = (west.manifests / "reviews.yaml").read_text("utf-8")
     west.write("reviews", labelled.replace("ports: [", "ports: [{name: more, port: 81, targetPort: 8081}, "))
     started = time.monotonic()

@@ -1,5 +1,6 @@
-"""A Gateway on a real API server gets the objects that run it. They follow its changes and are deleted with
-it.
+"""On a real API server, peerd creates the objects that run a Gateway.
+
+The objects change when the Gateway changes, and are deleted with the Gateway.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ EDGE = "istio-eastwest"
 
 
 def rights(api, where):
-    """Grant the rights to run gateways in a separate namespace, like the chart."""
+    """Grant peerd the rights to run gateways in the namespace *where*, as the chart does."""
     api.admin.create(namespace(where))
     for tree in rbac.manifests():
         if tree["metadata"]["name"] == "peerd-gateways":
@@ -139,7 +140,7 @@ async def test_roots_of_other_trust_domains_reach_the_gateway(cluster, tmp_path)
 
 
 async def test_bad_parameters_change_nothing_and_are_reported(cluster):
-    """The Gateway's status has the message. The running Deployment stays."""
+    """The Gateway's status has the error message. The running Deployment stays."""
     story = GatewayStory(cluster)
     await story.create(
         a_gateway("istio-eastwest", parameters="edge"), {"deployment": "spec: {replicas: 3}\n"}
@@ -160,7 +161,7 @@ async def test_bad_parameters_change_nothing_and_are_reported(cluster):
 
 
 async def test_two_gateways_have_separate_objects_and_are_deleted_separately(cluster):
-    """This also holds if a Gateway is deleted while peerd does not run."""
+    """A Gateway's objects are also removed if the Gateway is deleted while peerd is not running."""
     story = GatewayStory(cluster)
     await story.create(a_gateway("one"))
     await story.create(a_gateway("two"))
@@ -177,7 +178,7 @@ async def test_two_gateways_have_separate_objects_and_are_deleted_separately(clu
 
 
 async def test_objects_of_others_are_not_changed(cluster):
-    """peerd does not change a Deployment of that name that somebody else made."""
+    """If somebody else made a Deployment with the Gateway's name, peerd does not change it."""
     theirs = deployment("istio-eastwest", {"name": "c", "image": "i"}, labels={"app": "theirs"})
     cluster.api.admin.create(theirs)
     story = GatewayStory(cluster)
@@ -191,7 +192,10 @@ async def test_objects_of_others_are_not_changed(cluster):
 
 
 async def test_gateways_are_run_where_peerd_is_told_to(cluster):
-    """--gateway-namespaces lists the namespaces. In any other, the Gateway's status gives the reason."""
+    """peerd runs gateways in the namespaces that --gateway-namespaces lists.
+
+    In any other namespace, the Gateway's status says why it is not run.
+    """
     admin = cluster.api.admin
 
     def lying_in(where, kind=""):

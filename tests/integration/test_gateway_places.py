@@ -1,4 +1,4 @@
-"""A real gateway prefers endpoints near itself if the service prefers near ones (D26)."""
+"""A real gateway prefers nearby endpoints if the Service's `trafficDistribution` asks for that (D26)."""
 
 import asyncio
 import time
@@ -33,7 +33,7 @@ spec: {{nodeName: node-{zone}, serviceAccountName: istio-eastwest}}
 status: {{phase: Running, podIP: {address}, podIPs: [{{ip: {address}}}]}}
 """
 PLACES = {10: "a", 11: "b", 12: "c"}
-"""Zones of Pods; a and b are in one region."""
+"""The zone of each Pod, by the Pod's number. Zones a and b are in the same region."""
 
 
 def nodes():
@@ -43,10 +43,13 @@ def nodes():
 
 
 class West(GatewayCluster):
-    """A cluster with three zones that exports reviews."""
+    """A cluster that has three zones and exports `reviews`."""
 
     def reviews(self, prefers, ready=PLACES):
-        """Write the service with its preference, and its Pods. Only the Pods in *ready* are ready."""
+        """Write the Service and its Pods.
+
+        *prefers* is the Service's `trafficDistribution`. Only the Pods in *ready* are ready.
+        """
         service = manifests.service("reviews", 7, everywhere=True)
         objects = [service + (f"  trafficDistribution: {prefers}\n" if prefers else "")]
         for number, zone in PLACES.items():
@@ -55,7 +58,7 @@ class West(GatewayCluster):
         self.write("reviews", "---\n".join(objects))
 
     async def answers(self, replica, host=HOSTS[0]):
-        """Return the endpoints that answer a dozen requests in a row."""
+        """Send a dozen requests in a row, and return the set of endpoints that answered."""
         caller = Caller(replica.hbone, self.front, GATEWAY_IDENTITY, "east-net")
         try:
             replies = [await caller.request(host, REVIEWS, b"hello") for _ in range(12)]
@@ -64,7 +67,7 @@ class West(GatewayCluster):
         return {int(each.split()[1].rpartition(b".")[2]) for each in replies}
 
     async def until(self, replica, wanted):
-        """Wait until exactly these answer."""
+        """Wait until exactly the endpoints in *wanted* answer."""
         reached: set[int] = set()
         try:
             async with asyncio.timeout(PATIENCE):
@@ -100,7 +103,10 @@ async def west(tmp_path):
 
 
 async def test_each_gateway_prefers_what_is_near_it_and_fails_over(west):
-    """For both host names, the order is zone, region, then the rest. Without a preference, all are equal."""
+    """A gateway prefers its own zone, then its region, then the rest, for both host names.
+
+    If the Service has no preference, the gateway treats all endpoints alike.
+    """
     in_a = await west.replica(1, locality="r1/a")
     in_c = await west.replica(2, locality="r2/c")
     nowhere = await west.replica(3)
@@ -122,7 +128,10 @@ async def test_each_gateway_prefers_what_is_near_it_and_fails_over(west):
 
 
 async def test_no_request_fails_when_a_near_endpoint_accepts_no_connection(west):
-    """peerd thinks that the endpoint is healthy. The first request gets an answer from the next zone."""
+    """peerd still considers the failed endpoint healthy.
+
+    The gateway retries the first request in the next zone.
+    """
     in_a = await west.replica(1, locality="r1/a")
     await west.receivers[f"{west.block}.10"].stop()
     assert await west.answers(in_a) == {11}
@@ -131,7 +140,7 @@ async def test_no_request_fails_when_a_near_endpoint_accepts_no_connection(west)
 
 
 async def test_a_gateways_pod_says_where_it_runs(west):
-    """The gateway gets its location from its node, even if the node is known only after Envoy connects."""
+    """A gateway has the locality of its node, even if peerd learns the node only after Envoy connects."""
     replica = await west.replica(2)
     assert await west.answers(replica) == {10, 11, 12}
     west.write("gateway-pod", GATEWAY_POD.format(address=replica.address, zone="b"))

@@ -1,4 +1,4 @@
-"""The requests that a gateway refuses, and the reasons in its log: TLS, no CONNECT, malformed, unknown."""
+"""A gateway refuses and logs failed TLS, methods other than CONNECT, and malformed or unknown names."""
 
 import asyncio
 import contextlib
@@ -21,7 +21,7 @@ REVIEWS = ("spiffe://cluster.local/ns/shop/sa/reviews",)
 
 @pytest.fixture
 async def west(tmp_path, certificates):
-    """Return a cluster with a gateway. It exports reviews, and keeps ratings local."""
+    """Return a cluster that has a gateway, exports `reviews`, and keeps `ratings` local."""
     cluster = GatewayCluster("west", tmp_path / "west", certificates, address_block())
     try:
         cluster.own_gateway(1)
@@ -46,7 +46,7 @@ async def refused(west, authority_, material=None):
 
 
 async def answered(west, name):
-    """Check that the service itself answers, so the gateway works."""
+    """Send a request through the gateway, and return the service's answer."""
     caller = Caller(west.replicas[0].hbone, west.front, GATEWAY_IDENTITY, "east-net")
     try:
         return await caller.request(name, REVIEWS, b"hello")
@@ -55,7 +55,7 @@ async def answered(west, name):
 
 
 async def until_denied(replica, reason):
-    """Wait until the log has a caller that TLS refused for this reason."""
+    """Wait until the log shows that a caller's TLS handshake was refused for *reason*."""
     number = 1
     async with asyncio.timeout(PATIENCE):
         while reason not in str((await replica.until_logged(number, route="tls"))[number - 1]["reason"]):
@@ -63,7 +63,10 @@ async def until_denied(replica, reason):
 
 
 async def test_callers_of_another_root_or_trust_domain_are_refused_by_tls(west):
-    """Each reason is in the log. A caller of another cluster's CA is accepted."""
+    """Each reason is in the log.
+
+    A caller is accepted if its certificate comes from another cluster's CA under the same root.
+    """
     foreign = cluster_bundle(new_root(), "evil")
     front = "spiffe://cluster.local/ns/web/sa/front"
     gateway = west.replicas[0]
@@ -90,7 +93,10 @@ async def test_callers_of_another_root_or_trust_domain_are_refused_by_tls(west):
 
 
 async def test_another_trust_domain_is_admitted_where_its_roots_are_handed_over(west):
-    """peerd gives the roots to the gateways that it runs. The Pod still checks the caller itself (D29)."""
+    """peerd gives the other trust domain's roots to the gateways that it runs.
+
+    The destination Pod still checks the caller itself (D29).
+    """
     root = new_root()
     other = cluster_bundle(root, "other")
     west.own_gateway(1, 2)
@@ -113,7 +119,7 @@ async def test_another_trust_domain_is_admitted_where_its_roots_are_handed_over(
 
 
 async def test_plain_http_and_no_certificate_are_refused_by_tls(west):
-    """Plain text and TLS without a client certificate get no answer."""
+    """Neither a plain-text client nor a TLS client without a certificate gets an answer."""
     gateway = west.replicas[0]
     reader, writer = await asyncio.open_connection(*gateway.hbone)
     writer.write(b"CONNECT reviews.shop.mesh.internal:80 HTTP/1.1\r\nHost: reviews\r\n\r\n")
@@ -141,7 +147,10 @@ async def test_plain_http_and_no_certificate_are_refused_by_tls(west):
 
 
 async def test_an_authority_of_another_form_is_malformed(west):
-    """Upper case, a missing or odd port, a trailing dot, an IP and the gateway's own clusters all get 404."""
+    """The gateway answers 404 if the authority has upper case, a trailing dot, or no valid port.
+
+    It also answers 404 to an IP address, and to the names of its own Envoy clusters.
+    """
     names = (
         "Reviews.shop.mesh.internal:80",
         HOST,
@@ -177,13 +186,14 @@ async def test_a_service_that_is_not_exported_is_unknown(west):
         len(names), route="exported", code=503, flags="NC", reason="cluster_not_found"
     )
     assert [entry["dst.service"] for entry in entries] == list(names)
-    # Both names lead to the exported service, even if another cluster took over the local name (D25).
+    # The global name and the local name both lead to the exported service. The local name is needed because
+    # another cluster may have taken it over (D25).
     for name in (f"{HOST}:80", "reviews.shop.svc.cluster.local:80"):
         assert await answered(west, name) == f"west {west.block}.10 hello".encode()
 
 
 async def test_a_service_is_unknown_as_soon_as_its_export_ends(west):
-    """The export ends when the label is removed."""
+    """The export ends when the Service's scope label is removed."""
     await answered(west, f"{HOST}:80")
     await west.deploy("reviews", 10, everywhere=False)
     status = 200
@@ -211,7 +221,7 @@ async def test_another_method_than_connect_is_refused(west):
 
 
 async def ask(http, method):
-    """Return the status of an ordinary request."""
+    """Send a request with an ordinary *method* instead of CONNECT, and return the response's status."""
     stream = http._state.get_next_available_stream_id()
     tunnel = http._tunnels[stream] = Tunnel(http, stream, HOST, {})
     headers = [(":method", method), (":scheme", "https"), (":authority", f"{HOST}:80"), (":path", "/")]
@@ -221,7 +231,7 @@ async def ask(http, method):
 
 
 async def test_an_inner_tunnel_without_a_certificate_is_refused_by_the_pod(west):
-    """The gateway cannot read the inner tunnel. The Pod's ztunnel checks the caller."""
+    """The gateway cannot read the inner tunnel, so the Pod's ztunnel checks the caller."""
     pipe = SocketPipe(*await asyncio.open_connection(*west.replicas[0].hbone))
     http = await tunnel_through(pipe, west.front, (GATEWAY_IDENTITY,), "the gateway")
     try:
@@ -243,7 +253,7 @@ async def test_an_inner_tunnel_without_a_certificate_is_refused_by_the_pod(west)
 
 
 async def test_the_caller_verifies_the_inner_identity(west):
-    """If another identity answers behind the name, the caller refuses it."""
+    """The caller refuses an endpoint that shows a different identity than the caller expects."""
     caller = Caller(west.replicas[0].hbone, west.front, GATEWAY_IDENTITY, "east-net")
     with pytest.raises(HboneError, match=r"expected spiffe://cluster\.local/ns/shop/sa/other"):
         await caller.request(f"{HOST}:80", ("spiffe://cluster.local/ns/shop/sa/other",), b"")

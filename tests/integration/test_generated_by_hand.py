@@ -1,4 +1,7 @@
-"""People edit generated objects on a real API server: edits are undone and reported, additions stay."""
+"""People edit generated objects on a real API server.
+
+peerd undoes and reports the edits, but keeps added labels and annotations.
+"""
 
 import pytest
 
@@ -22,7 +25,7 @@ OURS = entry("autogen.shop.reviews")
 
 @pytest.fixture
 async def east(api_server, mesh):
-    """Return a cluster with one global Service and a replica of peerd, which has recorded its address."""
+    """Return a cluster with one global Service, after its peerd has recorded the service's address."""
     cluster = await mesh.add("east", api_server)
     cluster.service("reviews", "10.1", 1, labels=GLOBAL)
     await cluster.start("east-0")
@@ -92,7 +95,10 @@ async def test_labels_and_annotations_of_others_stay(east):
 
 
 async def test_a_name_in_use_is_reported_and_used_once_it_is_free(east):
-    """A user's object of that name stays and gets an Event. When it is deleted, peerd creates its own."""
+    """If a user's object has the name that peerd needs, the object stays and gets an Event.
+
+    When the user deletes the object, peerd creates its own.
+    """
     admin = east.api.admin
     ports = [{"number": 443, "name": "tls"}]
     theirs = entry("autogen.shop.ratings", hosts=["api.example.com"], ports=ports, resolution="DNS")
@@ -107,7 +113,7 @@ async def test_a_name_in_use_is_reported_and_used_once_it_is_free(east):
 
 
 async def test_entries_of_a_backup_keep_their_addresses(east):
-    """Another tool restores them with their status before peerd starts."""
+    """A backup tool restores the ServiceEntries, including their status, before peerd starts."""
     admin = east.api.admin
     saved = admin.get(OURS)
     assert saved is not None

@@ -22,7 +22,7 @@ FINAL = {
     ("serviceentries", "shop", "autogen.shop.reviews"),
     ("workloadentries", "shop", endpoints().name),
 }
-REQUESTS = 15  # in a history without failures: one read for each of five new objects, plus the writes
+REQUESTS = 15  # without failures, the history needs one read for each of five new objects, plus the writes
 WRITES = 10
 LOST = "its answer is lost"
 FAILURES = {
@@ -36,11 +36,14 @@ FAILURES = {
 
 
 class KilledError(Exception):
-    """The process is killed here."""
+    """Raised to simulate that the process is killed at this point."""
 
 
 def interrupt(api, *, before=lambda _number, _method: None, after=lambda _number, _method: None):
-    """Call *before* and *after* around each request with its number, from 0. Either can raise an error."""
+    """Call *before* before each request, and *after* after it.
+
+    Both get the request's number, counted from 0, and its method. Either function can raise an error.
+    """
     original, numbers = api.request, iter(range(10_000))
 
     async def request(method, *args, **named):
@@ -55,7 +58,7 @@ def interrupt(api, *, before=lambda _number, _method: None, after=lambda _number
 
 
 async def start(api, *generated):
-    """Start a process that knows all objects."""
+    """Start a process whose desired objects are *generated*."""
     process = Process(api)
     process.kept.update(puts(*generated))
     process.kept.start(NOBODY)
@@ -64,7 +67,7 @@ async def start(api, *generated):
 
 
 def check(api):
-    """Check that exactly the last desired objects exist."""
+    """Check that exactly the objects of the final desired state exist."""
     there = api.objects
     assert set(there) == FINAL, "exactly the wanted objects must exist"
     assert there["workloadentries", "shop", endpoints().name]["spec"]["weight"] == 5
@@ -72,7 +75,7 @@ def check(api):
 
 
 async def test_history_without_failures(either_api):
-    """This also checks the number of requests and writes, which the tests below use."""
+    """This test also checks the constants REQUESTS and WRITES, which the tests below use."""
     process = await start(either_api)
     for step in HISTORY:
         process.kept.update(step)
@@ -81,7 +84,7 @@ async def test_history_without_failures(either_api):
     assert (len(either_api.requests), len(either_api.writes)) == (REQUESTS, WRITES)
 
 
-# The real API server is used only for the failure in which the request reaches it.
+# Only the failure LOST also runs on the real API server, because only then does the request reach the server.
 @pytest.mark.parametrize(
     ("either_api", "failure"),
     [*(("in memory", each) for each in FAILURES), ("real", LOST)],
@@ -120,7 +123,10 @@ async def test_each_request_fails_once(either_api, at, failure):
 )
 @pytest.mark.parametrize("at", range(WRITES))
 async def test_process_dies_after_each_write(either_api, at, lost):
-    """With *lost*, the process dies before the answer. A new process then corrects all objects."""
+    """With *lost*, the process dies before it gets the answer to its write.
+
+    In both cases, a new process then corrects all objects.
+    """
     process = await start(either_api)
     written = 0
 
@@ -140,7 +146,7 @@ async def test_process_dies_after_each_write(either_api, at, lost):
             process.kept.update(step)
             await process.settle()
             alive()
-    assert written > at  # writes are parallel, so another one may be on its way
+    assert written > at  # writes run in parallel, so a further write may have started
     either_api.request = original
     wanted = dict(pair for step in HISTORY for pair in step)  # the final state, all at once
     again = await start(either_api, *(obj for obj in wanted.values() if obj is not None))

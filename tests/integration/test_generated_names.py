@@ -1,16 +1,20 @@
-"""Generated objects of long, invalid or similar names, on a real API server (D36)."""
+"""Generated objects on a real API server, for names that are long, invalid or similar (D36)."""
 
 from tests.support.beside_writes import Link, Rig
 from tests.support.clusters import Cluster, namespace, pod, service, system
 
 GLOBAL = {"solo.io/service-scope": "global"}
 LONG, OTHER = "n" * 63, "s" * 63
-# Any text can be the id of a cluster. The last two differ only where a name is cut.
+# Any text can be the id of a cluster. The last two ids differ only in the part that is cut off in object
+# names.
 CLUSTERS = ("west.prod", "west-prod", "West_Prod", "west/prod", "w" * 252 + "x", "w" * 252 + "y")
 
 
 async def test_every_peer_has_an_entry_whatever_it_is_called(either_api):
-    """Six clusters with unusual names get six entries for a name of maximal length. All are deleted later."""
+    """Six clusters with unusual ids export a service whose name has the maximum length.
+
+    Each cluster gets its own WorkloadEntry. All entries are deleted later.
+    """
     rig = Rig(either_api)
     rig.api.namespace(LONG)
     rig.east.apply([namespace(LONG)])

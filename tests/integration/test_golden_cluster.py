@@ -1,4 +1,7 @@
-"""Recorded objects are created in a real API server with the same order, relative times, uids and status."""
+"""Recorded objects are loaded into a real API server.
+
+They keep their order, their relative ages, their references by uid, and their status.
+"""
 
 from datetime import datetime
 
@@ -19,7 +22,10 @@ def recorded(kind, name, created, version="v1", **more):
 
 
 def test_objects_are_made_oldest_first_with_new_uids(api_server, tmp_path):
-    """The file has another order. Different times stay different, and equal ones equal."""
+    """The file does not list the objects by age.
+
+    Creation times that differ in the file also differ on the server, and equal times stay equal.
+    """
     endpoint = {
         "addresses": ["10.0.0.1"],
         "targetRef": {"kind": "Pod", "namespace": "shop", "name": "old", "uid": "0000-Pod-old"},

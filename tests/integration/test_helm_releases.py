@@ -1,6 +1,6 @@
 """Releases of the charts with helm: installed, changed, rolled back and deleted on a real API server.
 
-Without controllers, the Job of an uninstall would not run. test_uninstall.py tests it.
+The test cluster has no controllers, so the uninstall Job cannot run here. test_uninstall.py tests that Job.
 """
 
 import random
@@ -22,7 +22,7 @@ THEIR_CLASS = kube_object(
 
 
 class Releases:
-    """Runs helm with a home and a cluster of its own."""
+    """Runs helm against one cluster, with a separate home directory."""
 
     def __init__(self, api, home):
         self._home = home
@@ -47,7 +47,7 @@ def releases(api_server, tmp_path):
 
 
 def _objects(api):
-    """Return all objects, without helm's own records and those of the API server."""
+    """Return all objects, except those that helm and the API server create for their own use."""
     by_path = {}
     passing = ("/secrets/sh.helm.release", "/leases/", "/ipaddresses/", "/events/")
     for path, tree in api.admin.everything():
@@ -66,7 +66,10 @@ def _arguments(api, name="peerd"):
 
 
 def test_a_release_goes_through_all_modes_and_leaves_nothing(api_server, releases):
-    """The release is upgraded with each of helm's flags to reuse values, gets a revision, and rolls back."""
+    """The test upgrades the release with each of helm's flags for reusing values.
+
+    It also sets an Istio revision, and rolls the release back.
+    """
     before = _objects(api_server)
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east", "size": "medium"})
     first, arguments = _objects(api_server).keys(), _arguments(api_server)
@@ -83,7 +86,7 @@ def test_a_release_goes_through_all_modes_and_leaves_nothing(api_server, release
 
 
 def test_an_istiods_class_is_neither_taken_nor_deleted(api_server, releases):
-    """That GatewayClass existed before the release."""
+    """istiod's GatewayClass exists before the release is installed."""
     theirs = api_server.admin.create(THEIR_CLASS)
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east"})
     releases.upgrade({"size": "large"}, "--reuse-values")
@@ -95,7 +98,10 @@ def test_an_istiods_class_is_neither_taken_nor_deleted(api_server, releases):
 
 
 def test_a_second_release_is_refused_by_name(api_server, releases):
-    """A cluster has one release. helm names the object that belongs to the other one, and changes nothing."""
+    """A cluster can have only one release.
+
+    For a second release, helm names an object that belongs to the first, and changes nothing.
+    """
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east"})
     api_server.admin.create(kube_object("Namespace", "second"))
     before = _objects(api_server)
@@ -110,7 +116,7 @@ def test_a_second_release_is_refused_by_name(api_server, releases):
 
 @pytest.mark.parametrize("seed", range(8))
 def test_values_may_be_combined(charts_cluster, seed):
-    """With random combinations from OTHER, no object appears twice, and the API server accepts all."""
+    """With random combinations of values from OTHER, every object is rendered once and is accepted."""
     drawn = random.Random(seed)
     changes = {name: value for name, value in OTHER.items() if drawn.random() < 0.5}
     changes["mode"] = drawn.choice(["standalone", "beside", "both"])
@@ -122,7 +128,7 @@ def test_values_may_be_combined(charts_cluster, seed):
 
 @pytest.mark.parametrize("mode", ["standalone", "beside", "both"])
 def test_every_pod_may_run_where_pods_are_restricted(api_server, mode):
-    """The strictest standard admits the Pods of the control plane, of the uninstall Job, and of gateways."""
+    """Pods of the control plane, the uninstall Job and gateways meet the `restricted` Pod Security level."""
     tight = {"pod-security.kubernetes.io/enforce": "restricted"}
     space = kube_object("Namespace", "tight", labels=tight)
     api_server.admin.create(space)

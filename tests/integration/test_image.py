@@ -1,4 +1,4 @@
-"""The steps of the image without a builder: what the Dockerfile copies and runs, and how peerd starts."""
+"""Tests the image without an image builder: what the Dockerfile copies and runs, and how peerd starts."""
 
 import hashlib
 import json
@@ -19,11 +19,11 @@ ROOT = Path(__file__).parents[2]
 NOBODY = 65532
 _PATIENCE = 180.0  # the first start without byte code is slow on a busy machine
 
-pytestmark = pytest.mark.timeout(900)  # the image is made of packages from their registry
+pytestmark = pytest.mark.timeout(900)  # building the image downloads packages from a registry
 
 
 def instructions():
-    """Return the lines of the Dockerfile as (word, rest), with the second stage last."""
+    """Return the Dockerfile's lines as (instruction, arguments). The second stage comes last."""
     lines = (ROOT / "Dockerfile").read_text().splitlines()
     return [tuple(line.split(" ", 1)) for line in lines if line and not line.startswith("#")]
 
@@ -105,7 +105,7 @@ def volume():
 
 
 def as_nobody(command, **options):
-    """Return the command as the image's user, if the tests run as root."""
+    """Start *command* and return its process. If the tests run as root, use the image's user."""
     if os.geteuid() == 0:
         options |= {"user": NOBODY, "group": NOBODY, "extra_groups": ()}
     environment = {"PATH": "/usr/bin:/bin", "PYTHONDONTWRITEBYTECODE": "1"}
@@ -123,7 +123,7 @@ def test_the_image_runs_the_installed_peerd_as_user_nobody():
 
 
 def test_the_image_holds_pinned_run_time_dependencies_only(image):
-    """Each distribution has its pinned version, and no tools for tests are there."""
+    """Each installed package has its pinned version, and no test tools are installed."""
     pinned = dict(
         line.lower().replace("_", "-").split("==")
         for line in (ROOT / "requirements.txt").read_text().splitlines()
@@ -176,7 +176,7 @@ def test_the_tree_cannot_be_written(image):
 
 
 def test_the_image_is_built_where_there_is_a_builder():
-    """The test runs `docker build` or `buildah build`, if one of them works here."""
+    """The test builds the image with docker, podman or buildah, if one of them works on this machine."""
     for tool in ("docker", "podman", "buildah"):
         if (
             shutil.which(tool)

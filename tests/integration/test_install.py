@@ -53,7 +53,10 @@ def container(workload):
 
 @pytest.mark.parametrize(("mode", "fields"), SETUPS)
 def test_ztunnels_find_peerd(mode, fields):
-    """ztunnels dial peerd's Service, and peerd trusts their account. In mode beside, they dial istiod."""
+    """ztunnels dial peerd's Service, and peerd trusts their service account.
+
+    In mode beside, ztunnels dial istiod instead.
+    """
     plan = planned(mode, fields)
     peerd = ours(plan["peerd"])
     address = plan["ztunnel"].values["xdsAddress"]

@@ -1,6 +1,7 @@
 """docs/inventories.md: an installed plug-in and a directory feed one peerd.
 
-The plug-in is examples/consul. Its Consul gives answers in the form of the public API's documentation.
+The plug-in is examples/consul. It talks to a fake Consul, whose answers follow Consul's public API
+documentation.
 """
 
 import re
@@ -56,7 +57,10 @@ def install(target):
 
 
 async def test_a_consul_catalogue_and_a_directory_are_one_cluster(consul, tmp_path, monkeypatch):
-    """`--source` is set as on the page. Healthy instances serve their service, also by its global name."""
+    """`--source` is set as in docs/inventories.md.
+
+    Healthy Consul instances become endpoints of their service, also under its global name.
+    """
     install(tmp_path / "packages")
     monkeypatch.syspath_prepend(tmp_path / "packages")
     (tmp_path / "site").mkdir()

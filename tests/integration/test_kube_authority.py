@@ -1,4 +1,4 @@
-"""Identities with a real API server: TokenReview, one new CA, and roots in every namespace."""
+"""Identities on a real API server: TokenReview, creating a single CA, and roots in every namespace."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -50,7 +50,7 @@ def ca_of(transport):
 
 
 async def test_a_bound_token_names_its_pod_and_dies_with_it(api_server, transport):
-    """A signature alone does not say that the Pod is gone."""
+    """This needs a TokenReview, because the token's signature stays valid after the Pod is deleted."""
     pod = await asyncio.to_thread(api_server.admin.create, a_pod("ztunnel-1"))
     token = await asyncio.to_thread(
         lambda: api_server.token(SYSTEM, "ztunnel", audiences=["istio-ca"], pod=pod)
@@ -81,7 +81,7 @@ async def test_a_token_for_somebody_else_is_refused(api_server, transport):
 
 
 async def test_replicas_that_start_together_make_one_root(api_server, transport):
-    """A CA that is later written into the Secret is used a moment later."""
+    """If another CA is later written into the Secret, a running replica soon switches to it."""
     cas: list[CaSecret] = await asyncio.gather(*(ca_of(transport) for _ in range(6)))
     assert len({each.bundle.roots_text for each in cas}) == 1
     manifest = kube_object("Secret", SELF_SIGNED_CA, SYSTEM)
@@ -97,7 +97,7 @@ async def test_replicas_that_start_together_make_one_root(api_server, transport)
 
 
 async def test_every_namespace_gets_the_roots(api_server, transport):
-    """New namespaces get them too, and an edit is undone."""
+    """New namespaces get the roots too, and peerd undoes an edit of the roots' ConfigMap."""
     ca = await ca_of(transport)
     roots = RootConfigMaps(
         transport,

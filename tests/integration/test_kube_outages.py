@@ -1,4 +1,7 @@
-"""A real API server is killed, and later loses its etcd: known objects stay until the truth is known."""
+"""A real API server is killed, and later loses its etcd data.
+
+peerd keeps the objects that it knows until it can trust the server's answers again.
+"""
 
 import asyncio
 

@@ -43,7 +43,7 @@ def end(process):
 
 
 def test_peerd_waits_for_an_unreachable_api_server_until_sigterm(tmp_path):
-    """The log has the reason, and the exit code is 0."""
+    """The log says why peerd waits. After SIGTERM, the exit code is 0."""
     kubeconfig = tmp_path / "kubeconfig"
     kubeconfig.write_text(
         yaml.safe_dump(
@@ -84,7 +84,7 @@ def started(api_server, tmp_path):
 
 
 def test_peerd_serves_a_cluster_from_its_api_server(api_server, started):
-    """Its lineage is the system Namespace's uid, its root is in a Secret, and it ends cleanly."""
+    """peerd uses the system Namespace's uid as its lineage, keeps its root in a Secret, and exits cleanly."""
     seen = {}
     for event in events(started):
         seen[event["event"]] = event

@@ -1,4 +1,4 @@
-"""Automatic links in clusters with real API servers: generated Gateways, under exactly the shipped rights."""
+"""Automatic links generate Gateways on real API servers, with only the rights that the manifests grant."""
 
 import pytest
 import yaml
@@ -51,7 +51,10 @@ async def clusters(two_api_servers, mesh):
 
 
 async def test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves(clusters):
-    """Any replica links back. Its Gateway looks like a manual one, and manual ones are not changed."""
+    """Any replica can create the link back.
+
+    The generated Gateway looks like a manually created one. peerd does not change manually created Gateways.
+    """
     east, west = clusters
     mark = east.api.audit.mark()
     await east.start("east-0")

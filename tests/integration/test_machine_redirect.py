@@ -21,7 +21,7 @@ for address in sys.argv[1:]:
 
 @pytest.fixture
 def networks():
-    """A machine, and a neighbour that uses it as its router."""
+    """A machine, and a neighbour whose router is that machine."""
     machine, neighbour = (f"peerd-{os.getpid()}-{name}" for name in ("machine", "neighbour"))
     for name in (machine, neighbour):
         ip("netns", "add", name)
@@ -35,7 +35,10 @@ def networks():
 
 
 def test_only_connections_to_the_machine_itself_go_through_ztunnel(networks, tmp_path):
-    """Forwarded connections do not, such as those from its containers to the same port on another host."""
+    """Connections that the machine forwards bypass ztunnel.
+
+    An example is a connection from one of its containers to a redirected port number on another host.
+    """
     machine, neighbour = (["ip", "netns", "exec", name] for name in networks)
     scripts = Scripts(tmp_path, ports=(8080,))
     scripts.tool("curl", "exit 0")

@@ -1,4 +1,4 @@
-"""Prometheus with metrics of running peerds: dashboards show data, and alerts fire when they should."""
+"""Prometheus reads the metrics of running peerds: dashboards show data, and alerts fire when they should."""
 
 import asyncio
 import urllib.request
@@ -10,8 +10,8 @@ from tests.support.prometheus import Recording, board, check_alerts, check_data,
 
 GLOBAL = {"solo.io/service-scope": "global"}
 
-# The metrics of istiod's own dashboard that peerd has too. Other panels are about istiod's containers, Go
-# runtime and webhooks, and about metrics of sidecars.
+# The queries of istiod's dashboard that also work with peerd's metrics. The dashboard's other panels show
+# sidecar metrics, or describe istiod's containers, Go runtime and webhooks.
 ISTIOD = (
     'sum by (tag) (istio_build{component="pilot"})',
     "sum by (type) (irate(pilot_xds_pushes[$__rate_interval]))",
@@ -44,7 +44,7 @@ def scrape(cluster):
 
 @pytest.fixture
 async def clusters(two_api_servers, mesh):
-    """Return east with two replicas and a ztunnel, linked with west, whose gateway answers."""
+    """Return east and west, linked with each other. East has two replicas, and west's gateway answers."""
     east, west = await mesh.pair(two_api_servers)
     async with mesh.gateway_of_west(f"spiffe://cluster.local/ns/{SYSTEM}/sa/peer-west-istio-remote") as port:
         east.link(west, hbone=port)
@@ -54,7 +54,10 @@ async def clusters(two_api_servers, mesh):
 
 
 async def test_dashboards_have_data_and_alerts_fire(clusters, tmp_path):
-    """All panels of our dashboard and those of istiod have data. An alert fires only for a dead peer."""
+    """All panels of our dashboard have data, and so do the queries in ISTIOD.
+
+    An alert fires only for a dead peer.
+    """
     east, west = clusters
     client = await east.client(east.replicas["east-0"])
 
@@ -91,8 +94,8 @@ async def test_dashboards_have_data_and_alerts_fire(clusters, tmp_path):
 def test_traffic_between_clusters_is_shown_without_other_traffic(tmp_path):
     """The test imitates ztunnel's metrics for four kinds of traffic.
 
-    Traffic stays in a cluster, goes to another cluster, leaves the mesh, or goes to dead gateways. ztunnel
-    knows the cluster of only one of these gateways.
+    Traffic stays in a cluster, goes to another cluster, leaves the mesh, or goes to dead gateways. There are
+    two dead gateways, and ztunnel knows the cluster of only one of them.
     """
     recording = Recording()
     for number in range(4):

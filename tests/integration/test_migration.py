@@ -1,4 +1,4 @@
-"""Every step of docs/migration.md on real API servers, and what ztunnels receive at each of them.
+"""Every step of docs/migration.md on real API servers, and what ztunnels receive at each step.
 
 East migrates, and west is its peer. peerd's ztunnels are real clients. istiod's ztunnels are modelled from
 the objects in the API server.
@@ -40,7 +40,7 @@ class Moving(BesideCluster):
     flags: Flags = Flags()
 
     async def mode(self, word):
-        """Restart the replica with that `--mode`."""
+        """Restart the replica with `--mode=<word>`."""
         replica = self.replicas.get("east-0")
         if replica is not None and replica.pid:
             await replica.stop()
@@ -50,7 +50,7 @@ class Moving(BesideCluster):
         await self.start("east-0")
 
     def seen_through_istiod(self):
-        """Return endpoints by host, with network and capacity, as istiod sends them now."""
+        """Return the endpoints that istiod would send now, by host. Each is a network and a capacity."""
         objects = [
             msgspec.convert({**tree, "kind": kind}, KINDS_BY_NAME[kind].type)
             for version, kind in _READ
@@ -69,7 +69,7 @@ class Moving(BesideCluster):
         return endpoints
 
     async def until_written(self, *wanted):
-        """Wait until exactly these objects exist."""
+        """Wait until the generated objects are exactly those in *wanted*."""
         await self.until(lambda: {short(key) for key in generated(self.api)} == {*wanted}, 30, f"{wanted}")
         return generated(self.api)
 
@@ -88,7 +88,10 @@ EAST, WEST = ("east-net", 1), ("west-net", 3)
 
 @pytest.fixture
 async def clusters(two_api_servers, tmp_path):
-    """Return east with an istiod that has the right flags, and one CA for both. West runs."""
+    """Return east and west, with one CA for both.
+
+    East has an istiod with the right flags. West is running.
+    """
     async with linked(Moving, two_api_servers, tmp_path) as (east, west):
         _rights(east)
         east.service("reviews", "20.1", 1, labels=GLOBAL)
@@ -97,7 +100,7 @@ async def clusters(two_api_servers, tmp_path):
 
 
 def _rights(east):
-    """Grant the rights of both modes during the change of mode."""
+    """Grant east's peerd the rights of both modes, which it needs while the mode changes."""
     for file in BESIDE_ROLES.glob("*role.yaml"):
         tree = yaml.safe_load(file.read_text())
         held = east.api.admin.get(tree)
@@ -106,7 +109,10 @@ def _rights(east):
 
 
 async def test_from_standalone_to_beside_and_back(clusters):
-    """standalone -> both -> beside -> both -> standalone: names, addresses and endpoints at every step."""
+    """The mode goes from standalone through `both` to beside, and back the same way.
+
+    The test checks names, addresses and endpoints at every step.
+    """
     east, _ = clusters
     await east.mode("standalone")
     client = await east.client(east.replicas["east-0"])
@@ -136,12 +142,12 @@ async def test_from_standalone_to_beside_and_back(clusters):
 
 
 def _capacity(client, service):
-    """Return the endpoints of a service on peerd's port; remote ones count with their weight."""
+    """Return how many endpoints a client of peerd has for a service. Remote ones count with their weight."""
     return sum(each.capacity or 1 for each in client.endpoints(service))
 
 
 async def test_from_remote_secrets(clusters):
-    """Nothing changes until istiod's flags do, and local endpoints always work."""
+    """Nothing changes until istiod's flags are changed. Local endpoints work at every step."""
     east, _ = clusters
     east.istiod.flags({MULTI_NETWORK: "true"})
     east.istiod.rolled_out()
@@ -172,7 +178,7 @@ async def test_from_istiod_as_xds_server_and_back(clusters):
     east.istiod.rolled_out()
     east.flags = Flags(services_select_entries=True)
     before = east.seen_through_istiod()
-    await east.mode("standalone")  # 1: installed under its own name, without clients
+    await east.mode("standalone")  # 1: peerd is installed under its own name, and has no clients
     await east.until_written(ENTRY)
     after = east.seen_through_istiod()
     assert {host: after[host] for host in before} == before
@@ -180,5 +186,5 @@ async def test_from_istiod_as_xds_server_and_back(clusters):
     name = f"shop/{HOST}"
     await east.until(lambda: name in client.services and _capacity(client, name) == 4, 30, "both clusters")
     assert f"shop/{LOCAL}" in client.services
-    await east.replicas["east-0"].stop()  # back: they use istiod again, and peerd is uninstalled
+    await east.replicas["east-0"].stop()  # back: ztunnels use istiod again, and peerd is uninstalled
     assert {host: east.seen_through_istiod()[host] for host in before} == before

@@ -46,7 +46,7 @@ async def pair(running):
 
 
 def applied(here, there):
-    """Return the line that scripts look for."""
+    """Return the line that `link` prints for an applied Gateway. Users' scripts look for this line."""
     return (
         f'Gateway istio-system/istio-remote-peer-{there} applied to cluster "{here}"'
         f' pointing to cluster "{there}" (network "{there}-net")'
@@ -58,7 +58,7 @@ def gateways(cluster):
 
 
 async def test_two_separate_clusters_become_a_pair(pair, tmp_path):
-    """`expose` and `link` are enough. Both can be repeated, and say what they repair."""
+    """`expose` and `link` are enough. Both commands can be run again, and then report what they repaired."""
     east, west = pair
     config = write_kubeconfig(tmp_path / "config", {EAST: east.api, WEST: west.api})
     both = f"--contexts={EAST},{WEST}"
@@ -92,7 +92,7 @@ async def test_two_separate_clusters_become_a_pair(pair, tmp_path):
         *(applied("west", "east"), "  unchanged"),
     ]
 
-    # A cluster that is away does not delay the others, but changes the exit code.
+    # An unreachable cluster does not delay the other clusters, but changes the exit code.
     away = {"server": f"https://127.0.0.1:{unused_ports(1)[0]}"}, {"token": "unused"}
     kubeconfig.write(config, {EAST: east.api.access(), WEST: west.api.access(), "away": away})
     lines = await run("link", f"{both},away", code=3)
@@ -100,7 +100,10 @@ async def test_two_separate_clusters_become_a_pair(pair, tmp_path):
 
 
 async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
-    """The command lists the names before it asks for confirmation. A ztunnel then loses exactly these."""
+    """`unlink` lists the names that will disappear, before it asks for confirmation.
+
+    A ztunnel then loses exactly these names.
+    """
     east, west = pair
     files = [write_kubeconfig(tmp_path / f"{each.name}.yaml", {each.name: each.api}) for each in pair]
     config = ":".join(map(str, files))
@@ -168,7 +171,7 @@ async def test_proxy_status_shows_who_is_served_and_who_is_not(pair, tmp_path):
 
 
 async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
-    """The command only says what to change, and prints values for helm."""
+    """The command only says what to change in the Helm release. It can also write the values for helm."""
     east, west = pair
     config = write_kubeconfig(tmp_path / "config", {"east": east.api, "west": west.api})
     await peerd("multicluster", "expose", "--contexts=east,west", config=config)
@@ -176,7 +179,10 @@ async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
     await peerd(*link, config=config)
 
     async def hand_over(address=""):
-        """Run the printed helm command. If given, *address* replaces the wrong address in the values file."""
+        """Run the helm command that `link` prints.
+
+        If *address* is given, first write it into the values file, to make the link wrong.
+        """
         done = await peerd(*link, "-o", "values", f"--dir={tmp_path / 'links'}", config=config)
         values = tmp_path / "links" / "east.yaml"
         if address:
@@ -203,7 +209,7 @@ async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
 
 
 async def test_gateway_behind_node_ports_is_linked_by_nodes_and_ports(pair, tmp_path):
-    """The link's file has the Node addresses and Service ports that peerd reports."""
+    """The link uses the Node addresses and node ports that peerd reports in the cluster's card."""
     east, west = pair
     config = write_kubeconfig(tmp_path / "config", {"east": east.api, "west": west.api})
     words = ("multicluster", "expose", "--context=west", "--service-type=nodeport")
@@ -228,7 +234,7 @@ async def test_gateway_behind_node_ports_is_linked_by_nodes_and_ports(pair, tmp_
 
 
 async def test_the_documented_rights_are_enough_and_all_needed(pair, tmp_path):
-    """An account has only the ClusterRole of docs/commands.md."""
+    """The commands run under an account that has only the ClusterRole from docs/commands.md."""
     page = (ROOT / "docs" / "commands.md").read_text("utf-8")
     (role,) = (yaml.safe_load(text) for kind, text in BLOCK.findall(page) if kind == "yaml")
     tokens = {}
@@ -255,8 +261,9 @@ async def test_the_documented_rights_are_enough_and_all_needed(pair, tmp_path):
     requests = west.api.audit.requests("system:serviceaccount:istio-system:operator", mark)
     assert rbac.refused(requests) == []
     unused = {f"{each.verb} {each.resource}" for each in rbac.unused(rbac.grants_of([role]), requests)}
-    # The gateway's namespace exists. No global name disappears, so `unlink` lists no ServiceEntries.
-    # Kubernetes 1.35 checks the right to forward ports without logging it.
+    # Some rights look unused here. The gateway's namespace already exists, so it is not created. No global
+    # name disappears, so `unlink` lists no ServiceEntries. Kubernetes 1.35 checks the right to forward ports,
+    # but does not log the check.
     assert unused <= {
         "create namespaces",
         "patch namespaces",

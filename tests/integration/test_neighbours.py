@@ -40,7 +40,7 @@ async def clusters(tmp_path, certificates):
 
 
 async def linked(east, west, network=""):
-    """Start both, wait until east is in sync with west, and return a ztunnel of east."""
+    """Start both clusters, wait until east is in sync with west, and return a ztunnel of east."""
     east.link("west", west.peer_port, network)
     west.link("east", east.peer_port, network)
     await west.start()
@@ -75,7 +75,10 @@ async def test_on_one_network_each_pod_of_the_neighbour_is_an_endpoint(clusters)
 
 
 async def test_a_taken_over_name_outlives_its_service_and_a_restart_without_the_peer(clusters):
-    """The state directory keeps the name (D23). Its address is stable, and differs from the Service's."""
+    """The state directory keeps the name (D23).
+
+    The name gets a stable address, which differs from the ClusterIP of the deleted Service.
+    """
     east, west = clusters
     east.write("reviews", TAKEOVER)
     client = await linked(east, west)

@@ -28,7 +28,10 @@ class Watched(Cluster):
         )
 
     async def page(self, path, flag="--http-addr"):
-        """Return a page as a port-forward gets it: JSON for debug pages, else text."""
+        """Fetch a page over loopback, like a port-forward.
+
+        Return JSON for debug pages, and otherwise text.
+        """
         url = f"http://{self.bound[flag]}{path}"
         async with aiohttp.ClientSession() as session, session.get(url) as response:
             assert response.status == 200
@@ -52,7 +55,8 @@ async def test_kiali_and_the_page_have_what_they_need(tmp_path, certificates):
             stack.push_async_callback(cluster.close)
         await east.start()
         west.kiali = east.bound["--kiali-addr"]
-        await west.start()  # the chart always sets the port, so a port in use must not stop an upgrade
+        # The chart always sets the Kiali port, so peerd must start even if that port is in use.
+        await west.start()
         assert "--kiali-addr" not in west.bound
         await east.ztunnel()
         assert await east.page("/ready", "--kiali-addr") == "ready\n"

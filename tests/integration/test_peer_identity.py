@@ -36,7 +36,7 @@ def root():
 
 @pytest.fixture
 async def pair(root):
-    """East dials west. Both have correct certificates until a test replaces one."""
+    """East dials west. Both clusters have valid certificates until a test replaces one of them."""
     east = PeeringCluster("east", Authority("unused"))
     west = PeeringCluster("west", Authority("unused"))
     east.tls.material = material(cluster_bundle(root, "east"))
@@ -49,7 +49,7 @@ async def pair(root):
 
 
 async def _refused(east, west, **gateway):
-    """Return the reason in the peer's state after a refusal by either side."""
+    """Link east to west, wait until either side refuses, and return the reason from east's peer status."""
     key = east.link(west, **gateway)
     await east.until(lambda: bool(east.row(key).status.last_error), "a reason on the peer's state")
     assert east.row(key).status.state is not PeerState.LIVE
@@ -58,7 +58,7 @@ async def _refused(east, west, **gateway):
 
 
 async def test_good_certificates_of_two_clusters_are_let_in(pair):
-    """The other tests change one thing in these certificates."""
+    """Each of the other tests changes one thing in these valid certificates."""
     east, west = pair
 
     key = east.link(west)
@@ -68,7 +68,7 @@ async def test_good_certificates_of_two_clusters_are_let_in(pair):
 
 @pytest.mark.parametrize("fault", FAULTS)
 async def test_the_dialler_refuses_a_server_with_an_unexpected_identity(pair, root, fault):
-    """The peer's state has the reason."""
+    """The dialler shows the reason in the peer's status."""
     east, west = pair
     make, reasons, _ = FAULTS[fault]
     west.tls.material = make(cluster_bundle(root, "west"))
@@ -80,7 +80,10 @@ async def test_the_dialler_refuses_a_server_with_an_unexpected_identity(pair, ro
 
 @pytest.mark.parametrize("fault", FAULTS)
 async def test_a_client_that_is_no_peer_is_refused_by_the_server(pair, root, fault, caplog):
-    """The server's log has the reason. The client's state has it too, unless TLS refused first."""
+    """The server logs the reason.
+
+    The client's peer status also shows the reason, unless the TLS handshake already failed.
+    """
     east, west = pair
     make, reasons, seen_by_tls = FAULTS[fault]
     east.tls.material = make(cluster_bundle(root, "east"))
@@ -94,7 +97,10 @@ async def test_a_client_that_is_no_peer_is_refused_by_the_server(pair, root, fau
 
 
 async def test_a_root_is_trusted_only_for_its_own_trust_domain(pair, root):
-    """Both roots are trusted. A name of one trust domain under the root of the other is refused."""
+    """Both roots are trusted.
+
+    A certificate is refused if its identity is in one trust domain, but its root belongs to the other domain.
+    """
     east, west = pair
     other = new_root()
     theirs = cluster_bundle(other, "west")
@@ -112,7 +118,10 @@ async def test_a_root_is_trusted_only_for_its_own_trust_domain(pair, root):
 
 
 async def test_two_trust_domains_peer_where_each_knows_the_others_root(pair, root):
-    """The dialler gets the trust domain from the Gateway. The server gets it from the accepted list (D14)."""
+    """The dialler reads the peer's trust domain from the Gateway.
+
+    The server takes it from its list of accepted trust domains (D14).
+    """
     east, west = pair
     other = new_root()
     theirs = cluster_bundle(other, "west")
@@ -129,7 +138,10 @@ async def test_two_trust_domains_peer_where_each_knows_the_others_root(pair, roo
 
 
 async def test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart(pair, root):
-    """The certificate has the right name, but another cluster's CA issued it. So the pin does not match."""
+    """The certificate has the right name, but another cluster's CA issued it.
+
+    So its issuer differs from the issuer that the Gateway pins.
+    """
     east, west = pair
     real = cluster_bundle(root, "west")
     west.tls.material = material(cluster_bundle(root, "mallory"))

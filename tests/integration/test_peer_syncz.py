@@ -1,4 +1,7 @@
-"""istioctl shows peers like ztunnels (decision D19), in one answer, with types of the peering protocol."""
+"""The syncz answer for istioctl lists peers together with ztunnels (decision D19).
+
+A peer's row shows the resource types of the peering protocol.
+"""
 
 import asyncio
 from contextlib import AsyncExitStack

@@ -100,7 +100,7 @@ async def test_a_peer_info_update_for_the_same_cluster_keeps_the_peer_live(pair)
 
 
 async def test_after_missed_changes_only_the_difference_is_sent(root, cluster):
-    """Changed resources are sent, deleted ones are removed, and the rest is not sent."""
+    """The server sends the changed resources and the removals, but no unchanged resources."""
     east = cluster("east")
     authority = Authority("west", root)
     one, two = (cluster("west", authority) for _ in range(2))
@@ -126,7 +126,8 @@ async def test_a_peer_whose_sources_are_not_complete_is_never_in_sync(cluster):
     await east.start()
     await west.start(service("reviews"), synced=False)
     key = east.link(west)
-    # West answers heartbeats, so the link is up. It has sent no resources, so its name is still unknown.
+    # West answers heartbeats, so the link is up. West has sent no resources yet, so east has no imports from
+    # it.
     async with asyncio.timeout(30):
         while not any(peer.last_heartbeat for peer in west.service.inbound()):  # noqa: ASYNC110 (no event)
             await asyncio.sleep(0.01)
@@ -191,7 +192,10 @@ async def test_a_change_of_our_own_segment_is_told_to_peers_by_new_streams(pair)
 
 
 async def test_a_peer_cannot_see_another_segment_by_claiming_it(pair):
-    """A Hello is not verified, so peerd uses the segment that the peer reported on our own link (D25)."""
+    """A Hello is not verified, so peerd does not trust the segment in it.
+
+    peerd uses the segment that the peer reported when peerd dialled it (D25).
+    """
     east, west, key = await linked(pair)
     secret = service("secret", scope=FederationScope.SEGMENT)
     west.service.commit([(secret.resource_name, secret)])
@@ -207,7 +211,7 @@ async def test_a_peer_cannot_see_another_segment_by_claiming_it(pair):
 
 
 async def test_heartbeats_of_another_issuer_keep_no_session_alive(cluster):
-    """Anybody can copy the names of cluster and instance, but not the certificate (D14)."""
+    """Anybody can copy a peer's cluster name and instance name, but not its certificate (D14)."""
     east = cluster("east")
     mallory = cluster("mallory")
     west = cluster("west")
@@ -367,7 +371,7 @@ async def test_the_newest_stream_of_an_instance_wins_and_other_instances_stay_co
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
     channel = east.connect(*_target(west))
     stream = await channel.open(DELTA_METHOD, Hello("east", "another").metadata())
-    await stream.send(b"")  # without a type: refused after it was admitted
+    await stream.send(b"")  # the server admits the stream, and then refuses this request without a type
     with pytest.raises(StreamClosed):
         await stream.receive()
     assert east.row(key).status.state is PeerState.LIVE
@@ -401,7 +405,10 @@ async def test_incompatible_versions_are_refused_with_the_versions_of_both_sides
 
 
 async def test_heartbeats_alone_keep_a_peer_live(cluster):
-    """The data stream is not read in all that time, and continues later. Without heartbeats the link ends."""
+    """The client sends heartbeats but does not read its data stream for a long time.
+
+    The data stream still works afterwards. When the heartbeats stop, the link ends.
+    """
     rules, clock = HeartbeatRules(4.0, 12.0), SteppedTime()
     west = cluster("west", rules=rules, clock=clock)
     east = cluster("east")
@@ -430,7 +437,10 @@ async def test_heartbeats_alone_keep_a_peer_live(cluster):
 
 
 async def test_imports_survive_a_restart_and_are_there_before_any_peer_answers(root, cluster, tmp_path):
-    """The imports are the input of the first derivation (D13, D22). The resume sends nothing again."""
+    """The restored imports are input to the first derivation (D13, D22).
+
+    When the link resumes, the peer does not send them again.
+    """
     authority = Authority("east", root)
     west = cluster("west")
     await west.start(service("reviews", 3))
@@ -472,7 +482,7 @@ def _target(cluster):
 
 
 async def test_few_imports_of_a_large_peer_wait_for_derivation_at_a_time(cluster):
-    """Each batch has only a few changes of this peer, also in the first sync, so others can run."""
+    """Each batch has only a few of the peer's changes, even in the first sync, so other work can run."""
     handed_on: list[int] = []
 
     async def derived():

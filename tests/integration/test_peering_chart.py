@@ -1,5 +1,6 @@
-"""The chart `peering` makes gateways and links, also from the commercial chart's values. An API server
-accepts them.
+"""The chart `peering` renders gateways and links that an API server accepts.
+
+It also works with values that were written for the commercial chart.
 """
 
 import json
@@ -14,7 +15,8 @@ from tests.support.helm.made import by_name, dry_run
 PEERING = yaml.safe_load((CHARTS / "peering" / "values.yaml").read_text())
 SYSTEM = "istio-system"
 
-# A non-default setting for each value of the chart, and the other values that it requires.
+# EASTWEST has the values that a gateway requires. OTHER_EASTWEST has a non-default setting for each other
+# value.
 EASTWEST = {"create": True, "cluster": "east", "network": "east-net"}
 OTHER_EASTWEST: dict[str, Any] = {
     "name": "edge",
@@ -39,7 +41,7 @@ OTHER_REMOTE: dict[str, dict[str, Any]] = {
     "annotations": {"annotations": {"peering.peerd.io/import-namespaces": "shop,sales"}},
 }
 
-# The documented values of the commercial chart of gateways and peers, with every field.
+# Example values from the documentation of the commercial peering chart, with every field set.
 DOCUMENTED = """
 eastwest:
   create: true
@@ -84,7 +86,7 @@ remote:
 
 
 def test_every_value_of_peering_is_tried():
-    """The test tables cover every value of the chart, and every field of a remote."""
+    """The test tables cover every value of the chart, and every field of `remote.items`."""
     schema = json.loads((CHARTS / "peering" / "values.schema.json").read_text())["properties"]
     assert set(OTHER_EASTWEST) | set(EASTWEST) == set(schema["eastwest"]["properties"])
     fields = schema["remote"]["properties"]["items"]["items"]["properties"]

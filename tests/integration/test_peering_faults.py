@@ -15,7 +15,7 @@ from tests.support.fault_proxy import FaultProxy, Faults
 from tests.support.mesh_certs import Authority
 from tests.support.peering import PeeringCluster, SystemClock, service
 
-# the protocol's 15 and 45 seconds, forty times as fast
+# The protocol's heartbeat interval (15 s) and stale time (45 s), divided by forty.
 FAST = HeartbeatRules(interval=0.375, stale_after=1.125)
 
 
@@ -82,7 +82,7 @@ async def link():
 
 
 async def healed(link):
-    """Check that the link is live again, that all imports are there, and that none was ever removed."""
+    """End all faults. Check that the link is live again, has all its imports, and never lost an import."""
     link.proxy.faults = Faults()
     await link.until(PeerState.LIVE)
     await link.east.until(lambda: link.freshness is Freshness.FRESH)
@@ -112,7 +112,7 @@ async def test_a_black_hole_is_noticed_by_heartbeats_and_the_peer_grows_stale(li
 
 
 async def test_a_half_open_connection_is_noticed_by_heartbeats(link):
-    """The server is gone, but the close of its connection never reached the client."""
+    """The server is gone, but the client was never told that the connection is closed."""
     link.proxy.faults = Faults(black_hole=True, half_open=True)
     target = link.west.address
     await link.west.hang_up()
@@ -144,7 +144,7 @@ async def test_a_connection_cut_at_any_point_of_the_sync_removes_nothing(link, a
 
 
 async def test_a_peer_that_stays_away_expires_and_comes_back(link):
-    """Expiry after 24 h uses the wall clock, which is set forward here."""
+    """A peer expires after 24 h by the wall clock, so the test sets that clock forward."""
     link.proxy.faults.refuse = True
     link.proxy.reset()
     await link.until(PeerState.STALE)
@@ -168,7 +168,7 @@ async def test_a_clock_set_back_makes_a_lost_peer_stale_and_never_expired(link):
 
 
 async def test_a_process_that_is_paused_longer_than_the_heartbeat_recovers(link):
-    """West's process stops as with SIGSTOP. It does not answer, and later answers everything."""
+    """The test imitates a SIGSTOP of west: west is silent at first, and later answers everything."""
     link.proxy.faults.black_hole = True
     await link.until(PeerState.STALE)
     link.proxy.faults.black_hole = False  # west resumes: its old connections send again, too late
@@ -176,7 +176,10 @@ async def test_a_process_that_is_paused_longer_than_the_heartbeat_recovers(link)
 
 
 async def test_a_link_recovers_after_our_own_pause(link):
-    """This process stops for longer than `stale_after`. Then the connection continues, or is made again."""
+    """This process stops for longer than `stale_after`.
+
+    Afterwards, the link either keeps its connection or reconnects.
+    """
     time.sleep(FAST.stale_after * 1.3)  # noqa: ASYNC251 (the pause is what is tested)
     await healed(link)
 
@@ -191,7 +194,10 @@ async def test_rotated_certificates_of_both_sides_are_taken_up_by_the_next_dial(
 
 
 async def test_a_rebuilt_peer_replaces_its_old_services(link):
-    """Address and identity are the same, but lineage and services are new. The old services are removed."""
+    """The rebuilt peer has the same address and identity, but a new lineage and new services.
+
+    Its old services are removed.
+    """
     other = PeeringCluster("west", link.west.authority, lineage="built anew", rules=FAST)
     await other.start(service("s1", 3), service("fresh"))
     link.proxy.target = other.address

@@ -53,7 +53,7 @@ async def test_endpoints_of_a_peer_on_our_network_arrive_as_they_are(pair):
 
 
 async def test_a_replaced_pod_is_one_workload_each_way_and_at_once(pair):
-    """On a common network, each changed Pod is one Workload, without a delay (D20)."""
+    """On a common network, each changed Pod is sent at once, as one Workload (D20)."""
     east, west, key = pair
     east.changes.clear()
     west.export((pod(2).uid, None), (pod(3).uid, pod(3)))
@@ -79,7 +79,7 @@ async def test_endpoints_are_removed_when_their_peer_leaves_the_network(pair):
 
 
 async def test_a_peer_cannot_see_endpoints_of_another_network_by_claiming_it(pair):
-    """A Hello is not verified, so peerd uses the network that the peer reported on our own link."""
+    """A Hello is not verified, so peerd uses the network that the peer reported when peerd dialled it."""
     east, west, key = pair
     west.locations.put(ObjectKey("istio-system", "peer-east"), renamed(east.info, network="far away"))
     await east.until(lambda: not east.workloads[key], "the running stream ended")
@@ -117,7 +117,7 @@ async def test_a_bad_workload_is_refused_by_name_and_the_rest_is_used(pair):
 
 
 async def test_workloads_of_a_peer_that_is_not_on_our_network_are_refused(root):
-    """This holds even if the peer sends them to everybody."""
+    """The workloads are refused even if the peer sends them to all its peers."""
     east, west = PeeringCluster("east", Authority("east", root)), flat("west", Authority("west", root))
     await east.start()
     await west.start(service("reviews", 2))
@@ -164,7 +164,7 @@ async def test_endpoints_survive_a_restart_and_a_sync_sweeps_those_that_went_mea
 
 
 async def test_the_first_peer_on_the_network_waits_until_all_is_encoded_and_misses_nothing(root):
-    """Thousands of endpoints are encoded in slices. Changes in between are included."""
+    """Thousands of endpoints are encoded in slices. The peer also gets changes made between two slices."""
     east, west = flat("east", Authority("east", root)), flat("west", Authority("west", root))
     pods = {number: pod(number) for number in range(3000)}
     west.export(*((each.uid, each) for each in pods.values()))

@@ -52,7 +52,7 @@ def _quick_retries(monkeypatch):
 
 @pytest.fixture
 def small_limits(monkeypatch):
-    """A peer may have `MOST` resources of a type, and a few hundred refused ones."""
+    """Lower the limits, so a peer may have `MOST` resources per type and a few hundred refused resources."""
     monkeypatch.setattr(imports, "PEER_RESOURCES", PEER_RESOURCES._replace(value=MOST))
     monkeypatch.setitem(imports._LIMITS, ADDRESS, PEER_WORKLOADS._replace(value=MOST))
     monkeypatch.setattr(subscription, "PEER_REFUSED_BYTES", PEER_REFUSED_BYTES._replace(value=1 << 18))
@@ -146,7 +146,7 @@ async def test_a_peer_that_breaks_the_protocol_is_cut_off_and_told_why(behave, w
 
 
 async def speaks_after_its_end(peer):
-    """Send data on a stream after its end was announced."""
+    """Send data on a stream after announcing the end of that stream."""
     await peer.introduce()
     wire = peer.stream._connection
     peer.stream.finish(StatusCode.OK, "")
@@ -235,7 +235,10 @@ async def test_a_pod_that_a_peer_may_not_claim_is_refused_by_name_and_the_rest_i
 
 @pytest.mark.parametrize("kind", [FEDERATED_SERVICE, ADDRESS])
 async def test_a_million_resources_end_the_stream_long_before_they_have_come(kind, small_limits):
-    """Imports and remembered refusals are limited. The peer gets the reason, and the stream ends."""
+    """peerd limits how many imports and refused resources it remembers.
+
+    At the limit, it tells the peer the reason and ends the stream.
+    """
     like = {
         FEDERATED_SERVICE: encode_federated_service(service("p0000000")),
         ADDRESS: encode_address(renamed(pod(1), uid="hostile//Pod/shop/p0000000", name="p0000000")),
@@ -276,7 +279,10 @@ async def test_a_peer_with_a_clock_of_1970_is_refused_with_the_reason():
 
 
 async def test_a_peer_that_flaps_a_hundred_times_a_second_is_dialled_with_growing_waits(monkeypatch):
-    """The peer accepts, sends PeerInfo and closes. Only a stream that lasts resets the delay."""
+    """The peer accepts each connection, sends PeerInfo and closes.
+
+    The delay between dials is reset only by a stream that stays open for a while.
+    """
     monkeypatch.setattr(link, "RETRY_LONGEST", 60.0)
     opened = 0
 
@@ -318,6 +324,7 @@ async def test_a_flood_of_changes_waits_in_its_own_stream():
         start, first = loop.time(), sent
         for _ in range(5):
             await healthy(east, west)
-        # 2,000 changes a second are 20 messages. The extra 100 allow for the burst and flow-control windows.
+        # The limit of 2,000 changes a second equals 20 messages a second. The extra 100 messages allow for
+        # the initial burst and for flow-control windows.
         assert sent - first <= 20 * (loop.time() - start) + 100
         east.dialer.configure([(key, None)])

@@ -21,7 +21,7 @@ from tests.support.stepping import SteppedTime
 
 @pytest.fixture
 async def clusters():
-    """Return three clusters. East is an honest peer that dials west. The third is not started."""
+    """Return three clusters. East is an honest peer that dials west. The third cluster is not started."""
     root = Authority("root")
     west, east, other = (PeeringCluster(name, Authority(name, root)) for name in ("west", "east", "other"))
     await west.start(service("reviews", 3))
@@ -89,7 +89,7 @@ async def test_a_dialler_with_too_long_names_is_refused_with_the_reason(clusters
 
 
 async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbeats():
-    """The dialler is disconnected 90 s after the write. It gets only one response."""
+    """The dialler gets only one response, and is disconnected 90 s after that response was sent."""
     root, clock = Authority("root"), SteppedTime()
     rules = HeartbeatRules(PEER_REST_S.value / 4, PEER_REST_S.value / 2)
     west = PeeringCluster("west", Authority("west", root), clock=clock, rules=rules)
@@ -121,7 +121,10 @@ async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbe
 
 
 async def test_a_dialler_that_flaps_leaves_nothing_behind(clusters):
-    """The dialler makes a hundred connections. It cuts each one after it has asked for everything."""
+    """The dialler makes a hundred connections.
+
+    On each, it subscribes to all services and then disconnects.
+    """
     west, east, other = clusters
 
     async def flap(number):

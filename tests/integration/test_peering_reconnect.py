@@ -1,6 +1,7 @@
-"""The cost of a reconnect without changes: to the same replica, another one, or a restarted one.
+"""The cost of a reconnect when nothing has changed.
 
-It takes at most 1 KiB of gRPC messages in each direction, whatever the number of services.
+The client reconnects to the same replica, to another replica, or to a restarted replica. Each reconnect takes
+at most 1 KiB of gRPC messages in each direction, whatever the number of services.
 """
 
 from peerd.model.changes import ImportChange
@@ -17,7 +18,8 @@ async def test_a_reconnect_with_nothing_changed_costs_a_kibibyte_each_way():
     root = Authority("root")
     authority = Authority(WEST, root)
     east = PeeringCluster(EAST, Authority("east", root), instance="peerd-0123abcd")
-    # Replicas and processes of one cluster share only the lineage.
+    # The replicas of one cluster share only their lineage. The same holds for a replica before and after a
+    # restart.
     one, two, again = (PeeringCluster(WEST, authority, instance=f"peerd-0000000{n}") for n in range(3))
     for each in (one, two, again):
         each.info = renamed(each.info, version="v" * 40)

@@ -1,4 +1,4 @@
-"""Pods that a real API server sends as protobuf are the same as in JSON."""
+"""Pods from a real API server decode to the same objects, whether they are sent as protobuf or JSON."""
 
 import json
 from contextlib import aclosing
@@ -64,7 +64,7 @@ PLAIN = kube_object("Pod", "plain", "default", spec={"containers": [{"name": "we
 async def test_a_pod_as_protobuf_is_the_pod_as_json(api_server: ApiServer) -> None:
     for pod in (PLAIN, RICH):
         api_server.admin.create(pod)
-    api_server.admin.delete(RICH)  # its finalizer keeps it, with a deletionTimestamp
+    api_server.admin.delete(RICH)  # the Pod has a finalizer, so it stays and gets a deletionTimestamp
     transport, decoded = await connect(api_server.kubeconfig()), []
     async with aclosing(transport.stream("/api/v1/pods", query=LIST)) as events:
         async for messages in events:

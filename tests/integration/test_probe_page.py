@@ -1,4 +1,4 @@
-"""`/debug/probe`: east's peerd dials west's control plane and gateway while the reader waits."""
+"""`/debug/probe`: east's peerd dials west's control plane and gateway while the HTTP request waits."""
 
 import asyncio
 import datetime as dt
@@ -82,7 +82,10 @@ async def test_each_probe_is_a_new_dial(pair, certificates, monkeypatch):
 
 
 async def test_a_peer_that_has_moved_is_dialled_where_it_says_that_it_is(pair, monkeypatch):
-    """This happens only if the Gateway's own address does not answer, because a NAT may be in between."""
+    """peerd tries the addresses that the peer announces only if the Gateway's address does not answer.
+
+    The Gateway's address comes first because there may be a NAT between the clusters.
+    """
     east, west = pair
     assert east.peerd is not None
     dials = east.peerd._dials
@@ -111,7 +114,7 @@ async def test_an_unresolved_name_and_an_invalid_request_are_reported(pair):
 
 
 async def test_a_peer_is_dialled_once_in_five_seconds(pair, monkeypatch):
-    """Further readers wait for the next dial and share it."""
+    """Further requests for the page wait for the next dial, and all get its result."""
     monkeypatch.setattr(peer_dials, "PAUSE", 1.0)
     east, west = pair
     east.link_west(west.peer_port, 15008)

@@ -93,11 +93,11 @@ class Pair:
             await cluster.stop()
 
     async def peer_is(self, *states, seconds=60.0):
-        """Wait until east reports that state of west."""
+        """Wait until east reports that west is in one of *states*."""
         state = ""
         async with asyncio.timeout(seconds):
             while state not in states:
-                peers = await self.east.debug("peers")  # there is none before the first dial
+                peers = await self.east.debug("peers")  # the list is empty before the first dial
                 state = peers[0]["state"] if peers else ""
                 await asyncio.sleep(0.1)
 
@@ -141,7 +141,7 @@ async def killed(cluster):
 
 
 async def test_imports_stay_when_the_peer_is_killed(pair):
-    """The peer's return changes nothing, because it sends the same resources as before."""
+    """When the peer returns, nothing changes, because the peer sends the same resources as before."""
     await killed(pair.west)
     await pair.peer_is("connecting")
     pair.nothing_was_removed()
@@ -166,7 +166,10 @@ async def test_clients_lose_nothing_when_peerd_is_killed_while_the_peer_is_down(
 
 
 async def test_a_peer_that_is_paused_longer_than_the_heartbeat_grows_stale_and_recovers(pair):
-    """After SIGSTOP its connections stay open without data. After SIGCONT they are made again."""
+    """After SIGSTOP, the peer's connections stay open but carry no data.
+
+    After SIGCONT, the link reconnects.
+    """
     os.killpg(pair.west.pid, signal.SIGSTOP)
     try:
         await pair.peer_is("stale", seconds=STALE_AFTER + 30)
@@ -191,7 +194,7 @@ async def test_our_own_pause_longer_than_the_heartbeat_removes_nothing(pair):
 
 @pytest.mark.skipif(not can_mount(), reason="a disk of its own takes a mount namespace")
 async def test_a_full_disk_affects_only_the_saved_state(tmp_path, monkeypatch):
-    """Imports continue in memory. The problem is reported once, and everything is saved later."""
+    """peerd keeps importing into memory. It reports the full disk once, and saves everything later."""
     monkeypatch.setenv("PEERD_HEARTBEAT_SECONDS", str(HEARTBEAT))
     pair = Pair(tmp_path, small_disk=True)
     east, west = pair.east, pair.west

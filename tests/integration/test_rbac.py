@@ -1,6 +1,7 @@
 """peerd runs with exactly the rights of manifests/base: it uses each of them, and none is missing.
 
-test_beside.py tests manifests/beside. If peerd needs a new right, add the verb there, and a step here.
+test_beside.py tests manifests/beside. If peerd needs a new right, add the verb to the manifests, and add a
+step that uses it to this file.
 """
 
 import asyncio
@@ -28,7 +29,7 @@ LEFT_OVER = kube_object(
 
 
 async def test_every_right_is_used_and_nothing_is_refused(new_api_server, two_api_servers, tmp_path):
-    """This holds for all histories below together."""
+    """The test combines the API requests of all scenarios below."""
     old = new_api_server(flags=["--feature-gates=WatchList=false"])
     east, west = two_api_servers
     marks = [(server, server.audit.mark()) for server in (old, east, west)]
@@ -43,7 +44,7 @@ async def test_every_right_is_used_and_nothing_is_refused(new_api_server, two_ap
 
 
 async def alone(api, root):
-    """Start without a CA, on a server that cannot stream lists. One kind is defined only later."""
+    """Start without a CA, on a server that cannot stream lists. The CRD of Segment is created only later."""
     segments = api.admin.get(kube_object("CustomResourceDefinition", f"{SEGMENT.plural}.{SEGMENT.group}"))
     api.admin.delete(segments)
     flags = ("--gateway-image=peerd:test",)
@@ -149,7 +150,7 @@ def conditions(tree):
 
 
 def entries(api):
-    """Return all ServiceEntries, which are all generated."""
+    """Return all ServiceEntries. In these tests, all of them are generated."""
     return api.admin.items("networking.istio.io/v1", "ServiceEntry")
 
 

@@ -1,4 +1,7 @@
-"""Addresses are recorded in the cluster: one replica chooses, all serve them, and they stay (D16, D28)."""
+"""Virtual addresses are recorded in the cluster (D16, D28).
+
+One replica chooses an address, all replicas serve it, and it does not change.
+"""
 
 import asyncio
 import shutil
@@ -33,7 +36,10 @@ async def east(api_server, mesh):
 
 
 async def test_all_replicas_serve_what_one_recorded(east):
-    """Both clients get the addresses from the status. This also holds for a user's ServiceEntry."""
+    """Both clients get the addresses from the status of the generated ServiceEntry.
+
+    The same holds for a user's ServiceEntry.
+    """
     clients = await _two_clients(east)
     served = await _served(east, clients, NAME)
     assert served == _recorded(generated(east.api)[ENTRY], "reviews.shop.mesh.internal")
@@ -62,7 +68,7 @@ async def test_addresses_outlive_every_replica(east):
 
 
 async def test_record_that_somebody_else_wrote_wins(east):
-    """Istiod could have written it first. Both replicas serve it."""
+    """For example, istiod may have recorded an address first. Both replicas then serve that address."""
     await east.start("east-0")
     await east.until(lambda: ENTRY in generated(east.api), 20, "the entry")
     await east.until(lambda: generated(east.api)[ENTRY].get("status", {}).get("addresses"), 20, "addresses")
@@ -81,7 +87,7 @@ async def _two_clients(east):
 
 
 async def _served(east, clients, name):
-    """Return the addresses of a name that both clients have."""
+    """Wait until both clients have the same addresses for *name*, and return these addresses."""
 
     def both():
         ips = [

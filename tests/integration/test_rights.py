@@ -41,8 +41,9 @@ async def lacking(cluster):
 
 
 async def test_a_removed_right_is_reported_and_blocks_nothing_else(east):
-    """Without the right to write Services' status, diagnostics and one Event say so, and everything else
-    continues.
+    """peerd loses the right to write the status of Services.
+
+    The diagnostics page and one Event report the missing right. Everything else keeps working.
     """
     admin = east.api.admin
     await east.start("east-0")

@@ -44,8 +44,8 @@ else:
 class Mesh:
     """Three linked clusters. Operators have contexts for east and west, but none for north.
 
-    `lifetime` is how long workloads use a certificate, as peerd knows it. Once all have renewed theirs, a
-    test sets it to 0 instead of waiting for a day.
+    `lifetime` is the time for which peerd assumes that workloads use a certificate. Once all workloads have
+    renewed their certificates, a test sets `lifetime` to 0 instead of waiting for a day.
     """
 
     def __init__(self, directory):
@@ -86,7 +86,7 @@ class Mesh:
                 await cluster.until_peer(other, lambda row: row.status.state is PeerState.LIVE)
 
     async def run(self, text, code=0):
-        """Run commands as they are written, and return what they print."""
+        """Run the shell commands in *text* unchanged, and return their output."""
         done = await asyncio.to_thread(
             subprocess.run,
             ["bash", "-euo", "pipefail", "-c", text if "upload()" in text else UPLOAD + text],
@@ -153,9 +153,9 @@ async def three(tmp_path, monkeypatch):
 
 
 def api_servers(clusters):
-    """Show one Pod of peerd in each cluster, and forward its port. Each cluster is a path of the URL.
+    """Imitate API servers that list one peerd Pod and forward its port.
 
-    Real API servers take twenty times the processor time.
+    Each cluster has its own URL path. Real API servers would take twenty times the processor time.
     """
 
     async def pods(request):
@@ -177,7 +177,7 @@ async def test_a_new_root_cuts_nobody_off(three):
     north, workloads = three.clusters["north"], three.workloads
     old_issuer = north.peerd.federation.info.trust.issuer
     async with traffic(workloads):
-        await three.run(ADD.rpartition("upload\n")[0])  # the files are changed, the Secrets not yet
+        await three.run(ADD.rpartition("upload\n")[0])  # the files are changed, but not yet the Secrets
         await three.knows(
             lambda trusts: len(trusts["north"].roots) == 2
         )  # north's peerd reads the files directly
@@ -213,7 +213,7 @@ async def test_a_new_root_cuts_nobody_off(three):
     for cluster in three.clusters.values():
         assert cluster.peerd is not None
         assert len(cluster.peerd.identity.trust().roots) == 1
-        await cluster.stop()  # so that all connect again, under the new root only
+        await cluster.stop()  # so that all peers reconnect with only the new root
     for cluster in three.clusters.values():
         await cluster.start()
     await three.connected()

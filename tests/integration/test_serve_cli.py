@@ -47,7 +47,10 @@ def peer(number, port):
 
 @pytest.fixture
 async def cluster(tmp_path, certificates):
-    """Return a cluster with one Pod, which is not started yet. test_first_start.py starts a new Python."""
+    """Return a cluster that has one Pod and is not started yet.
+
+    Its process will be forked. test_first_start.py tests the start in a new Python interpreter.
+    """
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests" / "system.yaml").write_text(SYSTEM)
     (tmp_path / "manifests" / "pod.yaml").write_text(POD % "10.0.0.1")
@@ -59,7 +62,7 @@ async def cluster(tmp_path, certificates):
 
 @pytest.fixture
 async def ztunnel(cluster, certificates):
-    """Return a client of the cluster's xDS port, which is not connected yet."""
+    """Return a client for the cluster's xDS port. The client is not connected yet."""
     roots = (certificates / "root-cert.pem").read_bytes()
     client = Ztunnel("east", f"127.0.0.1:{cluster.ports['xds']}", roots, cluster.token)
     yield client
@@ -73,7 +76,10 @@ def address(client):
 
 
 def refused(cluster, **changed):
-    """Start in this process with other flags. Expect exit code 2, and return the only line of output."""
+    """Run `peerd serve` in this process, with the flags in *changed* replaced.
+
+    Expect exit code 2, and return the only line of output.
+    """
     flags = dict(flag.split("=", 1) for flag in cluster.arguments())
     flags |= {f"--{name.replace('_', '-')}": value for name, value in changed.items()}
     words = ["serve", *(f"{name}={value}" for name, value in flags.items())]
@@ -83,7 +89,7 @@ def refused(cluster, **changed):
         result = CliRunner().invoke(main, words)
     finally:
         end.cancel()
-        gc.enable()  # peerd enables the collector only once it is ready
+        gc.enable()  # peerd enables the garbage collector only once it is ready
     assert result.exit_code == 2, result.output
     lines = [line for line in result.stderr.splitlines() if line.startswith("peerd: error: ")]
     assert len(lines) == 1, result.stderr
@@ -121,7 +127,7 @@ def test_a_bad_ca_directory_is_named_with_its_file(cluster, tmp_path, certificat
 
 @pytest.mark.parametrize("name", ["missing.json", "bad.json"])
 def test_a_bad_key_set_is_named(cluster, tmp_path, name):
-    """The file does not exist, or is no key set."""
+    """The file does not exist, or does not contain a key set."""
     (tmp_path / "bad.json").write_text("{}")
     assert "--jwks-file" in refused(cluster, jwks_file=tmp_path / name)
 
@@ -148,7 +154,7 @@ def test_a_corrupt_state_directory_stops_the_start(cluster):
 
 
 async def test_sigterm_drains_within_ten_seconds_with_streams_open(cluster, ztunnel):
-    """peerd ends the stream, and its exit code is 0. Its log is JSON from start to end."""
+    """peerd ends the ztunnel's stream and exits with code 0. Every line of its log is JSON."""
     await cluster.start()
     await cluster.until_ready(60)
     await ztunnel.connect(60)
@@ -161,7 +167,7 @@ async def test_sigterm_drains_within_ten_seconds_with_streams_open(cluster, ztun
 
 
 async def test_unreachable_peers_block_nothing(cluster, ztunnel):
-    """With twenty unreachable peers and an empty state directory, it becomes ready and serves the Pod."""
+    """With twenty unreachable peers and an empty state directory, peerd becomes ready and serves the Pod."""
     with socket.socket() as dead:
         dead.bind(("127.0.0.1", 0))
         port = dead.getsockname()[1]
@@ -230,7 +236,10 @@ async def test_bad_objects_are_named_and_the_rest_is_served(cluster, ztunnel):
 
 
 async def test_debug_needs_no_token_over_loopback(cluster):
-    """A port-forward arrives over loopback. Requests from pages of other sites are refused (decision D42)."""
+    """A port-forward arrives over loopback.
+
+    Requests from web pages of other sites are refused (decision D42).
+    """
     await cluster.start()
     await cluster.until_ready(60)
     url = f"http://127.0.0.1:{cluster.ports['http']}/debug/peers"
@@ -282,7 +291,7 @@ async def test_every_debug_view_answers_an_operator(cluster, ztunnel, certificat
     assert workload["addresses"] == ["10.0.0.1"]
     statuses = set()
     async with asyncio.timeout(60):
-        while statuses != {"SYNCED"}:  # its last ACK may be on its way
+        while statuses != {"SYNCED"}:  # the ztunnel's last ACK may not have arrived yet
             (stream,) = await cluster.debug("syncz")
             statuses = {each["status"] for each in stream["resources"].values()}
     assert stream["proxy"] == "ztunnel-1.istio-system"

@@ -40,7 +40,10 @@ def events(cluster, manifest):
 
 
 async def test_conditions_of_others_stay_and_edits_of_ours_are_undone(east):
-    """Each writer has its own types of conditions. If somebody overwrites ours, they are restored."""
+    """Each controller owns its own condition types.
+
+    If somebody overwrites peerd's conditions, peerd restores them.
+    """
     broken = east.gateway(NOBODY)
     broken["metadata"]["name"] = "broken"
     del broken["spec"]["addresses"]
@@ -94,7 +97,7 @@ async def test_pods_come_and_go_without_a_write(east):
 
 
 async def at_rest(east, replica):
-    """Wait until nothing was written for three seconds, so the start is over."""
+    """Wait until peerd has written nothing for three seconds, which shows that its start-up is over."""
     async with asyncio.timeout(120):
         while True:
             mark = east.api.audit.mark()

@@ -17,13 +17,13 @@ ROOTS = {name: ca_create.make_root(name, START) for name in ("east", "west")}
 
 
 class Domain(Cluster):
-    """A cluster whose mesh configuration names its trust domain, and other roots that it trusts."""
+    """A cluster whose mesh configuration names its trust domain and the other roots that it trusts."""
 
     def config(self):
         return msgspec.structs.replace(super().config(), trust_domain="")
 
     def trust(self, peer, roots, suffix=""):
-        """Trust *roots*, and link to *peer*. Each trust domain has the name of its cluster, and *suffix*."""
+        """Trust *roots*, and link to *peer*. Each trust domain is its cluster's name followed by *suffix*."""
         trusted = [
             {"pem": pem.write_certificates(root.certificate).decode(), "trustDomains": [domain + suffix]}
             for domain, root in roots.items()
@@ -58,9 +58,11 @@ def is_live(row):
 
 
 async def test_a_root_that_is_not_configured_is_refused_until_it_is(clusters):
-    """The state has the reason. An edit of the mesh configuration is enough, without a restart.
+    """The peer's status says why the peer is refused.
 
-    Then each cluster has the other's root only in its mesh configuration.
+    Editing the mesh configuration fixes that without a restart.
+
+    After the edit, each cluster knows the other cluster's root only from its mesh configuration.
     """
     east, west = clusters
     east.trust(west, {})
@@ -72,7 +74,10 @@ async def test_a_root_that_is_not_configured_is_refused_until_it_is(clusters):
 
 
 async def test_a_root_of_another_trust_domain_is_not_trusted_for_the_peer(clusters):
-    """West's root is trusted only for `north`. Its chain is valid, but not for this name."""
+    """East trusts west's root only for the trust domain `north`.
+
+    So east refuses west's identity, although the certificate chain is valid.
+    """
     east, west = clusters
     east.trust(west, {"north": ROOTS["west"]})
     await east.start()
@@ -82,7 +87,10 @@ async def test_a_root_of_another_trust_domain_is_not_trusted_for_the_peer(cluste
 
 
 async def test_clusters_that_move_to_new_trust_domains_find_each_other_again(clusters):
-    """They change while they run. Each shows its new identity, and expects the other's."""
+    """The trust domains change while the clusters run.
+
+    Each cluster then shows its own new identity, and expects the new identity of the other cluster.
+    """
     east, west = clusters
     east.trust(west, {"west": ROOTS["west"]})
     await east.start()

@@ -31,7 +31,7 @@ class Pair:
         self.watchers: dict[str, Ztunnel] = {}
 
     async def begin(self, hbone):
-        """Start; west's gateway answers on port *hbone*."""
+        """Link and start both clusters. West's gateway answers on port *hbone*."""
         self.gateway = self.east.link(self.west, hbone=hbone)
         self.west.link(self.east)
         # Both replicas of east dial west's only replica, which must see two peers.
@@ -112,7 +112,7 @@ QUIET_SECONDS = 6.0
 
 
 def updates(client):
-    """Return how many messages had content."""
+    """Return how many of a client's messages had resources or removals."""
     return sum(1 for message in client.messages if message.resources or message.removed)
 
 
@@ -122,7 +122,10 @@ def what_it_holds(client):
 
 
 def settled(pair):
-    """Return whether both clients have equal resources with all of west's Pods, and get no more messages."""
+    """Return whether both clients have the same resources and get no more messages.
+
+    The resources must count all of west's Pods.
+    """
     one, other = pair.watchers.values()
     capacities = [each.capacity for name in (REVIEWS, RATINGS) for each in one.remote(name)]
     last = max(client.messages[-1].at for client in (one, other))
@@ -136,7 +139,7 @@ def removed(client):
 
 
 async def test_a_shared_service_and_its_status_survive_a_killed_writer_or_peer(pair):
-    """The Service is labelled and unlabelled; the writer and the peer are killed."""
+    """The test adds and removes the Service's scope label, and kills the lease holder and the peer."""
     east, west = pair.east, pair.west
     marks = [(each.api, each.api.audit.mark()) for each in (east, west)]
     for condition in (
@@ -202,7 +205,10 @@ def synced(replica):
 
 
 def links_lost(cluster):
-    """Return the log lines of links lost after the sync. Replicas must not displace each other (D16)."""
+    """Return the log lines about links that were lost after the first sync.
+
+    There should be none, because one replica's connection must not replace another's (D16).
+    """
     lines = []
     for replica in cluster.replicas.values():
         _, _, after = replica.log.read_text("utf-8").partition('"peer_synced"')
@@ -211,7 +217,7 @@ def links_lost(cluster):
 
 
 async def a_writer_is_replaced(pair):
-    """The other replica writes within 20 s, and no client notices."""
+    """The lease holder is killed. The other replica starts writing within 20 s, and no client notices."""
     dead = pair.writer()
     survivor = next(each for each in pair.east.replicas.values() if each is not dead)
     await pair.east.until(lambda: settled(pair), 20, "both replicas to have told the same")
@@ -234,7 +240,10 @@ async def a_writer_is_replaced(pair):
 
 
 async def a_dead_peer_is_kept_and_named(pair, ours):
-    """Both replicas of west are killed. Its services stay, and later the status shows west as stale."""
+    """Both replicas of west are killed.
+
+    East keeps west's services, and later the status shows west as stale.
+    """
     before = [removed(client) for client in pair.watchers.values()]
     for replica in pair.west.replicas.values():
         await replica.kill()

@@ -22,7 +22,10 @@ IDENTITY = "spiffe://cluster.local/ns/shop/sa/reviews"
 
 @pytest.fixture
 async def clusters(tmp_path, certificates):
-    """Return east with a local `web`, and west with a global `reviews` of four Pods: linked, not started."""
+    """Return east and west, linked but not started.
+
+    East has a local `web`. West has a global `reviews` with four Pods.
+    """
     ports = unused_ports(2)
     east = Cluster("east", tmp_path / "east", certificates, ports[0])
     west = Cluster("west", tmp_path / "west", certificates, ports[1])
@@ -36,7 +39,7 @@ async def clusters(tmp_path, certificates):
 
 
 async def peered(clusters):
-    """Start both, wait for the sync, and return a ztunnel of east that knows reviews."""
+    """Start both clusters, wait for the sync, and return a ztunnel of east that knows reviews."""
     east, west = clusters
     await east.start()
     await west.start()
@@ -67,7 +70,10 @@ async def settled(cluster):
 
 
 async def test_ztunnel_gets_all_fields_of_a_service_that_only_a_peer_has(clusters):
-    """The Service has name, VIPs, port and identities; its one endpoint has capacity, network and gateway."""
+    """The Service has a name, VIPs, a port and identities.
+
+    Its only endpoint has a capacity, a network and a gateway.
+    """
     east, _, client = await peered(clusters)
     service = client.services[NAME]
     assert service.hostname == HOST
@@ -92,7 +98,7 @@ async def test_ztunnel_gets_all_fields_of_a_service_that_only_a_peer_has(cluster
 
 
 async def test_ztunnel_gets_the_identity_of_the_peers_gateway(clusters):
-    """ztunnel compares the identity of the outer tunnel with this workload before it sends anything."""
+    """ztunnel checks the identity in the outer tunnel against the gateway's Workload before it sends data."""
     _, _, client = await peered(clusters)
     gateways = [each for each in client.workloads.values() if each.addresses == (bytes((127, 0, 0, 1)),)]
     assert {(each.network, each.namespace, each.service_account) for each in gateways} == {
@@ -126,7 +132,7 @@ async def test_a_restart_alone_withholds_nothing_of_our_own(clusters):
 
 
 async def test_withheld_removals_are_sent_once_the_peer_has_synced(clusters):
-    """West has deleted reviews in the meantime, and its first sync says so (D13)."""
+    """West deletes `reviews` while east is down. East learns that from its first sync with west (D13)."""
     east, west, client = await peered(clusters)
     await west.stop()
     await east.stop()
@@ -151,7 +157,10 @@ async def test_imports_are_removed_if_their_gateway_was_deleted_while_peerd_was_
 
 
 async def test_a_peer_of_another_network_than_its_gateway_says_is_refused(clusters):
-    """The message names the label, both values, and the object to change. An edit is enough."""
+    """The message names the label, both values, and the object to change.
+
+    Editing that object is enough to repair the link.
+    """
     east, west = clusters
     east.link("west", west.peer_port, network="elsewhere")
     await east.start()
@@ -166,7 +175,10 @@ async def test_a_peer_of_another_network_than_its_gateway_says_is_refused(cluste
 
 
 async def test_a_service_in_both_clusters_has_local_and_remote_endpoints(clusters):
-    """The global name has a local and a remote endpoint. The name of the ClusterIP stays local."""
+    """The global name has a local and a remote endpoint.
+
+    The `svc.cluster.local` name has only local endpoints.
+    """
     east, west = clusters
     east.service("reviews", 1, first=50)
     await east.start()

@@ -83,7 +83,7 @@ def apply_status(admin, tree, status, manager):
 
 
 def peerd_writes(server):
-    """The objects that peerd creates in a cluster, including the CA's Secret and a root."""
+    """The objects that peerd creates in a cluster, except those in `peerd_keeps`."""
     admin = server.admin
     for name in ("autogen.shop.cart", "autogen.shop.gone"):
         admin.apply(entry(name, labels=LABELS), manager=FIELD_MANAGER)
@@ -162,7 +162,10 @@ async def peerd_uninstall(kubeconfig, arguments, extra=()):
 
 @pytest.mark.parametrize("purge", [False, True])
 async def test_an_uninstall_leaves_the_cluster_as_it_was(cluster, purge):
-    """Only Events, the CA and the roots remain. --purge also removes CA and roots. No right is missing."""
+    """Only Events, the CA and the roots remain.
+
+    With --purge, the CA and the roots are removed too. The hook has every right that it needs.
+    """
     before = everything(cluster)
     peerd_keeps(cluster)
     kept = everything(cluster)

@@ -26,7 +26,7 @@ from tests.support.peering import service
 
 LARGE, SMALL = ObjectKey("istio-system", "large"), ObjectKey("istio-system", "small")
 MANY = 6 * IMPORT_BATCH
-PER_SERVICE = 2  # its Service, and the one workload behind the peer's gateway
+PER_SERVICE = 2  # resources per service: one Service, and one Workload behind the peer's gateway
 
 
 class Source:
@@ -43,7 +43,10 @@ class Source:
 
 
 class Cluster:
-    """A peerd with silent peers; the test feeds its importer. `batches` has each batch's addresses."""
+    """A peerd whose peers never answer; the test feeds its importer directly.
+
+    `batches` lists the changed Address resources of each batch.
+    """
 
     def __init__(self, peerd, source):
         self.peerd = peerd
@@ -122,7 +125,7 @@ async def cluster(tmp_path):
 
 
 async def _healthy(cluster, changes):
-    """The small peer's service changes whenever its last change has been derived."""
+    """Keep changing the small peer's service, each time as soon as the previous change has been derived."""
     while True:
         changes.append(len(changes) + 4)
         changed = service("only", changes[-1], network="small-net")
@@ -133,7 +136,11 @@ async def _healthy(cluster, changes):
 
 @contextlib.asynccontextmanager
 async def _beside(cluster):
-    """Check that batches are small, that the small peer's changes go through, and that nothing is left."""
+    """Change the small peer's service while the large peer is removed.
+
+    Check that batches are small, that the small peer's changes arrive, and that no import of the large peer
+    remains.
+    """
     changes: list[int] = []
     healthy = asyncio.ensure_future(_healthy(cluster, changes))
     yield
@@ -156,7 +163,7 @@ async def _beside(cluster):
 
 
 async def test_a_large_peer_is_unlinked_in_small_batches(cluster):
-    """Its gateway is removed too, after all endpoints behind it."""
+    """The peer's gateway is removed too, but only after all endpoints behind it."""
     async with _beside(cluster):
         cluster.source.sink.apply([ObjectChange("Gateway", LARGE, None)])
     its_gateway = "NetworkGateway/large-net/127.0.0.1/15008"
@@ -224,7 +231,7 @@ async def test_an_old_gateway_is_removed_at_once_if_another_gateway_takes_its_ad
 
 @pytest.mark.parametrize("addresses", [["127.0.0.2"], ["127.0.0.2", "127.0.0.3"], ["127.0.0.2", "127.0.0.1"]])
 async def test_a_large_peer_moves_in_several_batches_and_endpoints_always_have_a_gateway(cluster, addresses):
-    """With two addresses, the gateway moves a second time before all endpoints have seen the first move."""
+    """With two addresses, the gateway moves again before all endpoints were updated for its first move."""
     collection = cluster.peerd.store.collection(ADDRESS)
     served = {
         name: decode_address(decode_frame(collection.get(name).frame).payload) for name in collection.names()

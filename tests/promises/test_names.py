@@ -59,7 +59,7 @@ def test_make_targets_stay():
 
 @pytest.fixture(scope="module")
 def strings():
-    """Return all text of the source and the charts. Each name must appear in it literally."""
+    """Return all text of the source and the charts. Each released name must appear literally in this text."""
     files = subprocess.run(
         ["git", "ls-files", "peerd", "manifests"], cwd=ROOT, check=True, capture_output=True, text=True
     ).stdout.split()

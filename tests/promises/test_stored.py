@@ -22,7 +22,7 @@ STATE = HERE / "state-1"
 
 @pytest.fixture
 async def east(tmp_path, certificates):
-    """Run the current peerd on a state directory of 0.1.0. Its only peer is unreachable."""
+    """Run the current peerd on a state directory of 0.1.0. The cluster's only peer is unreachable."""
     cluster = Cluster("east", tmp_path / "east", certificates, unused_ports(1)[0])
     cluster.delete("system")
     for manifest in (STATE / "manifests").iterdir():
@@ -37,7 +37,7 @@ async def east(tmp_path, certificates):
 
 
 async def test_a_released_state_directory_is_read_completely(east):
-    """Imports, addresses, takeovers and the lineage are as they were."""
+    """Imports, addresses, takeovers and the lineage are the same as when release 0.1.0 saved them."""
     ztunnel = await east.ztunnel()
     served = {
         name: sorted(ip_text(each.address) for each in service.addresses)
@@ -74,7 +74,7 @@ async def test_metrics_keep_their_names(east):
 
 
 async def test_released_generated_objects_are_recognised():
-    """They are neither recreated nor orphaned."""
+    """peerd neither recreates nor orphans the objects that release 0.1.0 generated."""
     api = FakeObjects()
     for each in json.loads((HERE / "generated-1.json").read_text()):
         api.put(each["plural"], each["object"])
@@ -107,7 +107,7 @@ async def debug(cluster, page):
 
 
 def paths(value, before=""):
-    """Return the path of each field, such as `peers.state`. All keys that are type URLs count as one."""
+    """Return the path of each field, such as `peers.state`. Keys that are type URLs become `<type>`."""
     if isinstance(value, dict):
         for key, inner in value.items():
             name = "<type>" if key.startswith("type.googleapis") else key

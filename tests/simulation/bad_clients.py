@@ -31,7 +31,10 @@ _HELLO = Hello("stranger", "stranger-1", "", "none").metadata()
 
 @dataclass(frozen=True)
 class BadClient:
-    """A client's behaviour, and the status that must end its stream in time (None: it must stay open)."""
+    """How a client behaves, and the status with which its stream must end in time.
+
+    If `status` is None, the stream must stay open.
+    """
 
     name: str
     port: int
@@ -41,7 +44,7 @@ class BadClient:
     method: str = DELTA_METHOD
     metadata: Mapping[str, str] | None = None
     identity: str = IDENTITY
-    costly: bool = False  # too slow for every history; a scenario runs it
+    costly: bool = False  # too slow to run in every history, so only a scenario runs this client
 
 
 def _sends(*messages):
@@ -67,7 +70,10 @@ async def _refuses_all(stream):
 
 
 async def _settled(stream, type_url):
-    """ACK responses until the type's `@sync` arrives. Return its digest and the last resource before it."""
+    """ACK responses until the type's `@sync` arrives.
+
+    Return the digest in that `@sync`, and the payload of the last resource before it.
+    """
     payload = b""
     while (message := await stream.receive()) is not None:
         response = parse_delta_response(message)
@@ -80,7 +86,10 @@ async def _settled(stream, type_url):
 
 
 async def _begins_again(stream):
-    """Subscribe to a type again, in every way and in every state. A peer may do that at any time."""
+    """Subscribe to one type repeatedly, with every kind of request and in every state of the subscription.
+
+    The protocol lets a peer subscribe again at any time.
+    """
 
     def ask(versions):
         return delta_request(FEDERATED_SERVICE, subscribe=("*",), versions=versions)
@@ -158,7 +167,9 @@ BAD_CLIENTS = (
 
 
 async def visit(client, replica, random, host):
-    """Run a bad client on *host* against *replica*. Return whether the result could be judged.
+    """Run a bad client on *host* against *replica*.
+
+    Return False if the replica was disturbed meanwhile, so that the result cannot be judged.
 
     Raises:
         Violation: the stream did not end with the expected status.

@@ -4,7 +4,10 @@ from tests.simulation.history import Violation
 
 
 class Checks:
-    """Compares a run with the users' actions (truth.py) since all clients were last up to date."""
+    """Compares a run with the users' actions (truth.py).
+
+    Only the time since all clients were last up to date counts.
+    """
 
     def __init__(self, history, truth, replicas):
         self.history = history
@@ -31,14 +34,14 @@ class Checks:
 
 
 def forget(name, *tables):
-    """Remove a replica's entries from *tables*. Their keys begin with the replica's name."""
+    """Remove a replica's entries from *tables*. The keys of these tables begin with the replica's name."""
     for table in tables:
         for key in [key for key in table if key[0] == name]:
             del table[key]
 
 
 def watch_calls(owner, method, see):
-    """Call *see* with the arguments of each call of a method, before the method itself."""
+    """Wrap a method of *owner*, so that each call first passes its arguments to *see*."""
     call = getattr(owner, method)
 
     def watched(*arguments, **options):

@@ -70,16 +70,16 @@ class ClientChecks(Checks):
     # -- what is not promised ----------------------------------------------------------------------------
 
     def _lagged(self, client):
-        """Whether its peerd crashed before it saved its last imports (decision D22)."""
+        """Whether the client's peerd crashed before saving its last imports (decision D22)."""
         return any(replica.lagged_at > self.quiet_at for replica in self._replicas_of(client))
 
     def _began_poor(self, client):
-        """Whether the client started after its peerd had lost its state, so the old state is unavailable."""
+        """Whether the client started after its peerd lost its state, so neither has the old resources."""
         replicas = self._replicas_of(client)
         return any(client.born > at > self.quiet_at for replica in replicas for at in replica.forgot)
 
     def _given_up(self, client, key):
-        """Whether peerd has stopped waiting for a peer that has not answered since the disk was lost."""
+        """Whether peerd has stopped waiting for a peer that has been silent since peerd lost its disk."""
         if key[0] not in {"global", "endpoints", "flat"}:
             return False
         cluster, given_up = client.cluster, False
@@ -90,7 +90,8 @@ class ClientChecks(Checks):
             now = replica.loop.time()
             for peer in peers:
                 wait = self.truth.expiry.get((cluster, peer), 0)
-                # The wait uses the wall clock, so it means nothing after the clock was set.
+                # peerd measures the wait with the wall clock, so the wait may end at any time after the clock
+                # was set.
                 over = now - replica.forgot_at >= wait or replica.skewed_at > replica.forgot_at
                 if wait and over:
                     given_up = True
@@ -101,7 +102,7 @@ class ClientChecks(Checks):
         return [each for each in self.replicas.values() if each.cluster.name == client.cluster]
 
     def _key(self, client, name):
-        """Return the key of a resource in the truth (`Truth.absent_since`)."""
+        """Return the key under which `Truth.absent_since` knows a resource."""
         viewer = client.cluster
         record = client.addresses.get(name)
         if isinstance(record, Service):

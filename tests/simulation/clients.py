@@ -1,7 +1,7 @@
 """The clients of a simulated peerd: ztunnels and east-west gateways.
 
-Each client is its own process, so it survives a pause or exit of its peerd. It keeps its resources when it
-reconnects.
+Each client is its own process, so it survives a pause or exit of its peerd. A client keeps its resources when
+it reconnects.
 """
 
 import asyncio
@@ -76,7 +76,7 @@ class SimZtunnel(Client):
         self._machine = DeltaClient((ADDRESS, AUTHORIZATION), node, on_demand=(ADDRESS,) if on_demand else ())
         self.addresses = {}
         self.policies = {}
-        self.asked = Counter()  # names that it asked for again on this stream
+        self.asked = Counter()  # names that the ztunnel requested again on this stream
         self.rests = False
         self.rested_at = -1.0  # when its last pause ended
 
@@ -85,7 +85,7 @@ class SimZtunnel(Client):
         return SimZtunnel(self.name, self.cluster, self.connect, self.world, self.on_demand)
 
     def versions(self, type_url):
-        """Return the version of each resource that it has, by name."""
+        """Return the version of each resource that the ztunnel has, by name."""
         return dict(self._machine.versions(type_url))
 
     def expected(self, type_url, served, replica):
@@ -113,7 +113,7 @@ class SimZtunnel(Client):
         return [*requests, delta_request(ADDRESS, subscribe=missing)] if missing else requests
 
     def take(self, message):
-        """Apply a response. Return the ACK, and a request for names that are gone."""
+        """Apply a response. Return the ACK, and a new request for any on-demand names that were removed."""
         response = self._machine.receive(message)
         lost = [name for name in response.removed if name in self.on_demand and name in self.addresses]
         self.world.before(self, response)
@@ -132,7 +132,7 @@ class SimZtunnel(Client):
 
 
 class SimGateway(Client):
-    """The Envoy of an east-west gateway: it follows clusters, their endpoints and its own listeners."""
+    """The Envoy of an east-west gateway: it follows its listeners, Envoy clusters and their endpoints."""
 
     longest_pause = 30.0
 
@@ -143,7 +143,7 @@ class SimGateway(Client):
             metadata={"NAMESPACE": "istio-system", GATEWAY_NAME: EASTWEST, BIND_ADDRESS: ANY_IPV4},
         )
         self.held = {each: {} for each in (CLUSTER, ENDPOINT, LISTENER, ROUTE)}
-        self.clusters = {}  # by authority: the name of the endpoints
+        self.clusters = {}  # by authority: the name of the cluster's endpoint resource
         self.endpoints = {}
 
     def fresh(self):
@@ -168,7 +168,7 @@ class SimGateway(Client):
         return requests
 
     def take(self, message):
-        """Apply a response. Return the ACK and the requests that follow from it."""
+        """Apply a response. Return the ACK and any requests that the response makes necessary."""
         response = parse_delta_response(message)
         self.world.before(self, response)
         held = self.held[response.type_url]

@@ -36,7 +36,7 @@ class SimCluster:
         self.placed_at = 0.0  # when its network or segment last changed; peers then open their streams again
         self.gateway = False  # whether its peerds configure an east-west gateway
         self.linking = "manual"  # the `linking` setting of its peerds
-        self.older = False  # whether it runs the first version, which knows fewer types
+        self.older = False  # whether it runs the first version of peerd, which knows fewer resource types
         self.identity = IDENTITY
         self._seed = seed
         self._fabric = fabric

@@ -7,10 +7,11 @@ from peerd.xds.core import subscription
 
 TABLES = {"peer": session, "subscription": subscription}
 
-# Both services finish comparing before they read again (DeltaStream._read). The machine itself is tested in
+# The xDS service and the peering service both finish comparing versions before they read the next request
+# (DeltaStream._read), so no run reaches these pairs. The state machine handles them, as tested in
 # test_server.py::test_a_client_can_subscribe_again_while_its_versions_are_compared.
 UNREACHABLE = {("subscription", "comparing", event) for event in ("plain", "versions", "equal", "wanted")}
-# Fewer than one seed in thirty reaches these. They are required only in a run of many seeds.
+# Fewer than one seed in thirty reaches these transitions. They are required only in a run of many seeds.
 RARE = {
     ("peer", "live", "self"),
     ("peer", "stale", "self"),

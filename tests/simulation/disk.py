@@ -1,8 +1,8 @@
 """The disk of a replica: it can be full, fail or be slow, and it forgets unflushed data in a power loss.
 
 The files are real, so the writes of a killed process remain. This module tracks unflushed data. A power loss
-removes that data, except for a random part that had reached the disk. As on Linux, data is lost if its flush
-fails, and a later flush does not save it.
+removes that data, except for a random part, which counts as having reached the disk. As on Linux, data is
+lost if its flush fails, and a later flush does not save it.
 """
 
 import errno
@@ -20,8 +20,8 @@ _SOON = 10.0  # seconds within which a failed write is retried
 class _File:
     """The contents of a file. `durable` survives a power loss. The file's name survives from `named_at` on.
 
-    `late` lists newer contents. Each comes with the time when it becomes durable, or None if its flush
-    failed.
+    `late` lists newer versions of the contents. Each version comes with the time when it becomes durable, or
+    with None if its flush failed.
     """
 
     path: Path
@@ -42,8 +42,8 @@ class SimDisk(Disk):
         self._random = random
         self.full = self.failing = False
         self.slow = 0.0  # seconds for each flush
-        self.failed = {}  # by file: the last time when it could not be written
-        self.flushed = {}  # by file: the last time when it could be written
+        self.failed = {}  # by file: the time of the last failed write
+        self.flushed = {}  # by file: the last time when writing succeeded
         self.troubled = []  # start and end of each fault; the last one may not have ended
         self.generation = 0  # how often the disk was replaced
         self._files = {}
@@ -60,7 +60,8 @@ class SimDisk(Disk):
         self.full, self.failing = full, failing
         start = self._now()
         if self.troubled and start - self.troubled[-1][1] < _SOON:
-            start, _ = self.troubled.pop()  # the failed writes of that fault may still wait for a retry
+            # Writes that failed during the previous fault may still wait for a retry.
+            start, _ = self.troubled.pop()
         self.troubled.append((start, float("inf")))
 
     def mend(self):
@@ -70,7 +71,7 @@ class SimDisk(Disk):
         self.slow = 0.0
 
     def troubled_since(self):
-        """Return the start time of the current or just ended fault, or infinity if there is none."""
+        """Return the start time of a fault that is active or has just ended, or infinity if there is none."""
         if self.troubled and self._now() - self.troubled[-1][1] < _SOON:
             return self.troubled[-1][0]
         return float("inf")

@@ -1,7 +1,7 @@
-"""Checks what a peerd keeps on its disk, and what it reports about a failing disk ("Kept").
+"""Checks the guarantee "Kept": what a peerd keeps on its disk, and what it reports if the disk fails.
 
-It notes each record that the import journal promises to keep, and looks for it when the next process starts.
-It also checks that global names keep their addresses across crashes.
+The checks note each record that the import journal promises to keep, and look for that record when the next
+process starts. They also verify that global names keep their addresses across crashes.
 """
 
 from ipaddress import ip_address
@@ -132,7 +132,8 @@ class DiskChecks(Checks):
                 if failed <= replica.started or now - failed <= _LOGGED_WITHIN + disk.slow:
                     continue
                 logged = self._logged.get((replica.name, event), -1.0)
-                # A table's flush may have failed even if its write did not.
+                # Only the import journal must log each new failure. For the other files, a flush may have
+                # failed even if the write succeeded.
                 again = file == "imports" and logged < disk.flushed.get(file, -1.0) < failed
                 fine = logged >= replica.started and not again
                 self.check(KEPT, fine, f"{replica.name} did not log that it could not write its {file}")

@@ -26,7 +26,8 @@ class ExpectedState:
         """Return the state after an event."""
         ends = event in {PeerEvent.LOST, PeerEvent.REFUSED, PeerEvent.SELF, PeerEvent.CHANGED}
         if ends and self._stream:
-            self._stream, self._age = False, PeerState.CONNECTING  # a separate event gives the imports' age
+            # A separate event says whether the imports are stale or expired.
+            self._stream, self._age = False, PeerState.CONNECTING
         match event:
             case PeerEvent.OPENED:
                 self._stream, self._synced, self._refused = True, False, False
@@ -50,7 +51,7 @@ class ExpectedState:
 
 
 class EventChecks(Checks):
-    """Checks peer tables. The keys of the dictionaries begin with a replica and a Gateway."""
+    """Checks peer tables. The keys of this class's dictionaries begin with a replica and a Gateway."""
 
     def __init__(self, *run):
         super().__init__(*run)

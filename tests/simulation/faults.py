@@ -1,7 +1,7 @@
 """The events of a history: faults (*_faults.py) and actions of users (user_actions.py).
 
-An event is a function of a Chaos and a Random. It does one thing, or raises NotNow. A temporary fault ends by
-itself during the phase, or in `Chaos.heal`.
+An event is a function that takes a Chaos and a Random. It does one thing, or raises NotNow. A temporary fault
+ends when its time is over, or earlier if `Chaos.heal` is called.
 """
 
 import asyncio
@@ -16,7 +16,7 @@ class NotNow(Exception):  # noqa: N818 (no error)
 
 
 def fault(weight, name=""):
-    """Add a function to FAULTS. Seeds draw it by its weight."""
+    """Add a function to FAULTS. *weight* determines how often a run draws this fault."""
     return partial(_add, FAULTS, weight, name)
 
 

@@ -1,4 +1,4 @@
-"""Compares what gateways receive with the truth: they must route to all exported services and no others."""
+"""Compares what gateways receive with the truth: gateways must route to exactly the exported services."""
 
 from peerd.model.resource import CLUSTER, ENDPOINT
 from tests.simulation.checks import Checks

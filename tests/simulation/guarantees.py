@@ -17,7 +17,7 @@ CHECKED = (
     ORIGIN, COMPLETE, NO_PHANTOM_DELETE, MONOTONIC, BOUNDED_STALENESS, ISOLATION, RESTART, POLICIES_FIRST,
     STATUS, NOTHING_TWICE, REFUSAL, NO_WORK, MEMBERSHIP,
 )  # fmt: skip
-"""Seeds must check each of these."""
+"""The simulation's seeds must check each of these guarantees."""
 
 LIVENESS = "Liveness"
 LIMITS = "Limits"
@@ -27,4 +27,4 @@ NO_ERRORS = "No errors of our own"
 STALE_AFTER = 45.0
 SLACK = 5.0  # allows for the 1 s between checks, and for a message in flight
 HEARTBEAT_LAG = 15.0  # at worst, only every second heartbeat is saved
-JOURNAL_LAG = HEARTBEAT_LAG + 5.0  # plus the write delay of imports
+JOURNAL_LAG = HEARTBEAT_LAG + 5.0  # adds the delay before imports are written to disk

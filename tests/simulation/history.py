@@ -17,7 +17,10 @@ class Violation(AssertionError):  # noqa: N818 (the usual term for a broken guar
 
 
 class History:
-    """Lines with time, place and event, in their order. *time* returns virtual seconds."""
+    """The lines of a run, in order.
+
+    Each line has a time, a place and an event. *time* returns virtual seconds.
+    """
 
     def __init__(self, time=lambda: 0.0):
         self._time = time
@@ -35,7 +38,7 @@ class History:
         self.lines.append(f"{self._time():10.3f}  {where:<12}  {what}")
 
     def text(self, plan):
-        """Return a readable text: the plan, and each event on a line."""
+        """Return the history as text: first the plan, then one line for each event."""
         clusters = ", ".join(
             f"{name} ({count})" if count > 1 else name for name, count in plan.clusters.items()
         )

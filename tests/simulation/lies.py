@@ -1,4 +1,4 @@
-"""Lies of peers: messages of a cluster are changed on their way, and the importer must notice that.
+"""Lies of peers: a cluster's messages are changed in transit, and the importer must notice the change.
 
 The importer refuses an invalid resource, records its name and the reason, and does not keep it. A lie that
 breaks the protocol ends the connection. All other guarantees still hold, and everything recovers when the
@@ -33,12 +33,14 @@ from peerd.xds.core.address import encode_address
 
 @dataclass(frozen=True)
 class Lie:
-    """`change` alters a peer's response of `type_url` ("" for heartbeats). It also gets the peer's PeerInfo.
+    """`change` alters a peer's response of `type_url` ("" for heartbeats).
 
-    `change` returns the name of the false resource, or None if the lie does not fit this response. The viewer
-    must refuse that name with a text that contains `reason`. If there is no `reason`, the connection must
-    end. A `harmless` lie has no effect. With `itself`, the viewer mistakes the peer for its own cluster until
-    the Gateway is edited.
+    `change` also gets the peer's PeerInfo.
+
+    `change` returns the name of the false resource, or None if the lie does not fit this response. The
+    *viewer* is the peerd that receives the lie. It must refuse the false resource with a text that contains
+    `reason`. If there is no `reason`, the connection must end. A `harmless` lie has no effect. With `itself`,
+    the viewer mistakes the peer for its own cluster until the Gateway is edited.
     """
 
     title: str
@@ -50,12 +52,19 @@ class Lie:
 
     @property
     def replaces(self):
-        """The type of response that is changed. Workloads and segments exist only in some worlds."""
+        """The type of response that is changed.
+
+        Invalid resources always go into a response with services, because only some simulated worlds have
+        workloads and segments.
+        """
         return FEDERATED_SERVICE if self.reason else self.type_url
 
 
 def _add(response, frame, name=""):
-    """Add the resources of another response, perhaps with another name. Return the name."""
+    """Add the resources in *frame* to *response*.
+
+    Return the name of the first added resource. If *name* is given, that resource is renamed to it.
+    """
     message = DeltaDiscoveryResponse.FromString(frame)
     message.resources[0].name = name or message.resources[0].name
     response.resources.extend(message.resources)
@@ -63,7 +72,7 @@ def _add(response, frame, name=""):
 
 
 def _only_sync(response):
-    """Whether the response has no resources. Counts are sent only at the end of a sync."""
+    """Whether the response has no resource except `@sync`. Counts are sent only at the end of a sync."""
     return all(each.name == SYNC_NAME for each in response.resources)
 
 
@@ -98,7 +107,7 @@ def _info(**fields):
 
 
 def _workload(title, *, sent_as="", **fields):
-    """Add a workload. Clusters on different networks must not exchange any."""
+    """Add a workload. Clusters on different networks must not exchange workloads."""
 
     def change(response, info):
         honest = Workload(
@@ -121,7 +130,7 @@ def _segment(domain, sent_as=""):
 
 
 def _itself(response, info):
-    """Send PeerInfo of the viewer (*info*) in an open stream."""
+    """Send the viewer its own PeerInfo (*info*), on a stream that is already open."""
     response.type_url = PEER_INFO
     return _info()(response, info)
 
@@ -143,7 +152,7 @@ def _twice(response, _info):
 
 
 def _versions_wanted(response, _info):
-    """Ask for versions. That is a protocol error only if the client offered nothing."""
+    """Ask the client for its versions. This is a protocol error only if the client sent no digest."""
     if any(each.name == SYNC_NAME for each in response.resources):
         return None
     return _add(response, encode_sync(Sync(SyncState.VERSIONS_WANTED)))
@@ -240,7 +249,7 @@ TOGETHER = tuple(
 
 
 def draw_lies(random):
-    """Return either one lie that needs its own response, or many of one type."""
+    """Return either one lie that needs its own response, or many lies of one resource type."""
     if random.random() < 0.5:
         return random.choices(TOGETHER, (4, 2, 1))[0]
     alone = [lie for lie in LIES if not lie.reason]

@@ -1,6 +1,7 @@
 """Clusters with automatic links. They join, leave, get other names, lose their network, and lie.
 
-The guarantee is Membership (docs/guarantees.md). Ordinary seeds check the other guarantees for any link.
+This module checks the guarantee Membership (docs/guarantees.md). The ordinary simulation checks the other
+guarantees, which apply to every kind of link.
 """
 
 import asyncio
@@ -30,7 +31,7 @@ that cluster for 45 s after they last heard from it.
 
 
 class Mesh:
-    """The clusters, and which of them should be linked. No cluster gets the name of an earlier one."""
+    """The clusters, and which of them should be linked. Cluster names are never reused."""
 
     def __init__(self, seed, root, ca):
         self.loop = asyncio.get_running_loop()
@@ -47,7 +48,7 @@ class Mesh:
         self.failure = self.failure or failure
 
     async def join(self, random):
-        """Add a cluster with a link to one member, which has no link back."""
+        """Add a cluster that links to one existing member. That member has no manual link back."""
         self._count += 1
         name = f"c{self._count}"
         cluster = SimCluster(name, f"198.51.100.{self._count}", network=f"{name}-net", **self._arguments)
@@ -63,7 +64,8 @@ class Mesh:
 
     async def leave(self, random):
         """Shut a cluster down permanently, or turn its automatic links off."""
-        await self.settle()  # a new cluster may know only the cluster that leaves
+        # Wait first, because a new cluster may so far know only the cluster that will leave.
+        await self.settle()
         cluster = self.members.pop(random.randrange(len(self.members)))
         (replica,) = cluster.replicas
         if random.random() < 0.5:
@@ -101,9 +103,9 @@ class Mesh:
             link.mend()
 
     async def lie(self, random):
-        """Let a member announce a cluster that does not exist, and answer in its name.
+        """Let a member announce a cluster that does not exist, and then pretend to be that cluster.
 
-        It also announces its own address as that of another member.
+        The liar also claims that another member is at the liar's own address.
         """
         await self.settle()
         liar, victim = random.sample(self.members, 2)
@@ -193,7 +195,7 @@ EVENTS = {
 
 
 def run_mesh(seed, root, ca):
-    """Run one history. Return it with its failure, if there is one."""
+    """Run one history. Return the history and its failure, or None as the failure if it passed."""
     home, random = root / f"mesh-{seed}", Random(f"{seed}/mesh")
     holder = []
 

@@ -15,8 +15,8 @@ from tests.simulation.loop import current_process
 def watched_logs(fail, expected):
     """Report each logged error to *fail* as a violation, unless *expected* returns true for it.
 
-    Garbage collection is off meanwhile, because it would take a fifth of a seed's time. It runs once at the
-    end, so that asyncio logs the exceptions that were never retrieved.
+    Garbage collection is off meanwhile, because it would take a fifth of a seed's time. The collector runs
+    once at the end, so that asyncio logs the exceptions that were never retrieved.
     """
     before = structlog.get_config()
 

@@ -2,7 +2,7 @@
 
 If no callback is ready, the time jumps to the next timer. Work for a thread runs at once, and its result
 arrives a little later. Each callback belongs to the *process* that scheduled it (a context variable). So the
-loop can pause a process (like SIGSTOP) or kill it, and the process does not notice.
+loop can pause a process (like SIGSTOP) or kill it, without any help from the process's code.
 """
 
 import asyncio
@@ -66,7 +66,7 @@ class _Task(asyncio.Task):
 
 
 class _Listener:
-    """A listener without connections, for the HTTP port."""
+    """A stand-in for the listener of the HTTP port. It never gets a connection."""
 
     class _Socket:
         @staticmethod
@@ -90,7 +90,8 @@ class _Listener:
 class _Handle(list):
     """Context, function and arguments of a callback or timer (`asyncio.Handle`).
 
-    It is a list for speed: creating and using it runs no Python code. A cancelled handle has no function.
+    The class is a list for speed: creating and using a handle runs no Python code. A cancelled handle has no
+    function.
     """
 
     __slots__ = ()
@@ -141,7 +142,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return timer
 
     def remove_reader(self, _fd):
-        return False  # no file is read (`_Listener`)
+        return False  # the loop watches no file descriptors (see `_Listener`)
 
     def _write_to_self(self):
         """Do nothing: without threads, nothing has to be woken."""
@@ -201,7 +202,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return future
 
     def spend(self, seconds):
-        """Let the present work of a thread take *seconds* longer."""
+        """Add *seconds* to the apparent duration of the thread work that is now running."""
         self._spent += seconds
 
     def _run_once(self):
@@ -223,7 +224,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
             ready.append(heappop(timetable)[2])
 
     def _run_ready(self):
-        """Run the callbacks that are ready now, but not those that they add."""
+        """Run the callbacks that are ready now, but not the new callbacks that they schedule."""
         ready = self._ready
         self._at_once += len(ready)
         if self._at_once > _MOST_STEPS_AT_ONCE:

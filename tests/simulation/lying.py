@@ -1,4 +1,4 @@
-"""Lets a peer tell a lie (lies.py), and checks that it is noticed."""
+"""Lets a peer tell a lie (lies.py), and checks that the receiving peerd notices the lie."""
 
 import asyncio
 
@@ -13,7 +13,7 @@ _NOTICED_WITHIN = 3.0  # seconds
 
 
 class Liar:
-    """Changes messages from one host to another. It sends each of its lies once.
+    """Changes the messages that one host sends to another. Each lie is sent once.
 
     `names` maps the names of false resources to their lies. Times are virtual seconds.
     """
@@ -84,7 +84,7 @@ def start_lying(world, lies, teller, viewer, random):
     if lie.type_url == ADDRESS and viewer.cluster.network == teller.cluster.network:
         if world.truth.segments[peer]:
             return None  # the lies are written for the default domain
-        lies = FLAT_LIES  # clusters that exchange workloads need other lies
+        lies = FLAT_LIES  # clusters on one network exchange workloads, so they need FLAT_LIES
     service = lie.replaces == FEDERATED_SERVICE
     if service and not exported:
         return None
@@ -94,7 +94,8 @@ def start_lying(world, lies, teller, viewer, random):
     if not service or lie.title.startswith("a sum"):
         for connection in world.fabric.between(*way):
             connection.drop()
-    world.truth.rerouted(viewer.cluster.name, peer, world.loop.time())  # refused resources may be missing
+    # From now on, the viewer may lack the resources that it refuses.
+    world.truth.rerouted(viewer.cluster.name, peer, world.loop.time())
     return liar
 
 
@@ -104,7 +105,8 @@ def stop_lying(world, liar, teller, viewer):
     world.fabric.tampered.pop(way, None)
     world.truth.rerouted(viewer.cluster.name, peer, world.loop.time())
     if liar.lie.itself:
-        # After a link has led to its own cluster, peerd dials it again only if its Gateway is edited.
+        # When a link has led peerd to its own cluster, peerd dials that link again only after the Gateway is
+        # edited.
         world.move(peer)
         world.reroute(peer)
     for connection in world.fabric.between(*way):
@@ -124,7 +126,8 @@ async def check_noticed(world, liar, teller, viewer):
     links = [world.fabric.link(*each) for each in (way, way[::-1])]
     quiet = not any(link.cut or link.bytes_per_second for link in links)
     alone = max(viewer.disturbed_at, viewer.ready_at, teller.disturbed_at) < now - _NOTICED_WITHIN
-    alone = alone and not world.inherited and world.inherited_at < now  # else the route is unknown
+    # After an address changed owner, it is unknown which host the viewer reaches.
+    alone = alone and not world.inherited and world.inherited_at < now
     judged = quiet and alone and viewer.running and teller.running
     if judged and world.validators.peers.noticed(viewer, teller.cluster.name, liar):
         world.history.checks[REFUSAL] += 1

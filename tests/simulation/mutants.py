@@ -1,4 +1,4 @@
-"""Generated errors in peerd: a guard is dropped, a next state replaced, or a timer removed.
+"""Generated errors in peerd: a guard is dropped, a transition gets a wrong state, or a timer is removed.
 
 A mutant is one such error in one module. Call `install` before any module of peerd is imported. The module is
 then imported with the error.
@@ -32,7 +32,7 @@ _TELLS_WHEN = {"wait", "next_due"}  # functions that return when to check again
 
 @dataclass(frozen=True)
 class Mutant:
-    """`path` is relative to the repository; `number` counts the places in the file."""
+    """`path` is relative to the repository. `number` is the index among the file's possible mutations."""
 
     path: str
     number: int
@@ -50,7 +50,7 @@ class Mutant:
 
     @property
     def place(self):
-        """The name without the line number, which can change."""
+        """The mutant's name without its line number, because line numbers change."""
         return f"{self.path} {self.kind}: {self.what}"
 
 
@@ -75,7 +75,7 @@ def mutated(mutant):
 
 
 def install(mutant):
-    """Import the module with the error from now on."""
+    """Make later imports of the mutant's module load the mutated code."""
     module = mutant.path.removesuffix(".py").replace("/", ".")
     assert module not in sys.modules, f"{module} was imported already"
     code = compile(mutated(mutant), str(ROOT / mutant.path), "exec")
@@ -95,7 +95,7 @@ class _Finder(MetaPathFinder, Loader):
 
 
 class _Place:
-    """A place in a syntax tree. `apply` breaks it: it sets attribute *name* of *node* to *value*."""
+    """A place in a syntax tree. `apply` adds the error by setting attribute *name* of *node* to *value*."""
 
     def __init__(self, kind, what, node, name, value):
         self.kind = kind
@@ -123,7 +123,7 @@ def _states_of(source):
 
 
 def _states(tree):
-    """Return the members of each enumeration that a module defines or imports, by its name in the module."""
+    """Return the members of each enum that a module defines or imports, keyed by the enum's local name."""
     states = {}
     for node in tree.body:
         if isinstance(node, ast.ClassDef) and any("Enum" in ast.unparse(base) for base in node.bases):

@@ -97,7 +97,7 @@ def _one(which, seeds):
 
 
 def _scenarios(root, ca):
-    """Run the scenarios. A failed assertion of a scenario itself does not count."""
+    """Run the scenarios. If only a scenario's own assertion fails, the mutant does not count as killed."""
     from tests.simulation.history import Violation
     from tests.simulation.scenarios import play
     from tests.simulation.scenes import SCENARIOS

@@ -1,8 +1,8 @@
 """A simulated network: latency, bandwidth, cuts in one or both directions, and broken connections.
 
-`Fabric` is the whole network. `Host` is one machine's view of it, and the `peerd.app.parts.Network` of its
-peerd. streams.py has connections and streams.
-There is no TLS. Each host shows the certificate that the CA of its cluster would have issued.
+`Fabric` is the whole network. `Host` is one machine's view of the network. It implements
+`peerd.app.parts.Network` for that machine's peerd. Connections and streams are in streams.py. There is no
+TLS. Each host shows the certificate that the CA of its cluster would have issued.
 """
 
 import asyncio
@@ -40,7 +40,7 @@ class Fabric:
         self.silent = set()  # addresses at which nothing answers
         self.connections = {}
         self.tampered = {}  # functions that change responses, by server and client (lies.py, upgrades.py)
-        self.keepalive = {}  # by host that sends HTTP/2 pings: seconds until it notices a dead peer
+        self.keepalive = {}  # for each host that sends HTTP/2 pings: seconds until it notices a dead peer
         self._links = {}
 
     def link(self, source, target):
@@ -66,7 +66,10 @@ class Fabric:
         return [each for each in self.connections if host in {each.client, each.server}]
 
     def host_died(self, host, *, silently):
-        """End the connections of a host whose process has ended. *silently*: no other host notices."""
+        """End the connections of a host whose process has ended.
+
+        With *silently*, the other hosts are not told.
+        """
         for name in [name for name, server in self.servers.items() if server.host == host]:
             del self.servers[name]
         for connection in self.of(host):
@@ -94,7 +97,7 @@ class Host:
         return SimServer(self, address, handlers, mutual=False, max_message=max_message)
 
     def prepare_peers(self):
-        """Do nothing: there is nothing to import."""
+        """Do nothing, because the simulated network has no modules to import."""
 
     def listen_peers(self, address, handlers, _tls):
         """Return a server that shows a certificate and sees the caller's."""
@@ -104,7 +107,7 @@ class Host:
         return SimChannel(self, f"{host}:{port}")
 
     def probe(self, _tls=None):
-        """Return a probe function, which finds a gateway behind each load balancer."""
+        """Return a probe function. In the simulation, a gateway answers behind each load balancer."""
 
         async def ask(host, _port):
             there = self.fabric.names.get(host, [host])[0]
