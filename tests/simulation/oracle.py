@@ -1,8 +1,8 @@
-"""The resources that every client must have in the end, from a new derivation without a network.
+"""Computes the resources that every client must have in the end, by deriving them again from scratch.
 
-The exports of each cluster are derived from its objects. Then its resources are derived from the links and
-all exports. Only the addresses of global names come from the running peerds, because they depend on the
-history.
+No network is involved. First, the exports of each cluster are derived from its objects. Then the resources of
+each cluster are derived from its objects and the exports of its peers. Only the addresses of global names
+come from the running peerds, because these addresses depend on earlier events.
 """
 
 import msgspec
@@ -59,7 +59,9 @@ class Oracle:
                 for host, service in services.items()
                 if near or service.scope is FederationScope.GLOBAL
             ]
-            if peer.network == cluster.network and not peer.older:  # these send their Pods (decision D31)
+            # A peer on the same network also exports its Pods, unless it runs the first version (decision
+            # D31).
+            if peer.network == cluster.network and not peer.older:
                 pods = segment_pods if near else pods
                 changes += [ImportedWorkloadChange(key, uid, pod) for uid, pod in pods.items()]
         return changes

@@ -1,4 +1,4 @@
-"""Compares what a peerd imports and reports about its peers with the truth (docs/guarantees.md).
+"""Checks a peerd's imports and peer states against the truth (truth.py), as docs/guarantees.md requires.
 
 The dictionary key *way* is a pair: a replica, and the cluster from which it imports. Times are virtual
 seconds.
@@ -28,22 +28,23 @@ from tests.simulation.guarantees import (
 from tests.simulation.history import Violation
 from tests.simulation.replica import gateway_key
 
-_RESUME_BYTES = 1024  # bytes in each direction when nothing has changed (decision D18)
+_RESUME_BYTES = 1024  # the most bytes that a resume may send each way if nothing changed (decision D18)
 
 
 class PeerChecks(Checks):
     def __init__(self, *run):
         super().__init__(*run)
-        # When each export was sent. The key is the replica, and whether the export is for its own segment.
+        # When each export was sent. The key is a pair: the exporting replica, and whether the export is for
+        # peers in the same segment.
         self._exported_services = {}
         self._exported_pods = {}
         self.imported_at = {}
-        self._infos = {}  # the last PeerInfo and its time
+        self._infos = {}  # the last PeerInfo, and when it was first accepted
         self._asked = {}  # by way and heartbeat number: the send time, in virtual and wall time
         self._answered = {}  # when the last answer to a heartbeat arrived
         self._alive = {}  # when the last answered heartbeat of this stream was sent
         self._recognised = set()  # ways whose peer has sent its PeerInfo on the current stream
-        self._last_alive = {}  # when the confirmed peer was last alive
+        self._last_alive = {}  # like `_alive`, but only for streams with an accepted PeerInfo
         self._last_alive_wall = {}
         self._opened = {}
         self.ended_at = {}
@@ -57,11 +58,11 @@ class PeerChecks(Checks):
         return self._last_alive.get((name, peer), -1.0)
 
     def asked(self, name, peer):
-        """Return when a replica last sent a heartbeat to a cluster of that name; -1: never."""
+        """Return when a replica last sent a heartbeat to *peer*, or -1 if it never did."""
         return max((at for key, (at, _) in self._asked.items() if key[:2] == (name, peer)), default=-1.0)
 
     def answered(self, name, peer):
-        """Return when the last answer to a heartbeat arrived at the replica's host; -1: never."""
+        """Return when the last answer to a heartbeat arrived at the replica's host, or -1 if none did."""
         return self._answered.get((name, peer), -1.0)
 
     def ended(self, name, until):
@@ -81,7 +82,8 @@ class PeerChecks(Checks):
 
         def synced(key):
             held = importer.resume_state(key).versions
-            if not importer.counts(key).refused:  # with refused resources the sync cannot be complete
+            # If resources were refused, the imports cannot equal the exports.
+            if not importer.counts(key).refused:
                 guard(self._synced, replica, peer_of(key), held)
 
         def see_check_peer(key):
@@ -184,27 +186,30 @@ class PeerChecks(Checks):
         self.check(NO_PHANTOM_DELETE, fine, problem)
 
     def _synced(self, replica, peer, held):
-        """Check a complete first sync: *held* has names and versions by type URL."""
+        """Check the imports after a sync has finished. *held* has their names and versions, by type URL."""
         way = replica.name, peer
         opened, services = self._opened.get(way, 0.0), held.get(FEDERATED_SERVICE, {})
         exporters = [each for each in self.replicas.values() if each.cluster.name == peer]
         fine = _was_sent(self._exported_services, exporters, services, opened)
         self.check(COMPLETE, fine, f"{replica.name} finished syncing {peer} with wrong services: {services}")
         here, there, pods = replica.cluster, exporters[0].cluster, frozenset(held.get(ADDRESS, ()))
-        # Clusters exchange Pods only on a common network. An old version exports none.
+        # Clusters exchange Pods only on a common network. A peerd of the first version exports no Pods.
         none = here.network != there.network or there.older
         none = none or self.truth.absent_since(self.quiet_at, "link", here.name, peer)
         if (pods or not none) and not _was_sent(self._exported_pods, exporters, pods, opened):
             raise Violation(
                 COMPLETE, f"{replica.name} finished syncing {peer} with wrong Pods: {sorted(pods)}"
             )
-        # Skip this after a pause: the byte count then includes later messages.
+        # Skip this check after a pause, because the byte count then includes messages from after the sync.
         if held and held == self._offered.get(way) and replica.disturbed_at <= opened:
             problem = f"{replica.name} and {peer} exchanged {self._bytes[way]} bytes, but nothing had changed"
             self.check(NOTHING_TWICE, max(self._bytes[way]) <= _RESUME_BYTES, problem)
 
     def _was_recognised(self, replica, peer, info):
-        """Note that the peer's PeerInfo was accepted. From now on, answers are signs of life of this peer."""
+        """Note that the peer's PeerInfo was accepted.
+
+        From now on, answers to heartbeats prove that this peer is alive.
+        """
         way = replica.name, peer
         if way not in self._infos or self._infos[way][0] != info:
             self._infos[way] = info, replica.loop.time()
@@ -226,7 +231,7 @@ class PeerChecks(Checks):
             self.ended_at[way] = replica.loop.time()
 
     def noticed(self, viewer, peer, liar):
-        """Check that a lie (lies.py) had its effect. Return whether that could be judged."""
+        """Check that a lie (lies.py) had its effect. Return whether the check was possible."""
         federation, key, way = viewer.peerd.federation, gateway_key(peer), (viewer.name, peer)
         if key not in federation._importer._peers or key not in federation.table._rows:
             return False
@@ -266,7 +271,10 @@ class PeerChecks(Checks):
     # -- messages ----------------------------------------------------------------------------------------
 
     def delivered(self, parcel, response):
-        """Note an answer that arrived at a replica. The dialled address tells which Gateway it belongs to."""
+        """Note an answer that arrived at a replica.
+
+        The dialled address shows which link the answer belongs to.
+        """
         replica = self.replicas[parcel.target]
         peer = self.truth.dialled(replica.cluster.name, parcel.dialled)
         if peer is None or peer == replica.cluster.name:
@@ -334,8 +342,9 @@ class PeerChecks(Checks):
             problem = f"{replica.name} shows {peer} as {state.value} after {silence:.0f} s of silence"
             raise Violation(BOUNDED_STALENESS, problem)
         expire = self.truth.expiry.get((replica.cluster.name, peer), 0)
-        # A silent connection is kept for 45 s, and nothing expires before it ends. After a pause, a replica
-        # may reconnect before it checks the age. A replica that has lost its disk cannot know the age.
+        # Expiry can be late for three reasons. A silent connection is kept for 45 s, and imports do not
+        # expire while it is open. After a pause, a replica may reconnect before it checks the age of its
+        # imports. A replica that has lost its disk cannot know their age.
         due = max(alive_at + expire, replica.disturbed_at) + STALE_AFTER + SLACK
         if expire and now > due and freshness is not Freshness.EXPIRED and importer.has_heartbeat(key):
             raise Violation(BOUNDED_STALENESS, f"{replica.name}: {peer} is not expired after {silent:.0f} s")

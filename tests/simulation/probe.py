@@ -13,10 +13,12 @@ from tests.simulation.replica import PEER_PORT, XDS_PORT
 
 
 class Probe:
-    """`responses` lists the received responses. `ended` says how the stream ended, or is None while open.
+    """A client that records the responses it receives in `responses`.
 
-    With *peer* it connects as another control plane. With *answers* it ACKs each response. Without *reads* it
-    never reads from its stream.
+    `ended` says how the stream ended, or is None while the stream is open.
+
+    If *peer* is true, the probe connects as another control plane. If *answers* is true, it ACKs each
+    response. If *reads* is false, it never reads from its stream.
     """
 
     def __init__(self, world, replica, name, *, peer=False, answers=True, reads=True):

@@ -65,7 +65,7 @@ async def restart(chaos, random):
 
 @fault(1)
 async def upgrade(chaos, random):
-    """Restart a control plane as a later version, and go back after a while."""
+    """Restart a control plane as a later version, and return to the present version after a while."""
     replica, tampered = chaos.running(random), chaos.world.fabric.tampered
     ways = [(replica.name, other) for other in chaos.world.replicas if other != replica.name]
     if any(way in tampered for way in ways):
@@ -93,7 +93,7 @@ async def downgrade(chaos, random):
 
 
 async def change_version(chaos, cluster, seconds):
-    """Switch a cluster to the other version. Its replicas start again after *seconds*."""
+    """Switch a cluster between the first and the present version. Its replicas restart after *seconds*."""
     world, tampered = chaos.world, chaos.world.fabric.tampered
     ways = [(each.name, other) for each in cluster.replicas for other in world.replicas if other != each.name]
     if not cluster.older and any(way in tampered for way in ways):
@@ -154,7 +154,7 @@ def _start_later(chaos, replica, seconds):
 
 @fault(1)
 async def full_disk(chaos, random):
-    """Let writes fail after their first bytes."""
+    """Let each write fail after it has written its first bytes."""
     replica = _with_good_disk(chaos, random)
     replica.disk.trouble(full=True)
     _mend_later(chaos, random, replica, "full")

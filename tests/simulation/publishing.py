@@ -1,5 +1,6 @@
-"""Two replicas of peerd in cluster east, with a fake API server that fails. West exports to east, without
-faults.
+"""Two replicas of peerd in cluster east, with a faulty fake API server.
+
+Cluster west has no faults, and exports services to east.
 
 rig = Rig(seed, root, ca); await rig.start()
 rig.server.put(manifest) changes east, rig.west.apply(*changes) changes west.
@@ -33,7 +34,10 @@ GLOBAL = {"solo.io/service-scope": "global"}
 KEPT = "kept"
 """a Service that is always global in both clusters"""
 LATEST = 900.0
-"""Seconds within which peerd must write a change. It needs ten minutes to notice a silent watch."""
+"""Seconds within which peerd must write a change.
+
+The value is high because peerd needs ten minutes to notice a silent watch.
+"""
 
 
 def host(name):
@@ -69,7 +73,7 @@ class WriteChaos(Chaos):
 class KubeReplica(Replica):
     """One replica of east. A new process connects to the API server and waits for its answer."""
 
-    rig = built = _starting = None  # `built` is its Peerd, ready or not
+    rig = built = _starting = None  # `built` is the replica's Peerd, even before it is ready
 
     def begin(self):
         """Start a process, without waiting until it is ready."""
@@ -88,7 +92,7 @@ class KubeReplica(Replica):
         await self._boot(Parts(kube.source(config, random), self.clock, random, self.host, kube=kube))
 
     async def end(self):
-        """Kill the process, ready or not."""
+        """Kill the process, even if it is not ready yet."""
         self.peerd, self.built = self.built, None
         if self.peerd is not None:
             await self.crash()
@@ -115,7 +119,7 @@ class Rig:
         self.chaoses = []
         self.violations = []
         self.writes = Counter()
-        """writes that reached the server, by process and path, without renewals of the Lease"""
+        """The number of successful writes, by process and path. Writes of the Lease are not counted."""
         self._absent = {}, {}
         """For east and for west: the last time when each name was not global there."""
         self.unsettled = 0.0
@@ -136,7 +140,7 @@ class Rig:
         self.server.define(EVENT)
 
     async def start(self):
-        """Start everything. The link to west works before the faults begin."""
+        """Start everything. West starts first, so it is ready before east's replicas meet any fault."""
         self.west.apply(objects.system("west-net"), objects.namespace("shop"))
         self.export(KEPT, 2)
         await self.west.replicas[0].start()
@@ -154,7 +158,7 @@ class Rig:
     # -- what people do ----------------------------------------------------------------------------------
 
     def manifests(self):
-        """Return the manifests of east, which are applied again after everything was lost."""
+        """Return the manifests of east, which are applied again after the API server has lost all objects."""
         system = kinds.namespace("istio-system")
         system["metadata"]["labels"] = {"topology.istio.io/network": "east-net"}
         gateway = kinds.remote_gateway("west", "192.0.2.2")
@@ -191,7 +195,7 @@ class Rig:
             absent.update(dict.fromkeys({"a", "b", "c", "d"} - wanted, self.loop.time()))
 
     def entries(self):
-        """Return generated ServiceEntries by their Service."""
+        """Return the generated ServiceEntries, keyed by the name of their Service."""
         return {
             name.removeprefix("autogen.shop."): tree
             for (_, name), tree in self.server.objects("ServiceEntry").items()

@@ -30,14 +30,14 @@ def gateway_key(peer):
 
 
 class DictSource:
-    """`peerd.sources.base.Source` over a dictionary. Changes arrive a moment after they happened."""
+    """`peerd.sources.base.Source` over a dictionary. Changes reach peerd with a short delay."""
 
     def __init__(self, objects, random):
         self._objects = objects
         self._random = random
         self._queue = []
         self._more = asyncio.Event()
-        self.sent = set()  # kinds and keys of the objects that its peerd knows
+        self.sent = set()  # kinds and keys of the objects that were sent to peerd
 
     async def run(self, sink):
         await asyncio.sleep(self._random.uniform(0.0, 2.0))  # simulates the first list from an API server
@@ -71,15 +71,15 @@ class Replica:
         self.clock = SimClock(self.loop)
         self.state = state
         self.disk = SimDisk(self.loop.time, self.loop.spend, Random(f"{seed}/{name}/disk"))
-        self.peerd = None  # set only while it is ready
+        self.peerd = None  # None unless the peerd is ready
         self.process = self.host = self.source = None
         self.started = self.ready_at = -1.0
-        self.disturbed_at = 0.0  # when it was last paused, stopped or started
+        self.disturbed_at = 0.0  # when the replica was last paused, stopped or started
         self.skewed_at = float("-inf")  # when its clock was last set
         self.set_back = False  # whether its clock was set back by an hour
-        self.forgot = []  # when it lost its disk
-        self.lagged_at = -1.0  # when it last ended with unsaved imports
-        self.written_until = 0.0  # all imports up to this time were on disk when it last ended
+        self.forgot = []  # the times at which the replica lost its disk
+        self.lagged_at = -1.0  # when a process last ended with unsaved imports
+        self.written_until = 0.0  # when the last process ended, all imports up to this time were on disk
         self._pauses = []  # the pauses of all earlier processes
         self._ca = ca
         self._seed = seed
@@ -89,7 +89,7 @@ class Replica:
 
     @property
     def forgot_at(self):
-        """When it last lost its disk; -1: never."""
+        """When the replica last lost its disk, or -1 if it never did."""
         return self.forgot[-1] if self.forgot else -1.0
 
     @property
@@ -98,20 +98,20 @@ class Replica:
         return self.peerd is not None and not self.process.paused
 
     def set_clock(self, skew):
-        """Let its wall clock be wrong by this many seconds."""
+        """Make the replica's wall clock wrong by *skew* seconds."""
         self.clock.skew = skew
         self.skewed_at = self.loop.time()
         self.set_back = self.set_back or skew == -3600
 
     def knows(self, kind, name):
-        """Return whether its peerd knows an object in `shop`.
+        """Return whether this replica's peerd knows an object in the namespace `shop`.
 
         Replicas learn of objects at different times.
         """
         return self.source is not None and (kind, ObjectKey("shop", name)) in self.source.sent
 
     def versions(self):
-        """Return what its peerd serves: by type, the version of each name."""
+        """Return the version of each resource that this replica serves, by type and name."""
         served = {}
         for type_url in (ADDRESS, AUTHORIZATION):
             collection = self.peerd.store.collection(type_url)
@@ -126,7 +126,7 @@ class Replica:
     # -- processes ---------------------------------------------------------------------------------------
 
     async def start(self):
-        """Run a new peerd until it is ready."""
+        """Start a new peerd, and wait until it is ready."""
         self._runs += 1
         self.started = self.disturbed_at = self.loop.time()
         self.process = Process(f"{self.name}-{self._runs}")
@@ -148,7 +148,7 @@ class Replica:
         self.peerd = peerd
 
     async def stop(self):
-        """Stop the process as SIGTERM does: it drains its streams and exits."""
+        """Stop the process as SIGTERM does: peerd drains its streams and exits."""
         peerd, self.peerd = self.peerd, None
         self.disturbed_at = self.loop.time()
         if peerd is None:
@@ -159,13 +159,16 @@ class Replica:
         self.written_until = min(self.loop.time(), self.disk.troubled_since() - WRITE_LAG)
 
     async def crash(self, *, silently=False):
-        """Kill the process. *silently* means a power loss: no other host notices, and data is lost."""
+        """Kill the process.
+
+        *silently* means a power loss: no other host notices, and unflushed data is lost.
+        """
         peerd, self.peerd = self.peerd, None
         self.disturbed_at = self.loop.time()
         if peerd is None:
             return
         await self._bury(silently=silently)
-        # As the kernel does: close files and release the lock, without a flush.
+        # Close the files and release the lock without a flush, as the kernel does for a killed process.
         for table in peerd._tables:
             table.close()
         peerd.federation._journal._log.close()
@@ -173,7 +176,7 @@ class Replica:
         self.written_until = min(self.loop.time(), self.disk.troubled_since()) - WRITE_LAG
         if silently and self.disk.lose_power():
             self.written_until -= WRITTEN_BACK
-        # A pause or a faulty disk delays all writes until it ends.
+        # All writes are delayed while the process is paused or the disk is faulty.
         for start, end in sorted([*self._pauses, *self.disk.troubled], reverse=True):
             if end + WRITE_LAG > self.written_until:
                 self.written_until = min(self.written_until, start - WRITE_LAG)
@@ -185,7 +188,10 @@ class Replica:
         self._pauses += self.process.rests
 
     def lose_disk(self):
-        """Delete the state directory except the lineage, which in Kubernetes is the uid of a Namespace."""
+        """Empty the state directory, but keep the lineage and the replica's id.
+
+        In Kubernetes the lineage also survives, because it is the uid of a Namespace.
+        """
         self.forgot.append(self.loop.time())
         self.disk.replace()
         kept = {name: (self.state / name).read_text() for name in ("lineage", "replica")}
@@ -218,7 +224,7 @@ def _load_ca(directory):
 
 
 async def _unchanged(*_args, **_options):
-    """Watch a CA whose files do not change."""
+    """Wait forever instead of watching the CA's files, which never change here."""
     await asyncio.Event().wait()
 
 

@@ -1,7 +1,7 @@
-"""Scenarios: fixed histories with names (scenes/).
+"""Runs scenarios, which are named, fixed sequences of events. They are defined in scenes/.
 
-Each one starts with linked clusters whose clients are up to date. All guarantees (validators.py) must hold
-all the time, and at the end all clients must be up to date again.
+Each scenario starts with linked clusters whose clients are up to date. All guarantees (validators.py) must
+hold all the time, and at the end all clients must be up to date again.
 """
 
 import shutil
@@ -33,7 +33,7 @@ class Scenario:
 
 
 def scenario(name, what, *, on_demand=(), **clusters):
-    """Add a function to SCENARIOS. Without *clusters* it has east and west."""
+    """Add a function to SCENARIOS. Without *clusters*, the scenario has the clusters east and west."""
 
     def add(act):
         SCENARIOS.append(Scenario(name, what, act, clusters or {"east": 1, "west": 1}, on_demand))
@@ -119,7 +119,7 @@ def last_error(replica, peer):
 
 
 def cut(world, one, other):
-    """Cut the direction from *one* to *other*."""
+    """Block all messages from host *one* to host *other*, but not those in the opposite direction."""
     world.fabric.link(one, other).cut = True
 
 

@@ -1,4 +1,4 @@
-"""One seed: it plans its steps and runs them. All randomness comes from the seed.
+"""Plans and runs the steps of one seed. All randomness comes from the seed.
 
 Use `run_seed`. Each step has its own Random, so a step stays the same when shrink.py leaves out other steps.
 """
@@ -17,7 +17,7 @@ from tests.simulation.truth import GLOBAL, LOCAL, TAKEOVER
 from tests.simulation.user_actions import NAMES, SHARED_NETWORK
 from tests.simulation.world import World
 
-# These imports fill FAULTS. Their order affects the result of each seed.
+# These imports fill FAULTS. The order of the imports affects the result of each seed.
 from tests.simulation import network_faults, process_faults, deceit_faults  # noqa: F401  # isort: skip
 
 CLUSTERS = ("east", "west", "north", "south", "delta", "echo", "golf", "hotel", "india", "juliett")
@@ -31,7 +31,7 @@ _LARGE = 0.015  # the share of seeds with 6 to 10 clusters
 
 @dataclass(frozen=True)
 class Step:
-    """An event (faults.py), and the seconds since the one before."""
+    """An event (faults.py), and the seconds to wait after the previous event."""
 
     number: int
     phase: int
@@ -62,7 +62,7 @@ class Result:
 
 
 def make_ca(root):
-    """Make one CA directory for all clusters of all seeds, because the simulated network has no TLS."""
+    """Make one CA directory for all clusters and seeds. One is enough, because the simulation has no TLS."""
     issuer = ca_create.make_root("simulation", EPOCH - 86_400)
     directory = root / "ca"
     ca_create.write_new(directory, ca_create.make_cluster_ca(issuer, "any", EPOCH - 86_400))
@@ -80,7 +80,8 @@ def plan_of(seed):
     flat = random.sample(names, random.randint(2, count)) if random.random() < 0.2 else ()
     steps = []
     for phase in range(_PHASES):
-        # The first phase often has only faults and no user actions. Then no ztunnel may receive anything.
+        # The first phase often has only faults and no user actions. In such a phase, no ztunnel may receive a
+        # change.
         quiet = phase == 0 and random.random() < 0.5
         passed = 0.0
         while passed < _PHASE_SECONDS:
@@ -96,7 +97,11 @@ def run_seed(seed, root, ca):
 
 
 def run_plan(plan, root, ca, without=()):
-    """Run a plan. The steps whose numbers are in *without* are skipped, but their waits remain."""
+    """Run a plan.
+
+    The steps whose numbers are in *without* are skipped, but the waiting time before each of them still
+    passes.
+    """
     home = root / f"seed-{plan.seed}"
     worlds = []
 

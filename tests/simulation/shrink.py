@@ -12,7 +12,8 @@ _TRIES = 400
 def shorten(plan, root, ca, tries=_TRIES):
     """Return the numbers of the steps that remain; all of them if the seed does not fail.
 
-    It first tries to leave out halves, then quarters, and so on, until every single step is needed.
+    The search first tries to leave out half of the steps, then a quarter, and so on, until every remaining
+    step is needed.
     """
     everything = {step.number for step in plan.steps}
     broken = _broken(plan, root, ca, ())

@@ -1,4 +1,4 @@
-"""Run seeds: `make simulate SEEDS=100 FROM=1`. The first failure prints its history; exit code 1."""
+"""Run seeds: `make simulate SEEDS=100 FROM=1`. If a seed fails, print its history and exit with 1."""
 
 import argparse
 import shutil
@@ -18,7 +18,7 @@ from tests.simulation.seeds import make_ca, run_seed
 
 _MANY = 500  # a run of this many seeds must cover every event
 _LINKED = 10  # every tenth seed also runs a mesh with automatic links (linked.py)
-_DELIVERIES, _FAULTS = 500, 5  # the minimum counts for the median seed
+_DELIVERIES, _FAULTS = 500, 5  # the median seed must have at least this many deliveries and faults
 
 
 def main(arguments=None):
@@ -56,7 +56,7 @@ def main(arguments=None):
 
 @contextmanager
 def scratch():
-    """Return a directory for state, in memory if possible, and a CA."""
+    """Yield a directory for state and a CA directory. Both are in memory if possible."""
     shared = Path("/dev/shm")
     root = Path(tempfile.mkdtemp(prefix="simulation-", dir=shared if shared.is_dir() else None))
     try:
@@ -109,7 +109,7 @@ class Total:
         self._transitions += history.transitions
 
     def missing(self):
-        """Describe the events and checks that are missing in a run of this many seeds."""
+        """List the events and checks that never happened, although a run of this size must cover them."""
         gaps = [f"no {name}" for name in (*FAULTS, *USERS, *linked.EVENTS) if name not in self._events]
         expected = coverage.expected(rare=self.seeds >= _MANY)
         gaps += [f"never {' + '.join(pair)}" for pair in expected if pair not in self._transitions]

@@ -13,7 +13,7 @@ from tests.simulation.loop import NEUTRAL
 
 log = logging.getLogger(__name__)
 
-WINDOW = 64 * 1024  # bytes in flight before `send` waits
+WINDOW = 64 * 1024  # `send` waits when this many bytes are in flight
 MAX_MESSAGE = 64 * 1024 * 1024
 _QUEUE_SECONDS = 60.0
 
@@ -21,7 +21,7 @@ _QUEUE_SECONDS = 60.0
 class Parcel(NamedTuple):
     """A message from host *source* to host *target*, over a connection to the address `dialled` (no port).
 
-    `answer`: whether it goes from the server to the client.
+    `answer` is true if the message goes from the server to the client.
     """
 
     source: str
@@ -38,7 +38,7 @@ class Link:
     def __init__(self, latency=(0.0, 0.0), window=WINDOW):
         self.latency = latency  # minimum and maximum, in seconds
         self.bytes_per_second = 0.0  # 0: no limit
-        self.window = window  # bytes that the receiver accepts before it reads; at least one message
+        self.window = window  # the most unread bytes that the receiver accepts; one message always fits
         self.cut = False
         self._free_at = 0.0
         self._waiting = []
@@ -63,7 +63,10 @@ class Link:
 
 
 class Connection:
-    """The state that all streams of one connection share. One side can lose it without the other noticing."""
+    """The state that all streams of one connection share.
+
+    One side can lose the connection without the other side noticing.
+    """
 
     def __init__(self, fabric, client, server, address):
         self.address = address  # the address that the client dialled, without port
@@ -79,7 +82,7 @@ class Connection:
 
     @property
     def usable(self):
-        """Whether the client thinks that it is open."""
+        """Whether the client thinks that the connection is open."""
         return self.client not in self._gone
 
     def vanish(self, host, *, after=False):
@@ -118,7 +121,7 @@ class SimStream:
         self._shortcut = None
         self._finished = False  # the other side has half-closed
         self._closed = None
-        self._under_way = deque()  # size, what happens on arrival, and when
+        self._under_way = deque()  # per message: its size, a callback for its arrival, and its arrival time
         self._pumping = False
         self._unread = 0  # bytes that the other side has not read yet
         self._last_arrival = 0.0
@@ -185,7 +188,7 @@ class SimStream:
     # -- called by the network ---------------------------------------------------------------------------
 
     def finish(self, closed):
-        """End this side with a status, which the other side receives after all messages."""
+        """End this side with a status, which the other side receives after all earlier messages."""
         if self._closed is None:
             self.end(closed)
             self.post(0, lambda: self._far.end(closed))

@@ -1,7 +1,7 @@
 """The guarantees also hold if every replica reads from an API server that fails all the time.
 
-The clusters, ztunnels and validators are those of other seeds. Only the source of objects differs: its
-requests fail, and its watches are cut, garbled and repeated.
+The clusters, ztunnels and validators are the same as in ordinary seeds. Only the source of objects differs:
+requests to the API server fail, watches are cut, and watch events are garbled or repeated.
 """
 
 import msgspec
@@ -72,11 +72,11 @@ def manifest(kind_name, value):
 
 
 def test_every_guarantee_holds_over_an_api_server_that_keeps_failing(tmp_path, monkeypatch):
-    """The API server shows every kind of fault in this run."""
+    """The test also checks that every request fault and most watch faults of `Brisk` have happened."""
     expects_error = World.expects_error
 
     def expects_missing(world, process, event):
-        # Each kind has its own watch, so a reference may arrive long before its object.
+        # Each kind has its own watch, so an object may arrive long before another object that it refers to.
         return expects_error(world, process, event) or event.get("problem", "").endswith("does not exist")
 
     monkeypatch.setattr(World, "expects_error", expects_missing)

@@ -1,4 +1,4 @@
-"""Clusters with automatic links: `make simulation` runs fifteen such histories."""
+"""Clusters with automatic links: `make simulation` runs fifteen seeds with such clusters."""
 
 from peerd.peering.core import linking
 from tests.simulation.history import Violation

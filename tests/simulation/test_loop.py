@@ -1,4 +1,4 @@
-"""Virtual time: order, work of threads, pauses, kills, and an error instead of an endless wait."""
+"""Tests of the event loop with virtual time: timers, threads, paused and killed processes, and deadlocks."""
 
 import asyncio
 
@@ -87,7 +87,7 @@ def test_a_paused_process_does_nothing_and_catches_up():
 
 
 def test_nothing_of_a_killed_process_runs_any_more():
-    """Its tasks are cancelled, including the tasks that they started. Its timers are dropped."""
+    """The process's tasks are cancelled, and so are the tasks that they started. Its timers are dropped."""
 
     async def main():
         seen = []

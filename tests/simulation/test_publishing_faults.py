@@ -1,9 +1,9 @@
 """With a faulty API server, peerd deletes nothing wrongly, writes little, and ends in the correct state.
 
 Two replicas run in virtual time. Requests and watches fail in every way, and answers to writes are lost. The
-server is restarted, restored from a backup, or loses its etcd. Processes are killed. People change Services,
-edit and delete generated objects, and remove rights for a while. West's exports come and go, but the link to
-west never fails.
+API server restarts, is restored from a backup, or loses its etcd data. Processes are killed. People change
+Services, and they edit or delete generated objects. They also remove peerd's RBAC rights for a while. West's
+exports come and go, but the link to west never fails.
 """
 
 import asyncio
@@ -43,7 +43,7 @@ class Changes:
     # -- people ------------------------------------------------------------------------------------------
 
     async def service(self):
-        """Create a Service of east, make it global or ordinary, or delete it."""
+        """Write a Service in east, or delete it. A written Service is global or local at random."""
         name, what = self._random.choice(_NAMES), self._random.randrange(3)
         if what == 0:
             self._server.delete("Service", "shop", name)
@@ -51,12 +51,12 @@ class Changes:
             self._server.put(kinds.service(name, **(GLOBAL if what == 2 else {})))
 
     async def export(self):
-        """Let west export a name with other endpoints, or stop exporting it. `KEPT` always stays."""
+        """Change the endpoints of a service that west exports, or delete the service. `KEPT` always stays."""
         name = self._random.choice((*_NAMES, KEPT))
         self._rig.export(name, self._random.randrange(int(name == KEPT), 5))
 
     async def edit(self):
-        """Edit a field of a generated entry, or delete the entry."""
+        """Edit a field of a generated ServiceEntry, or delete the ServiceEntry."""
         entries = sorted(self._rig.entries().items())
         if not entries:
             return
@@ -73,7 +73,7 @@ class Changes:
         self._server.put({**tree, "status": {"conditions": []}})
 
     async def namespace(self):
-        """Create a Namespace, which needs the ConfigMap with the roots."""
+        """Create a Namespace. peerd must then write the ConfigMap with the root certificates into it."""
         self._server.put(kinds.namespace(f"n{self._random.randrange(5)}"))
 
     # -- the server --------------------------------------------------------------------------------------
@@ -94,7 +94,7 @@ class Changes:
             self._server.storage.version += 1_000_000
 
     async def restore(self):
-        """Restore an earlier state, with generated objects and Lease."""
+        """Restore the last backup, including the generated objects and the Lease."""
         if self._backup is None:
             return
         self._server.stop()
@@ -104,7 +104,7 @@ class Changes:
         self._server.start()
 
     async def lose_etcd(self):
-        """Lose everything for a while. Then restore a backup, or apply the manifests again."""
+        """Empty etcd for a while. Then restore a backup, or apply the manifests again."""
         if self._now < self._settled:
             return
         backup = self._server.storage.snapshot()
@@ -165,7 +165,7 @@ class Changes:
 
 
 async def _history(seed, root, ca):
-    """Return the faults and changes of one history."""
+    """Run one seed. Return the kinds of faults and changes that happened."""
     rig = Rig(seed, root / str(seed), ca)
     await rig.start()
     try:
@@ -235,7 +235,10 @@ def _check_objects(rig):
 
 
 def _check_writes(rig):
-    """Check the write limit per object, even with faults: a small burst, then one write every ten seconds."""
+    """Check that the write limit per object holds despite the faults.
+
+    The limit allows a small burst, and then one write every ten seconds.
+    """
     most = OBJECT_WRITES.value + (_TALK + _CALM) / 10
     for (process, path), count in rig.writes.items():
         if "/events" not in path:
@@ -244,7 +247,7 @@ def _check_writes(rig):
 
 @pytest.fixture(scope="module")
 def play(tmp_path_factory):
-    """Run the history of a seed, once for all tests. Return its faults and changes."""
+    """Return a function that runs a seed and returns its faults and changes. Each seed runs only once."""
     root = tmp_path_factory.mktemp("seeds")
     ca = make_ca(root)
     return functools.cache(lambda seed: run(_history(seed, root, ca)))
@@ -256,7 +259,7 @@ def test_faults_cause_no_wrong_deletion_and_publishing_recovers(seed, play):
 
 
 def test_the_seeds_reach_every_fault(play):
-    """Without these faults, the property above would prove less."""
+    """The previous test would prove little if these faults never happened."""
     faults, changes = (set().union(*each) for each in zip(*map(play, _SEEDS), strict=True))
     assert faults >= {*Chaos.requests, "409", "answer lost", "answer torn"}
     assert faults >= {"line cut", "line garbage", "line silence", "line twice", "line swapped", "line 410"}

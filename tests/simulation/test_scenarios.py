@@ -1,4 +1,4 @@
-"""Runs all scenarios: bugs of other projects and of peerd, rare cases, limits, and lies."""
+"""Runs all scenarios: bugs of other projects, past bugs of peerd, rare cases, limits, and lying peers."""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""The tools around the seeds: repeat, shorten and count. `make simulation` runs the seeds themselves."""
+"""Tests of the tools that repeat seeds, shorten them and count their events.
+
+`make simulation` runs the seeds themselves.
+"""
 
 import os
 import subprocess
@@ -50,7 +53,10 @@ def test_a_seed_gives_the_same_history_with_any_hash_seed(tmp_path):
 
 
 def test_a_failing_seed_replays_and_becomes_shorter(tmp_path, monkeypatch):
-    """The broken peerd withdraws imports when a stream ends. The short history breaks the same guarantee."""
+    """The broken peerd withdraws imports when a stream ends.
+
+    The shortened seed must break the same guarantee as the full seed.
+    """
     ca = make_ca(tmp_path)
     drops_imports_with_the_stream(monkeypatch)
     failing = (run_seed(seed, tmp_path, ca) for seed in range(1, 20))

@@ -49,7 +49,7 @@ BROKEN = []
 
 
 def breaks(*guarantees, in_scenario=None):
-    """Add a function that breaks peerd. Use *in_scenario* for a bug that few seeds would find."""
+    """Register a function that breaks peerd. Use *in_scenario* for a bug that few seeds would find."""
 
     def add(change):
         BROKEN.append(pytest.param(change, guarantees, in_scenario, id=change.__name__))
@@ -59,7 +59,7 @@ def breaks(*guarantees, in_scenario=None):
 
 
 def wrap(patch, owner, name, new):
-    """Replace a function by *new*, whose first argument is the real one."""
+    """Replace a function by *new*, which gets the original function as its first argument."""
     real = getattr(owner, name)
     patch.setattr(owner, name, lambda *args, **options: new(real, *args, **options))
 
@@ -125,7 +125,7 @@ def believes_answers_that_waited(patch):
 
 @breaks(BOUNDED_STALENESS, in_scenario=past_bugs.somebody_listens_again)
 def revives_the_expired(patch):
-    """An incomplete fix of an earlier bug."""
+    """The patched importer changes an expired peer back to stale when a connection to that peer opens."""
 
     def age(self, key, now):
         peer = self._peers[key]

@@ -1,6 +1,7 @@
 """The record of the actions of users and operators. All results are compared with this "truth".
 
-It has names, scopes, numbers and links, but does not know how peerd works. Times are virtual seconds.
+The record holds names, scopes, numbers and links. It contains nothing about how peerd works. Times are
+virtual seconds.
 """
 
 from dataclasses import dataclass, field
@@ -12,7 +13,11 @@ _NEVER = -1.0
 
 @dataclass
 class Service:
-    """`shop/<name>` of one cluster. `generation` is used as a port. It only grows, even after a deletion."""
+    """`shop/<name>` of one cluster.
+
+    `generation` determines a port number. The generation keeps growing even if the Service is deleted and
+    created again.
+    """
 
     name: str
     scope: str = LOCAL
@@ -28,8 +33,9 @@ class Truth:
         self.services = {each: {} for each in self.clusters}
         self.links = {each: set() for each in self.clusters}
         self.expiry = {}  # by viewer and peer: seconds until the peer's imports expire
-        self.drained = set()  # (viewer, peer) pairs; a drained peer's endpoints depend on other peers
-        self.expired = set()  # viewer, peer, and the replica of the viewer
+        # (viewer, peer) pairs; whether a drained peer has endpoints depends on the other peers.
+        self.drained = set()
+        self.expired = set()  # (viewer, peer, replica of the viewer) for each expired link
         self.generations = {}
         self.segments = dict.fromkeys(self.clusters, "")
         self.owners = {}  # by address of a gateway: the first cluster that had it
@@ -37,10 +43,14 @@ class Truth:
         self.pods = {}  # Pod names by cluster and address, including deleted Pods
         self._created = {}  # the creation time, by cluster and Pod
         self._touched = {}  # the time of the last change, by viewer and Service
-        self._gone = {}  # the last time when each key of `_absent` was absent
+        self._gone = {}  # for each key that `_absent` yields: when the thing that it names was last absent
 
     def dialled(self, viewer, address):
-        """Return the cluster that *viewer* expects at a gateway address, even if *viewer* once had it."""
+        """Return the cluster that *viewer* expects at a gateway address.
+
+        Normally this is the first owner of the address. If the first owner was *viewer* itself, return the
+        cluster that got the address later, if there is one.
+        """
         owner = self.owners.get(address)
         return self.heirs.get(address, owner) if owner == viewer else owner
 
@@ -51,7 +61,7 @@ class Truth:
     # -- what happened -----------------------------------------------------------------------------------
 
     def touch(self, cluster, names, now):
-        """Note a change of the Services *names* in *cluster*, and so in every cluster that imports them."""
+        """Note that the Services *names* changed in *cluster* and in every cluster that imports them."""
         for name in names:
             for viewer in self.clusters:
                 if viewer == cluster or cluster in self.links[viewer]:
@@ -59,13 +69,19 @@ class Truth:
         self.look(now)
 
     def touch_peer(self, viewer, peer, now):
-        """Note that a link appeared, ended or expired. All names of the peer may change at the viewer."""
+        """Note that a link appeared, ended or expired.
+
+        The viewer may then see a change in any service of the peer.
+        """
         for name in {*self.services[peer], *self.services[viewer]}:
             self._touched[viewer, name] = now
         self.look(now)
 
     def rerouted(self, viewer, peer, now):
-        """Note a new address or network of a peer, which changes all its endpoints at the viewer."""
+        """Note that a peer has a new address or network.
+
+        This changes all endpoints that *viewer* imports from that peer.
+        """
         for name in self.generations:
             for kind in ("import", "endpoints"):
                 self._gone[kind, viewer, peer, name] = now
@@ -95,8 +111,9 @@ class Truth:
     def absent_since(self, moment, *key):
         """Return whether *key* was absent at some time since *moment*. `_absent` defines the keys.
 
-        A global name counts as present only if one cluster of its domain exported it the whole time. If two
-        clusters take turns, a viewer may learn the changes in either order.
+        A global name counts as present only if one cluster of its domain exported it the whole time. The
+        reason is that, if one cluster starts exporting the name and another stops, a viewer may learn of the
+        two changes in either order.
         """
         if key[0] == "global":
             _, viewer, name, domain = key
@@ -105,7 +122,7 @@ class Truth:
         if key[0] == "flat":
             _, viewer, peer, pod = key
             return (
-                # A client of another replica sees the state of that replica.
+                # A new Pod may be missing, because a client may move to a replica that does not know it yet.
                 self._created.get((peer, pod), _NEVER) >= moment
                 or self.absent_since(moment, "endpoints", viewer, peer, pod.rpartition("-")[0])
                 or self.absent_since(moment, "pod", peer, pod)

@@ -9,7 +9,7 @@ _OF_TOMORROW = varint(99 << 3 | 2) + varint(11) + b"of tomorrow"  # field 99
 
 
 class Newer:
-    """Adds unknown fields to responses and resources, and an unknown capability."""
+    """Adds unknown fields to responses and resources. Also adds an unknown capability to the PeerInfo."""
 
     def __call__(self, method, message):
         if method != DELTA_METHOD:
@@ -26,7 +26,7 @@ class Newer:
 
 
 class Older:
-    """Changes responses to look like the first version's: no Segments, and no Workloads of flat networks.
+    """Makes responses look like those of peerd's first version, which sends no Segments and no Workloads.
 
     For these types, even the end-of-sync marker is removed (specification §2).
     """

@@ -76,7 +76,7 @@ async def move(chaos, random):
 
 @user_action(1)
 async def relabel(chaos, random):
-    """Change the network of a cluster. Peers refuse it until their Gateways are edited.
+    """Change the network of a cluster. Peers refuse the cluster until their Gateways are edited.
 
     Clusters on the same network exchange their Pods (decision D31).
     """
@@ -95,7 +95,7 @@ async def segment(chaos, random):
 
 @user_action(1)
 async def mirror(chaos, random):
-    """Point a Gateway at its own cluster. Its labels may or may not name that cluster."""
+    """Point a Gateway at its own cluster. The Gateway's labels may or may not name that cluster."""
     viewer, peers = _links(chaos.world, random)
     if viewer in chaos.world.mirrors:
         raise NotNow
@@ -123,7 +123,7 @@ async def inherit(chaos, random):
 
 @user_action(1)
 async def addresses(chaos, random):
-    """Add dead addresses to a Gateway, or remove them."""
+    """Add unreachable addresses to a Gateway, or remove them."""
     viewer, peers = _links(chaos.world, random)
     count, silent = random.choice((0, 1, 1, 2, 3)), random.random() < 0.5
     chaos.world.lengthen(viewer, random.choice(peers), count, silent=silent)

@@ -1,4 +1,7 @@
-"""Actions of users and operators of clusters: each one changes objects, and the truth."""
+"""Actions of users and operators of clusters.
+
+Each action changes objects and updates the truth (truth.py).
+"""
 
 from tests.simulation.replica import gateway_key
 from tests.simulation.truth import GLOBAL, SEGMENT, TAKEOVER, Service
@@ -12,13 +15,13 @@ _LABELS = {
 
 
 class Users:
-    """The actions of all users with write access to a cluster. It is the base class of World (world.py)."""
+    """The actions of all users with write access to a cluster. World (world.py) inherits from this class."""
 
     def __init__(self, truth, validators):
         self.truth = truth
         self.validators = validators
         self._addresses = self._pods = 0
-        self.mirrors = {}  # for each cluster whose Gateway points at itself: the intended peer
+        self.mirrors = {}  # for each cluster that has a link to itself: the peer that the link should lead to
         self.inherited = set()  # clusters whose old address now belongs to another cluster
         self.inherited_at = -1.0  # when the last link to such an old address was corrected
         self._dead = {}  # by viewer and peer: addresses at which nobody answers
@@ -34,7 +37,7 @@ class Users:
         self.next_generation(cluster, name)
 
     def next_generation(self, cluster, name):
-        """Write a Service with another port."""
+        """Write a Service again, with a new port number."""
         service = self.truth.services[cluster][name]
         service.generation = self.truth.generations[name] = self.truth.generations.get(name, 0) + 1
         self.note(cluster, f"write Service {name}: {service.scope}, generation {service.generation}")
@@ -119,7 +122,7 @@ class Users:
         self.truth.touch_peer(viewer, peer, self.loop.time())
 
     def reroute(self, peer):
-        """Edit every Gateway that leads to *peer*: use its present address and network."""
+        """Write the present address and network of *peer* into every Gateway that leads to it."""
         if peer in self.inherited:
             self.inherited.discard(peer)
             self.inherited_at = self.loop.time()
@@ -130,7 +133,7 @@ class Users:
     def lengthen(self, viewer, peer, count, *, silent):
         """Put *count* unused addresses before the right one in the Gateway to *peer*.
 
-        With *silent*, they do not even refuse connections.
+        With *silent*, connections to these addresses hang instead of being refused.
         """
         self._dead[viewer, peer] = dead = tuple(self.new_address(peer) for _ in range(count))
         if silent:
@@ -138,13 +141,19 @@ class Users:
         self._edit_gateway(viewer, peer, f"its Gateway to {peer} names {count} dead addresses")
 
     def drain(self, viewer, peer, weight):
-        """Set the draining weight of the Gateway to *peer*, in per cent of its traffic (decision D47)."""
+        """Set the draining weight of the Gateway to *peer*.
+
+        *weight* is a percentage of that peer's traffic (decision D47).
+        """
         self._weights[viewer, peer] = weight
         (self.truth.drained.discard if weight == "0" else self.truth.drained.add)((viewer, peer))
         self._edit_gateway(viewer, peer, f"it drains {peer} by {weight} %")
 
     def mirror(self, viewer, peer, *, says_so):
-        """Point the Gateway for *peer* at *viewer* itself. With *says_so*, its labels name *viewer* too."""
+        """Point the Gateway for *peer* at *viewer* itself.
+
+        With *says_so*, the Gateway's labels name *viewer* too.
+        """
         self.mirrors[viewer] = peer, says_so
         note = f"its Gateway to {peer} leads to itself{', and says so' if says_so else ''}"
         self._edit_gateway(viewer, peer, note)
@@ -197,7 +206,7 @@ class Users:
                     connection.drop()
 
     def inherit(self, cluster, address):
-        """Give the cluster's gateway an additional address, which another cluster had."""
+        """Give the cluster's gateway an additional address, which belonged to another cluster before."""
         self.note(cluster, f"its gateway is reached at {address}, too")
         self.inherited.add(self.truth.owners[address])
         self.truth.heirs[address] = cluster
@@ -214,7 +223,7 @@ class Users:
     def join(self, cluster, segment):
         """Move the cluster to *segment*. An empty name means the default segment.
 
-        Its own global names get another domain, and it sees other names.
+        The cluster's own global names get another domain. The set of names that it imports may change, too.
         """
         self.truth.segments[cluster] = segment
         self.note(cluster, f"its segment is {segment or 'the default one'}")
@@ -234,5 +243,5 @@ class Users:
         for viewer in self.clusters:
             if viewer == cluster or cluster in self.truth.links[viewer]:
                 self.truth.rerouted(viewer, cluster, now)
-        for peer in self.truth.links[cluster]:  # it may now see other names of other clusters
+        for peer in self.truth.links[cluster]:  # the cluster may now import different names from its peers
             self.truth.rerouted(cluster, peer, now)

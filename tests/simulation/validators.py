@@ -1,7 +1,8 @@
-"""The guarantees of docs/guarantees.md as code. They are checked at each step.
+"""The guarantees of docs/guarantees.md as code. The guarantees are checked at each step.
 
-The checks use the truth (truth.py) *since the last quiet moment*. That is the last time when all clients were
-up to date. If nobody has changed a name since then, it must stay, whatever else fails.
+A *quiet moment* is a time when all clients are up to date. The checks look at what users have done (truth.py)
+since the last quiet moment. If nobody has changed a name since then, clients must keep that name, whatever
+fault happens.
 """
 
 from peerd.model.resource import DELTA_METHOD
@@ -34,7 +35,7 @@ class Validators:
         self.work.quiet()
 
     def watch(self, replica, peerd, guard):
-        """Watch a new peerd without changing what it does. *guard* runs each check."""
+        """Watch a new peerd without changing its behaviour. *guard* runs each check."""
         for checks in (self.peers, self.events, self.work, self.disks):
             checks.watch(replica, peerd, guard)
 

@@ -1,8 +1,8 @@
-"""Checks that peerd does no unnecessary work ("No work for nothing").
+"""Checks that peerd does no unnecessary work (the guarantee "No work for nothing").
 
-It counts changes for derivation, writes to the state directory, messages to clients, ended streams, and steps
-through the change log. When all clients are up to date, it wakes every stream of a ztunnel twice. The second
-wake-up must not search for changes again.
+The checks count five kinds of work: changes passed to derivation, disk writes, messages to clients, ended
+streams, and searches of the change log. When all clients are up to date, the checks wake each ztunnel stream
+twice. The second wake-up must not search for changes again.
 """
 
 import re
@@ -82,9 +82,12 @@ class WorkChecks(Checks):
             return
         problem = f"{client.name} was sent an empty response {response.nonce}"
         self._check(response.resources or response.removed, problem)
-        if client.on_demand and response.type_url == ADDRESS:  # the change log does not know the contents
+        # Only on-demand streams are checked. A wildcard stream may get an unchanged resource again, because
+        # the change log does not know the contents of resources.
+        if client.on_demand and response.type_url == ADDRESS:
             again = {each.name for each in response.resources if held.get(each.name) == each.version}
-            wanted = {name for name in again if client.asked[name]}  # it may have arrived in the meantime
+            # A resource that the client asked for again may arrive twice.
+            wanted = {name for name in again if client.asked[name]}
             client.asked.subtract(wanted)
             again -= wanted
             self._check(not again, f"{client.name} got unchanged resources again: {sorted(again)}")
@@ -144,7 +147,10 @@ class WorkChecks(Checks):
                 self._check(before is None or before != change.view, problem)
 
     def _wrote(self, replica, group, name, value):
-        """Check that a write changes the record. A *value* of None deletes it, so it must exist."""
+        """Check that a write changes the record.
+
+        If *value* is None, the write is a deletion, and the record must not be deleted already.
+        """
         key = replica.name, group, name
         if name == _HEARTBEAT:
             at = msgspec.msgpack.decode(value, type=float) if value is not None else 0.0

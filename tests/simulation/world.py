@@ -1,4 +1,7 @@
-"""Clusters, ztunnels and a network in one event loop, checked all the time. Faults and users act on them."""
+"""Clusters, ztunnels and a network in one event loop, with continuous checks.
+
+Faults and user actions change this world.
+"""
 
 import asyncio
 from random import Random
@@ -19,10 +22,10 @@ from tests.simulation.validators import Validators
 from tests.support import clusters as objects
 
 LIVENESS_SECONDS = 240.0
-"""Seconds after the last fault within which all clients must be up to date.
+"""All clients must be up to date within this many seconds after the last fault.
 
-It is the sum of the longest redial delay (60 s), the longest life of a dead stream (45 s), the delay of
-steady summaries (30 s), and a margin.
+The value is the sum of the longest redial delay (60 s), the longest life of a dead stream (45 s), the longest
+delay of a small change to a summary (30 s, decision D20), and a margin.
 """
 
 _KEEPALIVE = 40.0  # seconds until a ztunnel's HTTP/2 pings detect a power loss of peerd's node
@@ -39,11 +42,11 @@ class World(Users):
 
     Args:
         seed: the seed for all random choices.
-        root: a directory for state directories.
+        root: the parent of the replicas' state directories.
         ca: a CA directory.
         names: the clusters, and how many replicas of peerd each has.
         on_demand: clusters that also have a ztunnel that asks for single names.
-        gateways: clusters that have an east-west gateway which their own peerds configure.
+        gateways: clusters that have an east-west gateway. The cluster's peerd configures it.
         networks: the initial network of each cluster that does not start on `<name>-net`.
     """
 
@@ -137,7 +140,7 @@ class World(Users):
         self._start_client(fresh)
 
     async def pass_time(self, seconds):
-        """Let time pass. Raise a violation that happened in the meantime."""
+        """Let time pass. If a guarantee is violated in the meantime, raise that violation."""
         end = self.loop.time() + seconds
         while self.loop.time() < end:
             await asyncio.sleep(min(1.0, end - self.loop.time()))
@@ -188,7 +191,7 @@ class World(Users):
         return wrong
 
     def background(self, coroutine):
-        """Run *coroutine* in the background. A violation there ends the run."""
+        """Run *coroutine* in the background. If it raises a Violation, the whole run fails."""
 
         async def guarded():
             try:
@@ -231,7 +234,7 @@ class World(Users):
             return self.validators.disks.expects_error(process, event["event"])
         except Violation as violation:
             self.fail(violation)
-            return True  # the violation says more than the error
+            return True  # report only the violation, because it says more than the logged error
 
     async def _look_every_second(self):
         while True:

@@ -1,1 +1,1 @@
-"""Helpers for all tests: real and simulated servers, and models of other programs as test oracles."""
+"""Helpers for all tests: real servers, simulated servers, and models of other programs (test oracles)."""

@@ -30,7 +30,7 @@ class RunningAds:
     address: str
 
     def commit(self, changes):
-        """Commit; the merge window closes by itself."""
+        """Commit *changes*, and let the merge window close by itself."""
         self.store.commit(changes)
 
     def publish(self, changes):

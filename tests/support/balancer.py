@@ -25,7 +25,10 @@ class Balancer:
         self.port = int(self._server.sockets[0].getsockname()[1])
 
     async def pause(self) -> None:
-        """Refuse new connections until `start`. Open ones continue, as behind a firewall."""
+        """Refuse new connections until `start`.
+
+        Open connections continue, as they would behind a firewall.
+        """
         assert self._server is not None
         await stop_listening(self._server)
 
@@ -47,7 +50,7 @@ class Balancer:
 
         def done(ended: asyncio.Task[None]) -> None:
             self._tasks.discard(ended)
-            writer.transport.abort()  # even if the task was cancelled before it started
+            writer.transport.abort()  # close the connection even if the task was cancelled before it started
 
         task.add_done_callback(done)
 

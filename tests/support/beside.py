@@ -1,4 +1,4 @@
-"""Clusters with an istiod: compares the objects that peerd generates with istiod's output for them."""
+"""Helpers for clusters with an istiod: they compute what istiod serves from peerd's generated objects."""
 
 from pathlib import Path
 
@@ -57,7 +57,8 @@ class Seen(Cluster):
     def __init__(self, cluster, served):
         self.info = cluster.info
         self.network = cluster.network
-        # Istiod assigns entries to its own cluster, but the oracle must know the real one.
+        # Istiod assigns each WorkloadEntry to the local cluster, but the oracle needs the cluster that the
+        # entry stands for.
         owners = {
             f"/WorkloadEntry/{entry.namespace}/{entry.name}": entry.cluster
             for entry in cluster.generated.values()
@@ -76,8 +77,8 @@ class Seen(Cluster):
 def shape(records, *, cluster):
     """Return services by host name, with endpoints and gateways, in a form that can be compared.
 
-    Generated names, addresses of services, and the cluster of an entry are left out, because they differ with
-    istiod.
+    Three things are left out because istiod and peerd set them differently: generated names, the addresses of
+    services, and the cluster of a WorkloadEntry.
     """
     all_records = list(records)
     services = [record for record in all_records if isinstance(record, Service)]
@@ -148,7 +149,10 @@ class Beside(Scenario):
         return str(self._settings[cluster].get("domain", "cluster.local"))
 
     def received(self, cluster, flags=None, *, without=False):
-        """Return the resources that istiod with *flags* sends to ztunnels, with or *without* peerd."""
+        """Return the resources that an istiod with *flags* sends to ztunnels.
+
+        If *without* is true, istiod does not get the objects that peerd generates.
+        """
         domain = self.domain(cluster)
         generated = {} if without else self.clusters[cluster].generated
         return sent_by_istiod(self.objects(cluster), generated, cluster, flags, domain)

@@ -19,7 +19,7 @@ class BesideCluster(KubeCluster):
     istiod: Istiod
 
     def istiod_flags(self) -> tuple[str, ...]:
-        """Return the flags with which a replica finds that istiod."""
+        """Return the flags with which a replica connects to this cluster's istiod."""
         token = self.root / "istio-token"
         token.write_text(self.api.token(SYSTEM, "peerd", audiences=["istio-ca"]))
         return (
@@ -36,7 +36,7 @@ _Made = TypeVar("_Made", bound=BesideCluster)
 async def linked(
     kind: type[_Made], apis: tuple[ApiServer, ApiServer], root: Path
 ) -> AsyncIterator[tuple[_Made, KubeCluster]]:
-    """Make cluster east (a *kind*) with an istiod and a link to west, which exports `reviews`.
+    """Make cluster east, of class *kind*, with an istiod and a link to west. West exports `reviews`.
 
     No peerd runs yet.
     """

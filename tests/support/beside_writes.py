@@ -45,7 +45,7 @@ class Link:
 
 
 class Rig:
-    """East with istiod, and the objects that it writes."""
+    """Cluster east, which has an istiod, and the objects that east's peerd writes."""
 
     def __init__(self, api):
         self.clock = SteppedTime()

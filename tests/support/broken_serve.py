@@ -13,7 +13,7 @@ PATIENCE = 20  # seconds; enough to start several processes on a busy machine
 
 
 def disable_resume(cluster: str) -> None:
-    """East offers no earlier state when it connects again."""
+    """When east reconnects, it does not tell its peer which imports it already has."""
     if cluster != "east":
         return
     from peerd.peering.core.importer import Importer, ResumeState
@@ -47,7 +47,7 @@ def wrong_ca(cluster: str) -> None:
 
 
 def wrong_network(cluster: str) -> None:
-    """West's system namespace has another network than east's Gateway."""
+    """West's system namespace and east's Gateway for west name different networks."""
     if cluster != "west":
         return
     path = Path(str(_flag("--source")).removeprefix("dir:")) / "cluster.yaml"
@@ -89,7 +89,7 @@ def main() -> None:
 
 
 def demo_with(fault: str, *options: str, **environment: str) -> subprocess.CompletedProcess[str]:
-    """Run `peerd demo` with one fault; it has `PATIENCE` seconds for each step."""
+    """Run `peerd demo` with one fault. Each step of the demo may take `PATIENCE` seconds."""
     command = [sys.executable, "-m", "peerd.cli.main", "demo", "--patience", str(PATIENCE), *options]
     if fault:
         command += ["--serve-command", f"{sys.executable} {Path(__file__)} {fault}"]
@@ -98,7 +98,7 @@ def demo_with(fault: str, *options: str, **environment: str) -> subprocess.Compl
 
 
 def until_gone(pid: int) -> None:
-    """Wait until processes have ended; they are not children of this one."""
+    """Wait until process *pid* has ended. Poll it, because it is not a child of this process."""
     deadline = time.monotonic() + 30
     while time.monotonic() < deadline:
         try:

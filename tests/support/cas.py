@@ -1,4 +1,7 @@
-"""CAs in files for tests, with two and three levels, EC and RSA, and a clock that the test sets."""
+"""CA files for tests, and a clock that the test sets.
+
+A CA has two or three levels, and its keys are EC or RSA.
+"""
 
 import datetime as dt
 import shutil
@@ -48,7 +51,7 @@ def self_signed_files(now=NOW, *, use_rsa=False):
 
 
 def three_level_files(now=NOW, *, use_rsa=False):
-    """Make a root, a policy CA, and below that the cluster's CA: two intermediates."""
+    """Make a chain of three CAs: a root, an intermediate policy CA, and the cluster's CA."""
     root = ca_create.make_root("test", now, use_rsa=use_rsa)
     policy = ca("policy", now, issuer=root, path_length=1, use_rsa=use_rsa)
     cluster = ca("cluster", now, issuer=policy, path_length=0, use_rsa=use_rsa)
@@ -103,7 +106,10 @@ def openssl_verify(chain, now, *, purpose, strict=True):
 
 
 def revocations(issuer, *serials):
-    """Make a revocation list with these serial numbers. The first one was revoked last."""
+    """Make a revocation list with these serial numbers.
+
+    The first serial number has the latest revocation date.
+    """
     now = dt.datetime.now(dt.UTC)
     crl = (
         x509.CertificateRevocationListBuilder()

@@ -30,7 +30,7 @@ class Fault(NamedTuple):
     level: Level = Level.ERROR
 
     def named_in(self, report: Report) -> Finding | None:
-        """Return the finding if the report has it."""
+        """Return the finding in *report* that describes this fault, or None."""
         for section in report.sections:
             for result in section.results:
                 for finding in result.line.findings:
@@ -46,7 +46,7 @@ class Fault(NamedTuple):
 
 @asynccontextmanager
 async def patched(cluster: KubeCluster, tree: Tree, patch: Tree, undo: Tree) -> AsyncIterator[None]:
-    """Change an object inside the block."""
+    """Change an object for the duration of the `with` block."""
     admin = cluster.api.admin
     await asyncio.to_thread(admin.patch, tree, patch)
     try:
@@ -60,7 +60,7 @@ def _labelled(name: str, value: str | None) -> Tree:
 
 
 def _link(pair: CheckedPair, change: Callable[[Tree], Any]) -> AbstractAsyncContextManager[None]:
-    """Change east's link to west inside the block."""
+    """Change east's link to west for the duration of the `with` block."""
     before = pair.east.gateway(pair.west, hbone=pair.hbone["west"])
     after = pair.east.gateway(pair.west, hbone=pair.hbone["west"])
     change(after)
@@ -116,7 +116,7 @@ def no_network(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
 
 
 def wrong_network_of_gateway(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """East's own gateway names another network."""
+    """East's own gateway names a network that is not east's."""
     tree = own_gateway(pair.east, pair.hbone["east"])
     return patched(pair.east, tree, _labelled(NETWORK, "other"), _labelled(NETWORK, "east-net"))
 
@@ -157,7 +157,7 @@ def pod_outside_the_mesh(pair: CheckedPair) -> AbstractAsyncContextManager[None]
 
 
 def other_ports(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """East serves a global name on another port than west."""
+    """East and west serve the same global name on different ports."""
     tree = kube_object("Service", "both", "shop")
     ports = [
         {"spec": {"ports": [{"name": "http", "port": number, "targetPort": 8080}]}} for number in (81, 80)
@@ -211,7 +211,7 @@ async def one_way(pair: CheckedPair) -> AsyncIterator[None]:
 
 
 def host_names(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """Not a fault: the link names a host."""
+    """Not a fault: the link has a host name instead of an IP address."""
 
     def change(tree: Tree) -> None:
         tree["spec"]["addresses"] = [{"type": "Hostname", "value": "localhost"}]
@@ -240,9 +240,10 @@ async def flat_network(pair: CheckedPair) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def restarted(pair: CheckedPair) -> AsyncIterator[None]:
-    """Faults that peerd notices at its start: a flag, an old Secret, two clusters with one id, and a policy.
+    """Inject four faults that peerd notices when it starts, and restart both peerds.
 
-    The policy admits only callers of east's trust domain, and a link names another one.
+    Istiod lacks a required setting. An old remote Secret is left over. Both clusters have the same id. A
+    policy admits only callers of east's trust domain, although a link names another trust domain.
     """
     admin = pair.east.api.admin
     await asyncio.to_thread(admin.create, POLICY)

@@ -1,4 +1,7 @@
-"""Facts of healthy clusters for the checks of `peerd multicluster check`. Tests change one thing in them."""
+"""Facts of healthy clusters for the checks of `peerd multicluster check`.
+
+Each test changes one of the facts.
+"""
 
 from peerd.identity import ca_create, pem
 from peerd.operate.check.facts import ClusterFacts, Mesh, ReplicaFacts
@@ -187,7 +190,7 @@ def problems(lines):
 
 
 def one(lines):
-    """Return the only problem, and its line."""
+    """Return the only problem, together with the report line that contains it."""
     problems = [(line, each) for line in lines for each in line.findings if each.level > Level.INFO]
     assert len(problems) == 1, problems
     return problems[0]

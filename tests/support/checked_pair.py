@@ -70,13 +70,13 @@ class CheckedPair:
         cluster.service("both", "0.11", 1, labels=GLOBAL)
 
     async def start_gateway(self, cluster: KubeCluster) -> None:
-        """Let a server answer on the cluster's HBONE port."""
+        """Start a stand-in for the gateway on the cluster's HBONE port."""
         shown = identities.material(identities.cluster_bundle(self.issuer, cluster.name), GATEWAY_IDENTITY)
         self.stand_ins[cluster.name] = AsyncExitStack()
         await self.stand_ins[cluster.name].enter_async_context(gateway_of(shown, self.hbone[cluster.name]))
 
     async def stop_gateway(self, cluster: KubeCluster) -> None:
-        """Stop that server."""
+        """Stop the stand-in for the cluster's gateway."""
         await self.stand_ins[cluster.name].aclose()
 
     def _write_kubeconfig(self) -> None:
@@ -110,7 +110,7 @@ class CheckedPair:
     async def until(
         self, done: Callable[[report.Report], object], seconds: float = 90.0, *, dial: bool = True
     ) -> report.Report:
-        """Repeat the check until the condition is true, as `--wait` does."""
+        """Repeat the check until *done* returns true, as `--wait` does."""
         end = time.monotonic() + seconds
         while True:
             result = await self.check(dial=dial)

@@ -1,4 +1,7 @@
-"""The worlds of several clusters, without a network. Each cluster imports the others' exports directly."""
+"""Runs the derivation of several clusters, without a network.
+
+Each cluster imports the others' exports directly.
+"""
 
 from typing import Any
 
@@ -29,7 +32,7 @@ Exports = tuple[dict[str, FederatedService], dict[str, Workload]]
 
 
 class Cluster(Seen):
-    """One cluster: its world, all its results (`Seen`), and the addresses of its global names."""
+    """One cluster: its `World`, all derived results (`Seen`), and the addresses of its global names."""
 
     def __init__(self, cluster_id, objects=(), **settings):
         super().__init__()
@@ -42,7 +45,10 @@ class Cluster(Seen):
         self.apply(objects)
 
     def apply(self, changes, *, allocate=True):
-        """Derive *changes* and the addresses that they need. Check the results against ztunnel's rules."""
+        """Apply *changes*, run derivation, and allocate addresses for new global names.
+
+        Check the results against ztunnel's rules.
+        """
         self.changed = set()
         queue = list(changes)
         while True:
@@ -58,7 +64,7 @@ class Cluster(Seen):
         assert broken == []
 
     def _record(self):
-        """Return the changes of takeovers since the last call, as the application would record them."""
+        """Return a change for each takeover that differs from the last call, as a running peerd would."""
         before, self._recorded = self._recorded, dict(self.takeovers)
         gone = [TakeoverChange(name, None) for name in before.keys() - self.takeovers.keys()]
         new = [item for item in sorted(self.takeovers.items()) if before.get(item[0]) != item[1]]
@@ -106,7 +112,7 @@ class Cluster(Seen):
 
 
 def exports_to(home, peer):
-    """Return what *peer* sends to *home*: its services, and endpoints if both are on the same network."""
+    """Return what *peer* sends to *home*: its services and, on a shared network, also its endpoints."""
     if peer.info is None or home.info is None or peer.info.network != home.info.network:
         return dict(peer.exports), {}
     same_segment = peer.info.segment == home.info.segment
@@ -181,7 +187,7 @@ def remote_gateway(name, network, *addresses, annotations=None, created=CREATED,
 
 
 def eastwest_gateway(address="", *, labels=None):
-    """Return the cluster's own Gateway `istio-system/eastwest`, with an address if it has one already."""
+    """Return the cluster's own Gateway `istio-system/eastwest`. Its status has *address*, if given."""
     listeners = [{"name": "mesh", "port": 15008, "protocol": "HBONE"}]
     spec = {"gatewayClassName": "istio-eastwest", "listeners": listeners}
     status = {"addresses": [{"type": "IPAddress", "value": address}] if address else []}

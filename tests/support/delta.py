@@ -57,7 +57,10 @@ def ztunnel_store(**options):
 
 
 class Missing:
-    """A `Withheld` for the names in `names`. `here` is our own cluster's definition of them, or empty."""
+    """A `Withheld` for the names in `names`.
+
+    `here` stands for the local cluster's definition of these names, and is empty if there is none.
+    """
 
     def __init__(self, *names: str, here: str = "1") -> None:
         self.names = set(names)
@@ -77,7 +80,7 @@ class Missing:
 
 
 class Driver:
-    """A server's protocol machine and its client, without a network.
+    """Connects a `DeltaServer` to a `DeltaClient`, without a network.
 
     `step` passes on one response and its ACK. `log` has everything that was sent.
     """
@@ -109,12 +112,12 @@ class Driver:
         self.log: list[DeltaResponse] = []
 
     def open(self):
-        """Pass on the client's first requests."""
+        """Pass the client's first requests to the server."""
         for message in self.client.start():
             self.request(message)
 
     def request(self, message):
-        """Pass a request on to the machine."""
+        """Pass a request to the server."""
         self.server.receive(parse_delta_request(message), self.clock.now)
 
     def ask(self, *names, type_url=ADDRESS):
@@ -122,7 +125,7 @@ class Driver:
         self.request(delta_request(type_url, subscribe=names))
 
     def outgoing(self):
-        """Take one response and report it as written."""
+        """Take one response from the server, and tell the server that the response was written."""
         out = self.server.next(self.clock.now)
         if out is not None:
             self.server.written(self.clock.now)
@@ -139,14 +142,14 @@ class Driver:
         return response
 
     def step(self):
-        """Pass on one response, which the client accepts."""
+        """Pass one response to the client, and its ACK to the server."""
         response = self.send()
         if response is not None:
             self.request(self.client.accept(response))
         return response
 
     def settle(self):
-        """Pass on all responses, which the client accepts."""
+        """Pass all responses to the client, and their ACKs to the server."""
         taken = []
         while (response := self.step()) is not None:
             taken.append(response)

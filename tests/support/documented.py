@@ -1,6 +1,6 @@
 """Maps each shell block of the documentation to the one test that runs it.
 
-A new block needs a test that runs it exactly as it is written.
+Each new block needs a test that runs its commands exactly as they are written.
 """
 
 import re

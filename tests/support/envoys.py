@@ -63,7 +63,7 @@ def settings(
     other_roots: tuple[tuple[str, str], ...] = (),
     other_pem: tuple[tuple[str, str], ...] = (),
 ) -> GatewaySettings:
-    """Return the files of a gateway at `<block>.1`."""
+    """Return the settings of a gateway at the address `<block>.1`."""
     return GatewaySettings(
         namespace="istio-system",
         name=ACCOUNT,
@@ -85,7 +85,7 @@ def settings(
 
 
 def make_ca(directory: Path) -> CaBundle:
-    """Return a cluster's CA, whose root is in *directory*."""
+    """Make a cluster's CA, and write its root certificate into *directory*."""
     bundle = identities.cluster_bundle(identities.new_root(), "west")
     (directory / "root-cert.pem").write_bytes(bundle.roots_pem)
     return bundle
@@ -106,12 +106,12 @@ def prepare(ca: CaBundle, given: GatewaySettings) -> None:
 
 
 class StaticEnvoy:
-    """An Envoy with the hbone listener and fixed clusters. It needs no peerd, so it tests Envoy alone.
+    """An Envoy with the hbone listener and fixed clusters. It needs no peerd, so tests can check Envoy alone.
 
     Args:
         directory: a directory for its files.
         clusters: endpoint addresses by authority, all with weight 1 and without a locality.
-        places: endpoints with localities and weights; if given, all authorities use them instead.
+        places: endpoints with localities and weights; if given, every authority uses these endpoints.
         locality: the locality of the Envoy itself.
     """
 
@@ -139,7 +139,7 @@ class StaticEnvoy:
         return f"{self.block}.1", 15008
 
     async def start(self) -> None:
-        """Start it and wait until it listens."""
+        """Start Envoy and wait until it listens."""
         given = msgspec.structs.replace(
             settings(self._directory, block=self.block), locality=self._locality or Locality()
         )
@@ -193,7 +193,7 @@ class StaticEnvoy:
         return await ask(self._directory, "GET", "/stats/prometheus")
 
     async def counter(self, name: str) -> int:
-        """The sum of an Envoy statistic over its labels, by its Prometheus name."""
+        """Return the sum of the Prometheus metric *name* over all its labels."""
         text = await self.statistics()
         lines = [line for line in text.splitlines() if line.startswith((f"{name}{{", f"{name} "))]
         return sum(int(float(line.rpartition(" ")[2])) for line in lines)
@@ -208,7 +208,7 @@ class StaticEnvoy:
             raise AssertionError(f"{name} stays 0") from None
 
     async def until_logged(self, text: str) -> None:
-        """Wait until its log holds *text*."""
+        """Wait until Envoy's log contains *text*."""
         try:
             async with asyncio.timeout(60):
                 while text not in self.log.read_text("utf-8", "replace"):  # noqa: ASYNC110 (no event)

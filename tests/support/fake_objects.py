@@ -1,4 +1,4 @@
-"""Objects of any kind in memory, for tests of writers. `fake_apiserver` also has watches and tokens."""
+"""Objects of any kind in memory, for tests of writers. For watches and tokens, use `fake_apiserver`."""
 
 import json
 import re
@@ -14,14 +14,14 @@ PATH = re.compile(
 
 
 class RecordedApi:
-    """`peerd.kube.base.ApiTransport` without streams: requests are recorded, and the next ones can fail."""
+    """`peerd.kube.base.ApiTransport` without streams: it records requests, and fails them on demand."""
 
     def __init__(self):
         self.requests = []  # (method, plural, namespace, name, subresource)
         self.bodies = []
-        self.fail = []  # responses or exceptions for the next requests; None lets one through
+        self.fail = []  # responses or exceptions for the next requests; None lets a request succeed
         self.before = None  # awaited with each request
-        self.changed = None  # called with plural, namespace, name, tree or None
+        self.changed = None  # called after each change with (plural, namespace, name, tree or None)
 
     @property
     def writes(self):

@@ -1,4 +1,4 @@
-"""A stream without a transport: messages from a list, and a record of what was sent."""
+"""A stream without a transport: it reads messages from a list, and records what is sent."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

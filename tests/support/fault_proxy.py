@@ -1,4 +1,4 @@
-"""A TCP proxy that breaks connections as networks do, also while they are open."""
+"""A TCP proxy that simulates network faults. The faults also affect connections that are already open."""
 
 import asyncio
 import contextlib
@@ -56,7 +56,7 @@ class FaultProxy:
             writer.close()
 
     async def until_accepted(self, count: int) -> None:
-        """Wait until this many connections were made since the start."""
+        """Wait until the proxy has accepted *count* connections in total."""
         async with self._knock:
             await self._knock.wait_for(lambda: self.accepted >= count)
 

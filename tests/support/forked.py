@@ -1,6 +1,7 @@
 """Starts peerd commands five times faster, by forking a process that has already imported peerd.
 
-Each command has its own environment, log, session and exit code. Tests of the start itself run a new Python.
+Each command has its own environment, log, session and exit code. Tests of peerd's startup do not use this
+module, but start a new interpreter.
 """
 
 import contextlib
@@ -23,7 +24,7 @@ _USED = (
     *("peerd.peering.server", "peerd.peering.dialer", "peerd.transport.grpcaio", "peerd.transport.http2"),
     *("peerd.observe.metrics", "peerd.gateway.peer_probe", "peerd.cli.gateway", "peerd.gateway.companion"),
 )
-"""The modules that `peerd serve` and `peerd gateway` import, including late imports."""
+"""The modules that `peerd serve` and `peerd gateway` import, including those imported inside functions."""
 _SET_PARENT_DEATH_SIGNAL = 1  # of prctl(2)
 
 
@@ -40,13 +41,13 @@ class Forked:
         self.returncode: int | None = None
 
     def poll(self) -> int | None:
-        """Return the exit code, None while it runs."""
+        """Return the exit code, or None while the command runs."""
         with contextlib.suppress(BlockingIOError):
             self._wait(socket.MSG_DONTWAIT)
         return self.returncode
 
     def wait(self) -> int:
-        """Wait until it has ended."""
+        """Wait until the command has ended."""
         self._wait(0)
         assert self.returncode is not None
         return self.returncode
@@ -58,7 +59,7 @@ class Forked:
 
 @cache
 def _original() -> tuple[socket.socket, subprocess.Popen[bytes]]:
-    """Start the process that imports peerd and forks the commands. It ends when this process ends."""
+    """Start the process that imports peerd and forks the commands. It ends when the test process ends."""
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     with theirs:
         command = [sys.executable, "-m", "tests.support.forked", str(theirs.fileno())]

@@ -49,7 +49,10 @@ class GatewayStory:
         self._admin = cluster.api.admin
 
     async def create(self, gateway: Tree, parameters: Mapping[str, str] | None = None) -> None:
-        """Create a Gateway with its ConfigMap, and wait for all objects that run it."""
+        """Create a Gateway with its ConfigMap.
+
+        Wait until peerd has created the objects that run the gateway.
+        """
         name = gateway["metadata"]["name"]
         if parameters is not None:
             self.parameters(gateway["spec"]["infrastructure"]["parametersRef"]["name"], parameters)
@@ -104,5 +107,5 @@ class GatewayStory:
         ]
 
     async def until(self, look: Callable[[], Any], what: str) -> None:
-        """Wait until the condition is true."""
+        """Wait until *look* returns true."""
         await self._cluster.until(look, PATIENCE, what)

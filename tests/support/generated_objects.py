@@ -54,7 +54,7 @@ def puts(*generated):
 
 
 class Process:
-    """One peerd process. Its API server outlives it, and its watch reports every change."""
+    """One peerd process. The API server outlives the process, and reports every change to it."""
 
     def __init__(self, api):
         self.api = api

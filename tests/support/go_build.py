@@ -1,7 +1,7 @@
-"""Programs for tests that Go builds: once for each state of their sources, then kept in `.cache/`.
+"""Builds the Go programs that tests need. They are kept in `.cache/` until their sources change.
 
-Next to a go.mod (apiserver, helm), a module `build.py` has a `Recipe`. `make apiserver` and `make helm` run
-`python -m tests.support.go_build <name>`.
+Each Go module (apiserver, helm) has a `build.py` next to its go.mod. That file defines the module's `Recipe`.
+`make apiserver` and `make helm` run `python -m tests.support.go_build <name>`.
 """
 
 import hashlib
@@ -24,9 +24,9 @@ class Recipe:
     """How to build programs from one Go module.
 
     Args:
-        file: the recipe's own file, beside go.mod and *.go; a change of any of them is a new build.
-        make: fills the directory that it is given.
-        lasts: how long that takes on two cores.
+        file: the recipe's own file, beside go.mod and *.go. Changing any of these files causes a new build.
+        make: a function that builds the programs into a given directory.
+        lasts: how long the build takes on two cores.
         skipped: says which tests cannot run without the build.
         instead: an environment variable that makes the build unnecessary, if there is one.
     """
@@ -88,5 +88,6 @@ class Recipe:
 
 
 if __name__ == "__main__":
-    # By path, because importing its package needs libraries that pip may still be installing.
+    # Load build.py by its path, because importing its package needs libraries that pip may still be
+    # installing.
     sys.exit(runpy.run_path(str(Path(__file__).parent / sys.argv[1] / "build.py"))["RECIPE"].main())

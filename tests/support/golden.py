@@ -1,4 +1,4 @@
-"""Recorded cases: the objects that a real istiod got, and its answers."""
+"""Recorded cases: the objects that were given to a real istiod, and istiod's answers."""
 
 import json
 from pathlib import Path
@@ -59,7 +59,7 @@ def policy_json(record):
 
 
 def normalised(kind, tree):
-    """Return recorded JSON in the form of our protobuf: without defaults, and with one form of base64."""
+    """Normalise recorded JSON through our protobuf types, which drop defaults and use one base64 form."""
     return _json(json_format.ParseDict(tree, kind()))
 
 

@@ -1,8 +1,8 @@
 """Creates the objects of a recorded case in a real API server.
 
-The order of creation is kept. Objects with different times are created at least a second apart, those with
-the same time within one second. References to uids of recorded objects get the new uids. Status is written
-separately.
+The order of creation is kept. Objects with different recorded creation times are created at least a second
+apart. Objects with the same time are created within the same second. In references between objects, the new
+uids replace the recorded uids. Status is written separately.
 """
 
 import itertools
@@ -18,12 +18,15 @@ from tests.support.kube_objects import kube_object
 
 _ATTEMPTS = 40  # a busy machine may need many attempts to create all objects in one second
 _GRACE = 3600  # seconds that a Pod stays while it is being deleted
-_SYSTEM = "istio-system"  # always created, even if the recorded case does not have it
+_SYSTEM = "istio-system"  # this namespace is created even if the recorded case does not have it
 Tree = dict[str, Any]
 
 
 def load(server: ApiServer, file: Path) -> None:
-    """Create all objects of *file*. An existing object (namespace `default`) only gets the labels."""
+    """Create all objects of *file*.
+
+    If a Namespace already exists, such as `default`, only its labels are set.
+    """
     trees = [tree for tree in yaml.load_all(file.read_bytes(), Loader=yaml.CSafeLoader) if tree]
     _make_missing_namespaces(server, trees)
     uids = dict.fromkeys((tree["metadata"]["uid"] for tree in trees), "")
@@ -41,7 +44,7 @@ def _age(tree: Tree) -> str:
 
 
 def _dependencies_first(trees: Iterator[Tree]) -> list[Tree]:
-    """Order objects: Namespaces before their content, Pods before the slices that name their uids."""
+    """Order objects: Namespaces before their content, Pods before the EndpointSlices that name their uids."""
     return sorted(trees, key=lambda tree: (tree["kind"] != "Namespace", tree["kind"] != "Pod"))
 
 
@@ -54,7 +57,10 @@ def _make_missing_namespaces(server: ApiServer, trees: list[Tree]) -> None:
 
 
 def _create_together(server: ApiServer, trees: list[Tree], uids: dict[str, str]) -> list[tuple[Tree, Tree]]:
-    """Create all objects in one second of the server's clock, later than all earlier ones."""
+    """Create *trees* within one second of the server's clock, so that they have the same creation time.
+
+    That time is later than the creation time of every existing object.
+    """
     for _ in range(_ATTEMPTS):
         _until_next_second()
         created = [(tree, _create(server, tree, uids)) for tree in trees]
@@ -82,9 +88,9 @@ def _create(server: ApiServer, tree: Tree, uids: dict[str, str]) -> Tree:
 
 
 def _with_uids(value: Any, uids: dict[str, str]) -> Any:
-    """Replace the uids of recorded objects everywhere in *tree*.
+    """Replace the uids of recorded objects everywhere in *value*.
 
-    An object must be created before others name it.
+    An object must be created before any object that refers to its uid.
     """
     if isinstance(value, dict):
         return {key: _with_uids(inner, uids) for key, inner in value.items()}

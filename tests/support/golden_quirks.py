@@ -5,22 +5,23 @@ from typing import Any
 from peerd.api.istio import security_pb2, workload_pb2
 from tests.support import golden
 
-# Deliberate differences from istiod: the changes to istiod's answer, by (case, resource). None means that
-# istiod has no such resource, and the whole resource is given here.
+# Deliberate differences from istiod: the changes to istiod's answer, by (case, resource). If istiod has no
+# such resource, the entry gives the whole resource.
 QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
-    # The Gateway has gateway.istio.io/trust-domain: other.local, and its gateway has that identity. istiod
-    # ignores the annotation (decision D29).
+    # The Gateway is annotated with `gateway.istio.io/trust-domain: other.local`, so peerd expects the
+    # gateway's identity in that trust domain. istiod ignores the annotation (decision D29).
     ("networks", "NetworkGateway/net2/198.51.100.2/15008"): {
         "trust_domain": "other.local",
         "cluster_id": "c2",  # for ztunnel's metrics, as below
     },
-    # An endpoint without a network is on the cluster's network. istiod uses the previous endpoint's network.
+    # peerd puts an endpoint without a network on the cluster's network. istiod uses the previous endpoint's
+    # network.
     ("service-entry-static", "Kubernetes/networking.istio.io/ServiceEntry/se-static/static/fd00:3::1"): {
         "network": ""
     },
 }
-# The Gateway has its address only in spec. The directory source copies it to the status, as a controller
-# would (decision D7).
+# The Gateway has its address only in spec. The directory source copies the address to the status, as a
+# controller would (decision D7).
 DIRECTORY_QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
     ("networks", "NetworkGateway/net5/198.51.100.5/15008"): {
         "uid": "NetworkGateway/net5/198.51.100.5/15008",
@@ -48,7 +49,7 @@ def expected_addresses(case, *, from_directory=True):
     for name, address in addresses.items():
         if name.startswith(
             "NetworkGateway/"
-        ):  # for ztunnel's metrics of failed connections (wire-contract §5.9)
+        ):  # ztunnel's metrics of failed connections need a workload name (wire-contract §5.9)
             address["workload"]["workload_name"] = address["workload"]["service_account"]
             versions.pop(name, None)
     return {

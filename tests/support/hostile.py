@@ -45,7 +45,7 @@ def complete(versions: dict[str, str]) -> bytes:
 
 
 class Hostile:
-    """One data stream of such a peer."""
+    """One data stream of a hostile peer."""
 
     def __init__(self, stream: Stream) -> None:
         self.stream = stream
@@ -66,7 +66,7 @@ class Hostile:
         await self.stream.send(response(type_url, "n", *frames, removed=removed))
 
     async def introduce(self, info: PeerInfo = INFO) -> None:
-        """Send a valid start: the PeerInfo, and the end of its sync."""
+        """Send a valid start: the PeerInfo, and the end-of-sync marker for that type."""
         resource = encode_peer_info(info)
         assert await self.asked.get() == PEER_INFO
         await self.say(PEER_INFO, resource.frame, complete({"self": resource.version}))
@@ -121,7 +121,7 @@ def exporting(*services: FederatedService, info: PeerInfo = INFO) -> Behaviour:
 async def hostile(
     root: Authority, behave: Behaviour, *, material: TlsMaterial | None = None
 ) -> AsyncIterator[tuple[str, list[Hostile]]]:
-    """Run such a peer. Yield its address and its streams."""
+    """Run a hostile peer. Yield its address and its streams."""
     streams: list[Hostile] = []
 
     async def data(stream: Stream) -> None:
@@ -151,9 +151,12 @@ async def hostile(
 async def east_with_healthy_peer(
     network: str = "",
 ) -> AsyncIterator[tuple[Authority, PeeringCluster, PeeringCluster]]:
-    """Yield the root, east and west. East is linked to a live west. Both are on *network* if it is given.
+    """Yield the root CA, east and west.
 
-    Heartbeats keep their normal interval, because floods run on the same event loop and may delay them.
+    East has a live link to west. Both clusters are on *network* if it is given.
+
+    The heartbeat interval is not shortened, because a hostile peer's flood of messages runs on the same event
+    loop and may delay heartbeats.
     """
     root = Authority("root")
     east = PeeringCluster("east", Authority("east", root))
@@ -172,7 +175,7 @@ async def east_with_healthy_peer(
 
 
 async def healthy(east: PeeringCluster, west: PeeringCluster) -> None:
-    """Check that west is live in east, and that its changes arrive."""
+    """Check that east shows west as live, and that west's changes arrive in east."""
     key = east.gateway(west).key
     assert east.row(key).status.state is PeerState.LIVE
     for _ in range(3):

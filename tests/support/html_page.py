@@ -7,7 +7,7 @@ _INLINE = {"a", "b", "bdi", "code", "small", "span", "time"}
 
 
 class Element:
-    """An element with its attributes and its children: elements and texts."""
+    """An element with its attributes and children. Each child is an element or a text."""
 
     def __init__(self, name, attributes=()):
         self.name = name
@@ -26,14 +26,14 @@ class Element:
                 yield from each.all(*names)
 
     def find(self, **attributes):
-        """Return the only element inside with these attributes."""
+        """Return the only descendant that has these attributes."""
         wanted = {name.rstrip("_").replace("_", "-"): value for name, value in attributes.items()}
         (element,) = [each for each in self.all() if wanted.items() <= each.attributes.items()]
         return element
 
     @property
     def text(self):
-        """The text inside, with whitespace collapsed."""
+        """The text inside the element, with whitespace collapsed."""
         return " ".join("".join(self._texts()).split())
 
     def _texts(self):
@@ -69,7 +69,7 @@ class _Reader(HTMLParser):
 
 
 def read_page(text):
-    """Return the document. The source must close all elements in order."""
+    """Return the document. The HTML must close all its elements in the right order."""
     reader = _Reader()
     reader.feed(text)
     reader.close()

@@ -1,4 +1,4 @@
-"""Certificates of a peer with one fault each, under real roots, for real handshakes."""
+"""Peer certificates for real TLS handshakes. Each is issued under a real root and has at most one fault."""
 
 import time
 

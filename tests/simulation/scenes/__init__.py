@@ -1,4 +1,4 @@
-"""All scenarios. The broadest come first, so that mutate.py kills mutants early."""
+"""All scenarios. Those that check the most come first, so that mutate.py kills mutants early."""
 
 from tests.simulation.scenarios import SCENARIOS
 

@@ -1,4 +1,4 @@
-"""Faulty disks. Seeds have all these faults too, but seldom at these moments."""
+"""Scenarios with faulty disks. Random seeds cause the same faults, but seldom at such critical moments."""
 
 from tests.simulation.disk_checks import EVENTS
 from tests.simulation.scenarios import has, scenario, until
@@ -13,7 +13,7 @@ async def slow_disk(world):
     east.disk.slow = 30.0
     world.put_service("east", "cart", GLOBAL)
     await world.pass_time(2)
-    world.scale("east", "web", 4)  # its ztunnel must know this within 2 s
+    world.scale("east", "web", 4)  # east's ztunnel must receive this change within 2 s
     await world.pass_time(10)
     assert not has(world, "zt-east", _CART), "an address must not be sent before it is on disk"
     await until(world, lambda: has(world, "zt-east", _CART), 60, "the ztunnel gets the new name")
@@ -43,7 +43,7 @@ async def power_is_lost(world):
     for number in range(8):
         await _new_name(world, number)
         await _restart(world, world.replicas["east"], silently=True)
-        await world.pass_time(45)  # by then its ztunnel has noticed
+        await world.pass_time(45)  # long enough for east's ztunnel to notice the power loss
 
 
 @scenario("half of the writes fail", "a failed flush was not retried")
@@ -54,7 +54,7 @@ async def failing_disk(world):
         await _new_name(world, number)
         east.disk.mend()
         await _restart(world, east, silently=True)
-        await world.pass_time(45)  # by then its ztunnel has noticed
+        await world.pass_time(45)  # long enough for east's ztunnel to notice the power loss
 
 
 async def _new_name(world, number):

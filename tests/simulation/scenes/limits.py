@@ -1,6 +1,6 @@
 """Each limit is reached, causes a refusal with its message, and affects no other client or peer.
 
-The limits are real, but lowered so that two clusters reach them.
+The scenarios use peerd's real limits, but lower their values so that two clusters can reach them.
 """
 
 import asyncio
@@ -82,7 +82,8 @@ async def _(world):
         single, wildcard = Probe(world, east, "single-names"), Probe(world, east, "wildcard")
         await single.ask(ADDRESS, subscribe=names)
         await wildcard.ask(ADDRESS, subscribe=("*",))
-        for part in (names[:5], names[5:]):  # a single request has its own limit
+        # Subscribe in two parts, because the size of a single request is limited too.
+        for part in (names[:5], names[5:]):
             await wildcard.ask(ADDRESS, subscribe=part)
         await world.pass_time(_SOON)
         refused = single.ended is not None and single.ended.code is StatusCode.RESOURCE_EXHAUSTED
@@ -118,7 +119,7 @@ async def _(world):
         east.peerd.store.collection(type_url).log._limit = 2
 
     async def services():
-        for name in ("pay", "web", "pay", "pay"):  # the log has forgotten "web"
+        for name in ("pay", "web", "pay", "pay"):  # afterwards, "web" is no longer in the change log
             world.next_generation("east", name)
             await world.pass_time(1)
 

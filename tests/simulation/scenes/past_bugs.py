@@ -120,7 +120,7 @@ async def _(world):
     await world.quiesce()
     world.mirror("east", "west", says_so=False)
     await until(world, lambda: east.peer_state("west") is PeerState.SELF, 60, "the link leads to east itself")
-    await world.pass_time(100)  # the validators check that nothing stays fresh
+    await world.pass_time(100)  # the validators check that the imports from west do not stay fresh
     world.unmirror("east")
 
 
@@ -129,7 +129,7 @@ async def expiry_in_a_sync(world):
     east = world.replicas["east"]
     alive_at = await until_heard(world, "east", "west")
     cut(world, "west", "east")
-    await world.pass_time(EXPIRY - 20)  # before the missing heartbeats are noticed
+    await world.pass_time(EXPIRY - 20)  # too short for east to notice that heartbeats are missing
     drop(world, "east", "west")
     mend(world, "west", "east")
     syncing = lambda: east.peer_state("west") is PeerState.SYNCING  # noqa: E731
@@ -260,7 +260,7 @@ async def _(world):
     await world.quiesce()
     cut(world, "a", "b")
     await restart_without_disk(a)
-    await world.pass_time(15)  # its own names are saved
+    await world.pass_time(15)  # long enough for `a` to save the addresses of its own global names
     a.disk.trouble(full=True)
     await a.crash()
     mend(world, "a", "b")

@@ -1,4 +1,8 @@
-"""Rare cases of links: every state with every event, addresses, certificates, clocks and disks."""
+"""Rare cases of links.
+
+The scenarios combine every peer state with every event. They also cover addresses, certificates, clocks and
+disks.
+"""
 
 import msgspec
 
@@ -269,7 +273,7 @@ def _of_nothing(response, _info):
 
 
 def _of_the_same_name(response, info):
-    """Send the name of the viewer's own cluster."""
+    """Send a PeerInfo that has the name of the receiving cluster."""
     _replace(response, encode_peer_info(msgspec.structs.replace(info, cluster="east")).frame)
     return "self"
 
@@ -285,7 +289,8 @@ async def _(world):
     info = world.replicas["west"].peerd.federation.info
     unnamed = objects.remote_gateway(gateway_key("west").name, west.network, west.address)
     lies = [each for each in LIES if each.type_url == PEER_INFO and not each.reason]
-    lies = [each for each in lies if "sync" not in each.title]  # the protocol itself must notice these lies
+    # Lies about the sync are left out, because the sync protocol must notice them.
+    lies = [each for each in lies if "sync" not in each.title]
     same = Lie("the viewer's own name", PEER_INFO, _of_the_same_name)
     for lie in (*lies, Lie("no PeerInfo", PEER_INFO, _of_nothing), same):
         await east.crash()

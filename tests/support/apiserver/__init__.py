@@ -1,15 +1,16 @@
 """A real kube-apiserver with etcd for tests, started in seconds on a port the OS chose.
 
-`make apiserver` builds both once (build.py). envtest's `KUBEBUILDER_ASSETS` is used if it is set. The
-fixtures are in tests/conftest.py. If no server can be started, tests that use them are skipped with one line.
-They fail instead if `PEERD_TEST_EVERYTHING` is set, as in CI.
+`make apiserver` builds both once (build.py). If envtest's variable `KUBEBUILDER_ASSETS` is set, the binaries
+in that directory are used instead. The fixtures are in tests/conftest.py. If no server can be started, tests
+that use the fixtures are skipped with a one-line message. These tests fail instead if `PEERD_TEST_EVERYTHING`
+is set, as in CI.
 
     def test_x(api_server: ApiServer) -> None:          # shared by all tests of a process, emptied for each
         made = api_server.admin.create(manifest)        # also writes the status, through the subresource
         api_server.kubeconfig()                         # the path of the admin's kubeconfig
         token = api_server.token("istio-system", "peerd")          # a real ServiceAccount token
         api_server.kubeconfig(token, name="peerd")      # with only that account's rights (RBAC is on)
-        api_server.token("ns", "sa", audiences=["istio-ca"], pod=made)   # bound to a Pod, as a ztunnel's
+        api_server.token("ns", "sa", audiences=["istio-ca"], pod=made)   # bound to a Pod, like ztunnel's
         mark = api_server.audit.mark()
         api_server.audit.requests("system:serviceaccount:istio-system:peerd", since=mark)   # who did what
 
@@ -19,9 +20,10 @@ They fail instead if `PEERD_TEST_EVERYTHING` is set, as in CI.
         server.kill(); server.start()                   # the same port, the same objects
         server.stop(); server.forget_everything(); server.start()       # an emptied etcd
 
-There are no controllers and no kubelets. So `admin.set_status` gives a Pod its IP, and `admin.delete`
-finishes the deletion of a namespace. No `default` ServiceAccount or `kube-root-ca.crt` appears. The CRDs of
-all kinds in peerd/model/kube/kinds.py are installed, with the validation rules of the Gateway API and Istio.
+There are no controllers and no kubelets. So a test must give a Pod its IP with `admin.set_status`, and
+`admin.delete` does the work of the namespace controller. No `default` ServiceAccount or `kube-root-ca.crt`
+appears. The CRDs of all kinds in peerd/model/kube/kinds.py are installed, with the validation rules of the
+Gateway API and Istio.
 """
 
 from tests.support.apiserver.audit import Request

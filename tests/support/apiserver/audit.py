@@ -33,7 +33,7 @@ class Request:
 
     @property
     def refused(self) -> bool:
-        """Whether authentication or authorization refused it."""
+        """Whether the request failed authentication or authorization."""
         return self.status in (401, 403)
 
 
@@ -44,7 +44,7 @@ class Audit:
         self._path = path
 
     def mark(self) -> int:
-        """Return the present position in the log, for `since`."""
+        """Return the present position in the log, for the argument *since* of `requests`."""
         return self._path.stat().st_size if self._path.exists() else 0
 
     def requests(self, user: str = "", since: int = 0) -> list[Request]:

@@ -14,7 +14,7 @@ class MissingError(Exception):
 
 @dataclass(frozen=True)
 class Binaries:
-    """The commands without their flags, and a directory of CRDs."""
+    """The commands that start etcd and kube-apiserver (without flags), and a directory of CRDs."""
 
     etcd: tuple[str, ...]
     kube_apiserver: tuple[str, ...]
@@ -24,8 +24,8 @@ class Binaries:
 def find() -> Binaries:
     """Find kube-apiserver and etcd in envtest's `KUBEBUILDER_ASSETS`, else in the build of `make apiserver`.
 
-    CRDs always come from the build, or from the directory in `PEERD_CRDS` if there is no Go. Raises
-    MissingError.
+    In both cases the CRDs come from that build, unless `PEERD_CRDS` names another directory. Set this
+    variable if Go is not installed. Raises MissingError.
     """
     build_directory = built()
     crds = Path(os.environ["PEERD_CRDS"]) if os.environ.get("PEERD_CRDS") else build_directory / "crds"

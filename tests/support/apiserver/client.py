@@ -1,6 +1,7 @@
 """A plain client for tests: whole manifests, one connection, no cache.
 
-Calls block for a few milliseconds. It shares no code with peerd's own client, so that each checks the other.
+Calls block for a few milliseconds. This client shares no code with peerd's own client, so each can reveal the
+other's bugs.
 """
 
 import http.client
@@ -29,10 +30,10 @@ class Client:
     """One user of one API server.
 
     Args:
-        port: where it listens on 127.0.0.1.
-        ca: file with its CA.
-        certificate, key: files of a client certificate, or
-        token: a bearer token.
+        port: the API server's port on 127.0.0.1.
+        ca: the file with the API server's CA certificate.
+        certificate, key: the files of a client certificate.
+        token: a bearer token, instead of a certificate.
     """
 
     def __init__(
@@ -46,7 +47,7 @@ class Client:
     ) -> None:
         self._port = port
         self._tls = ssl.create_default_context(cafile=str(ca))
-        self._tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # a test CA without key identifiers
+        self._tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the test CA has no key identifiers
         if certificate is not None and key is not None:
             self._tls.load_cert_chain(certificate, key)
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
@@ -124,7 +125,7 @@ class Client:
         return stored
 
     def get(self, manifest: Manifest) -> dict[str, Any] | None:
-        """Return the present object of that name, or None."""
+        """Return the stored object that *manifest* names, or None."""
         try:
             stored: dict[str, Any] = self.request("GET", self.path(manifest))
         except ApiFailure as failure:

@@ -22,7 +22,7 @@ WANTED = {(kind.group, kind.name) for kind in KINDS} | _CHARTS
 
 
 def files(directory: Path) -> list[Path]:
-    """Return the CRD files of *directory*, our manifests, MULTICLUSTER and helm's build."""
+    """Return MULTICLUSTER and the CRD files in *directory*, in OWN and in the output of `make helm`."""
     folders = (directory, OWN, built() / "crds")
     return [path for folder in folders for path in sorted(folder.glob("*.yaml"))] + [MULTICLUSTER]
 

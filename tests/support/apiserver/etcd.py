@@ -1,4 +1,7 @@
-"""Asks etcd which kinds have new objects. That takes one request instead of one per kind."""
+"""Asks etcd which kinds have new objects.
+
+This takes one request, whereas the API server would need one request per kind.
+"""
 
 import base64
 import http.client
@@ -22,12 +25,12 @@ class _Connection(http.client.HTTPConnection):
 
 
 def revision(path: Path) -> int:
-    """Return the revision of the etcd that listens at *path*: it grows with every write."""
+    """Return the revision of the etcd that listens at *path*. The revision grows with every write."""
     return int(_range(path, {"key": _encoded(b"/"), "count_only": True})["header"]["revision"])
 
 
 def created(path: Path, since: int = 0) -> tuple[int, set[str]]:
-    """Return the revision, and the plurals of the kinds with objects created after *since*.
+    """Return etcd's revision, and the plural name of each kind that has objects newer than revision *since*.
 
     The set also contains other parts of etcd's keys, such as the names of API groups.
     """

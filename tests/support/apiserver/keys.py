@@ -13,7 +13,11 @@ _DAY = dt.timedelta(days=1)
 
 
 def write(root: Path) -> None:
-    """Write `ca.pem`, `server.pem` and key, `admin.pem` and key (group system:masters), `accounts.key`."""
+    """Write the certificates and keys into *root*.
+
+    The certificates are `ca.pem`, `server.pem` and `admin.pem` (group system:masters). The keys are
+    `server.key`, `admin.key` and `accounts.key`, which signs tokens.
+    """
     now = dt.datetime.now(dt.UTC)
     ca_key = ec.generate_private_key(ec.SECP256R1())
     ca_name = _name("test-ca")

@@ -10,7 +10,7 @@ Tree = dict[str, Any]
 
 
 def write(path: Path, contexts: Mapping[str, tuple[Tree, Tree]], current: str | None = None) -> Path:
-    """Write a file with a cluster and a user for each context. By default, the first one is current."""
+    """Write a file with a cluster and a user for each context. By default, the first context is current."""
     tree = {
         "apiVersion": "v1",
         "kind": "Config",

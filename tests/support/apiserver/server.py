@@ -22,11 +22,11 @@ from tests.support.kube_objects import kube_object
 from tests.support.ports import unused_ports
 
 ISSUER = "https://kubernetes.default.svc"
-_PATIENCE = 500.0  # a busy machine can be a hundred times slower
+_PATIENCE = 500.0  # seconds; a busy machine can be a hundred times slower than an idle one
 _ATTEMPTS = 3  # another process may take a free port before the server binds it
 _NO_ADMISSION = (
-    "ServiceAccount,"  # this plugin requires an account and its controller for every Pod
-    # These plugins use processor time, and tests create nothing that needs them.
+    "ServiceAccount,"  # this plugin needs a ServiceAccount for every Pod, but no controller creates one
+    # The following plugins use processor time, and tests create nothing that needs them.
     "CertificateApproval,CertificateSigning,CertificateSubjectRestriction,ClusterTrustBundleAttest,"
     "DefaultIngressClass,DefaultStorageClass,PersistentVolumeClaimResize,RuntimeClass,"
     "StorageObjectInUseProtection,ValidatingAdmissionPolicy,MutatingAdmissionPolicy"
@@ -41,7 +41,7 @@ class ApiServer:
     Nothing happens by itself: Pods stay as they are written, and only `admin.delete` removes a namespace.
 
     Args:
-        root: a directory of its own.
+        root: a directory that only this server uses.
         binaries: what to start.
         flags: further flags of kube-apiserver, for instance `--feature-gates=WatchList=false`.
         with_crds: install the CustomResourceDefinitions.
@@ -75,7 +75,7 @@ class ApiServer:
 
     @property
     def ca(self) -> Path:
-        """File with the CA of its certificate."""
+        """The file with the CA that signed the server's certificate."""
         return self.root / "ca.pem"
 
     def start(self) -> None:
@@ -97,13 +97,13 @@ class ApiServer:
             self._resources = self.admin.resources()
 
     def stop(self) -> None:
-        """Kill both with SIGKILL: tests need no clean shutdown."""
+        """Kill the API server and etcd with SIGKILL, because tests need no clean shutdown."""
         self.kill()
         _end(self._etcd)
         self._etcd = None
 
     def kill(self) -> None:
-        """Send SIGKILL to the API server, but not to etcd. `start` restarts it on the same port."""
+        """Send SIGKILL to the API server, but not to etcd. `start` restarts the server on the same port."""
         if self._api is not None:
             self.admin.close()
         _end(self._api)
@@ -111,9 +111,9 @@ class ApiServer:
 
     @contextmanager
     def used(self) -> Iterator[None]:
-        """After the block, delete the objects that it created, and pause the server until its next use.
+        """After the `with` block, delete the objects created in it, and pause the server until its next use.
 
-        An idle server takes a twentieth of a core.
+        The server is paused because even an idle server uses 5 % of a core.
         """
         self._users += 1
         self._signal(signal.SIGCONT)
@@ -126,7 +126,7 @@ class ApiServer:
                 self._signal(signal.SIGSTOP)
 
     def revision(self) -> int:
-        """Return a number that grows with every write. This is far cheaper than listing objects."""
+        """Return a number that grows with every write. Reading it is far cheaper than listing objects."""
         return etcd.revision(self._etcd_socket)
 
     def _signal(self, number: signal.Signals) -> None:
@@ -154,7 +154,7 @@ class ApiServer:
 
     @contextmanager
     def kept(self) -> Iterator[None]:
-        """Inside the block, `reset` keeps the objects that existed at its start."""
+        """Inside the `with` block, `reset` keeps the objects that existed when the block began."""
         before = self._baseline, self._revision
         self._remember()
         try:
@@ -196,7 +196,7 @@ class ApiServer:
         flags = {
             "etcd-servers": f"unix://{self._etcd_socket}",
             "bind-address": "127.0.0.1",
-            "advertise-address": "127.0.0.1",  # in a network namespace it would find no address itself
+            "advertise-address": "127.0.0.1",  # in a network namespace, the server cannot detect its address
             "secure-port": str(self.port),
             "tls-cert-file": f"{self.root}/server.pem",
             "tls-private-key-file": f"{self.root}/server.key",
@@ -238,14 +238,15 @@ class ApiServer:
     ) -> subprocess.Popen[bytes]:
         with (self.root / log).open("ab") as output:
             return subprocess.Popen(
-                # The child must end with this process, even if it is paused and cannot see its stdin close.
+                # The child must end when this process ends. A paused child cannot notice that its stdin has
+                # closed, so the kernel must kill it.
                 ["setpriv", "--pdeathsig=KILL", *command, *(f"--{k}={v}" for k, v in flags.items()), *more],
                 stdin=subprocess.PIPE,
                 stdout=output,
                 stderr=output,
                 # Let Go collect garbage less often. That saves much of the API server's processor time.
                 env={"GOGC": "400", **os.environ, "EXIT_WITH_STDIN": "1"},
-                start_new_session=True,  # Ctrl-C must not end it before tests have cleaned up
+                start_new_session=True,  # Ctrl-C must not end the child before tests have cleaned up
             )
 
     def _log_end(self, log: str) -> str:
@@ -266,7 +267,7 @@ class ApiServer:
 
         Args:
             namespace, account: the ServiceAccount; the namespace must exist.
-            audiences: default: the API server itself.
+            audiences: the token's audiences; by default, the API server itself.
             pod: the created Pod to which the token is bound; a TokenReview returns its name and uid.
             seconds: the token's lifetime; the API server requires at least 600.
         """
@@ -295,7 +296,10 @@ class ApiServer:
         return Client(self.port, self.ca, token=token)
 
     def access(self, token: str = "") -> tuple[dict[str, str], dict[str, str]]:
-        """Return cluster and user for a kubeconfig: the admin, or the owner of *token*."""
+        """Return the cluster and user entries for a kubeconfig.
+
+        The user is the owner of *token*, or the admin if there is no token.
+        """
         cluster = {"server": self.url, "certificate-authority-data": _data(self.ca)}
         if token:
             return cluster, {"token": token}
@@ -314,7 +318,7 @@ class ApiServer:
 def _prepared(binaries: Binaries) -> Path:
     """Return an etcd directory with the CustomResourceDefinitions, built once for each version of the CRDs.
 
-    A server that starts with a copy of it takes half the processor time.
+    With a copy of this directory, a server needs only half the processor time to start.
     """
     digest = hashlib.sha256(repr((binaries, sorted(crds.WANTED))).encode())
     for path in crds.files(binaries.crds):
@@ -337,7 +341,7 @@ def _prepared(binaries: Binaries) -> Path:
 
 
 def _copy(source: Path, target: Path) -> None:
-    """Copy etcd's files, which are mostly empty."""
+    """Copy etcd's files as sparse files, because they consist mostly of zeros."""
     subprocess.run(["cp", "--recursive", "--sparse=always", source, target], check=True)
 
 

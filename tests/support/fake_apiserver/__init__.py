@@ -1,8 +1,8 @@
 """An API server inside the test's process. It works in virtual time, too, and can fail in every way.
 
 `FakeApiServer` holds the objects. `FakeApiServer.transport()` returns an `ApiTransport` for a client.
-`Faults` injects faults between the two. The server shares no code with peerd's own client, so that each
-checks the other.
+`Faults` injects faults between the client and the server. The server shares no code with peerd's own client,
+so each can reveal the other's bugs.
 """
 
 from tests.support.fake_apiserver.faults import Chaos, Faults, Scripted

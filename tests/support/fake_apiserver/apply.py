@@ -1,7 +1,8 @@
 """Server-side apply and merge patches, as far as peerd uses them.
 
-Managers own fields, which are stored as paths. Lists with keyed items (conditions, ports, listeners) are
-merged by key, as their schemas say. All other lists are replaced.
+Each field manager owns a set of fields, which is stored as a set of paths. Lists with keyed items
+(such as conditions, listeners and containers) are merged by key, as their schemas say. All other lists are
+replaced.
 """
 
 import json
@@ -26,7 +27,7 @@ _SERVER_OWNED = frozenset(
 
 
 class ApplyConflict(Exception):  # noqa: N818 (a normal API answer)
-    """Another manager owns these fields, with other values."""
+    """Another manager owns a field of the patch, and has set it to a different value."""
 
 
 def apply(held, patch, manager, subresource, *, force):
@@ -62,7 +63,7 @@ def apply(held, patch, manager, subresource, *, force):
 
 
 def own_update(held, after, manager, subresource):
-    """Return *after*, in which *manager* owns the fields that it changed."""
+    """Return a copy of *after* in which *manager* owns every field that differs from *held*."""
     before = _leaves(held) if held is not None else {}
     owners = _owners(held) if held is not None else {}
     after = copied(after)

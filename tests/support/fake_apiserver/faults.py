@@ -14,8 +14,9 @@ class Faults:
         """Called before each request and stream. It can wait, raise, or answer instead of the server."""
 
     def after(self, _method, _path, answer):
-        """Called with each answer to a request. If it raises, the answer is lost, but the request took
-        effect.
+        """Called with each answer to a request.
+
+        If this method raises, the answer is lost, but the request has taken effect.
         """
         return answer
 
@@ -37,7 +38,10 @@ class Scripted(Faults):
         self._answers += [(path, with_)] * times
 
     def line(self, path, becomes):
-        """Replace the next line of a watch by these lines, waits, or an exception."""
+        """Replace the next line of a watch by the list `becomes(line)`.
+
+        Each item of the list is a line to send, a number of seconds to wait, or an exception to raise.
+        """
         self._mangling.append((path, becomes))
 
     async def before(self, _method, path):
@@ -73,7 +77,7 @@ class Scripted(Faults):
 class Chaos(Faults):
     """Injects random faults of all kinds, until `calm` is set.
 
-    A request fails with probability *rate*, and a line of a watch with a fifth of that.
+    A request fails with probability *rate*. A line of a watch fails with probability *rate* / 5.
     """
 
     requests: tuple[str, ...] = (

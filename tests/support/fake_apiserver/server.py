@@ -24,7 +24,7 @@ _REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 
 @dataclass(frozen=True)
 class FakeToken:
-    """The identity that a token proves, its expiry (Unix seconds), and its audiences."""
+    """A token: the identity that it proves, its expiry (Unix seconds), and its audiences."""
 
     account: str  # namespace/name
     audiences: tuple[str, ...] = ("istio-ca",)
@@ -56,7 +56,7 @@ class FakeApiServer:
     """One cluster's API server.
 
     Args:
-        random: for uids.
+        random: the source of random uids.
         streams_lists: whether watches may begin with `sendInitialEvents`.
     """
 
@@ -67,7 +67,7 @@ class FakeApiServer:
         self.forbidden: set[tuple[str, str]] = set()
         """Rights that are missing, as (verb, `plural` or `plural/subresource`). Such requests get 403."""
         self.requests: list[tuple[str, str, str]] = []
-        """Requests: the method or `WATCH`, the path, and the query as text."""
+        """One tuple for each request: (method or `WATCH`, path, query as text)."""
         self.refuse_tokens = False
         self._definitions: dict[tuple[str, str, str], Definition] = {}
         self._changed = asyncio.Event()
@@ -83,14 +83,14 @@ class FakeApiServer:
     def now(self):
         try:
             return EPOCH + asyncio.get_running_loop().time()
-        except RuntimeError:  # made outside of an event loop
+        except RuntimeError:  # called outside an event loop
             return EPOCH
 
     def define(self, definition):
         self._definitions[definition.group, definition.version, definition.plural] = definition
 
     def undefine(self, plural, group):
-        """Delete a CustomResourceDefinition, and its objects first."""
+        """Delete all objects of a CustomResourceDefinition, and then the definition itself."""
         for key, _ in list(self.storage.items(f"{plural}.{group}")):
             self.storage.delete(f"{plural}.{group}", key)
         for key, definition in list(self._definitions.items()):
@@ -142,7 +142,7 @@ class FakeApiServer:
         asyncio.get_running_loop().call_later(seconds, again, (verb, resource))
 
     def compact(self):
-        """Compact the history, as etcd does. Continuations of open lists expire, too."""
+        """Compact the history, as etcd does. The `continue` tokens of paged lists expire, too."""
         self.storage.compact()
         self._pages.clear()
 

@@ -15,7 +15,10 @@ Snapshot = tuple[int, dict[str, dict[Key, Tree]]]
 
 
 def copied(tree):
-    """Return a copy of JSON data. `copy.deepcopy` would take most of the fake server's time."""
+    """Return a copy of JSON data.
+
+    `copy.deepcopy` is not used, because it would take most of the fake server's time.
+    """
     if isinstance(tree, dict):
         return {key: copied(value) for key, value in tree.items()}
     return [copied(value) for value in tree] if isinstance(tree, list) else tree
@@ -88,7 +91,7 @@ class Storage:
         return self._write(resource, key, tree, "ADDED")
 
     def update(self, resource, key, tree):
-        """Replace an object. If *tree* names a version, it must be the present one."""
+        """Replace an object. If *tree* has a resourceVersion, it must equal the stored version."""
         held = self._objects[resource][key]
         named = tree["metadata"].get("resourceVersion")
         if named and named != held["metadata"]["resourceVersion"]:

@@ -1,4 +1,4 @@
-"""Runs helm on the project's charts, and promtool. `make helm` builds both once (build.py)."""
+"""Runs promtool, and runs helm on the project's charts. `make helm` builds both once (build.py)."""
 
 import json
 import os
@@ -43,9 +43,9 @@ def helm(*arguments: str, stdin: str = "", home: Path | None = None) -> str:
 
 
 def template(chart: str, values: Mapping[str, Any], *flags: str, namespace: str) -> list[dict[str, Any]]:
-    """Return the objects that a chart makes of *values*."""
+    """Return the objects that *chart* renders with *values*."""
     text = _rendered(chart, json.dumps(values), flags, namespace)
-    # Python's own YAML parser would take longer than helm itself.
+    # Use the C loader, because the pure Python YAML parser would take longer than helm itself.
     return [tree for tree in yaml.load_all(text, Loader=yaml.CSafeLoader) if tree]
 
 
@@ -56,7 +56,7 @@ def _rendered(chart: str, values: str, flags: tuple[str, ...], namespace: str) -
 
 
 def promtool(*arguments: str, stdin: str = "") -> str:
-    """Run promtool. Raises PromtoolError if it fails. Skips the test if it is not built."""
+    """Run promtool. Raises PromtoolError if it fails. Skips the test if promtool is not built."""
     command = [_binary("promtool"), *arguments]
     done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
     if done.returncode:

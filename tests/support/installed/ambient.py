@@ -4,8 +4,8 @@
     mesh.serve("reviews")                                     # a Service with one Pod
     mesh.pod("web", "front").get("http://reviews.shop.mesh.internal/")
 
-This simulates istio-cni: it gives ztunnel the network namespace of each Pod over a Unix socket (ztunnel's
-`proto/zds.proto`), and redirects the Pod's connections and DNS requests to ztunnel's ports.
+This module simulates istio-cni. It gives ztunnel the network namespace of each Pod over a Unix socket
+(ztunnel's `proto/zds.proto`). It also redirects the Pod's connections and DNS requests to ztunnel's ports.
 """
 
 import array
@@ -70,9 +70,10 @@ ARGUMENTS = ("proxy", "ztunnel")
 
 
 def environment(cluster: str, network: str, control_plane: str) -> dict[str, str]:
-    """Return the environment that Istio's chart gives ztunnel for `peerd install`, without the Pod's data.
+    """Return the environment variables that Istio's chart sets for ztunnel under `peerd install`.
 
-    tests/integration/test_install.py compares it with the chart.
+    Variables that describe the Pod are left out. tests/integration/test_install.py compares the result with
+    the chart.
     """
     return {
         "CA_ADDRESS": control_plane,
@@ -132,7 +133,7 @@ class Ambient:
 
     Args:
         ztunnel: the program.
-        cluster: where it runs.
+        cluster: the cluster in which ztunnel runs.
         name: the cluster's id; its network is `<name>-net`.
         control_plane: the Service that ztunnel gets its configuration and certificates from.
     """
@@ -201,7 +202,7 @@ class Ambient:
     # -- Pods --------------------------------------------------------------------------------------------
 
     def pod(self, namespace: str, account: str, *, says: str = "", **labels: str) -> AmbientPod:
-        """Start a ready Pod with that account, and wait until ztunnel has taken it over."""
+        """Start a ready Pod with the ServiceAccount *account*, and wait until ztunnel has added the Pod."""
         admin = self.cluster.api.admin
         space = kube_object("Namespace", namespace)
         if admin.get(space) is None:
@@ -251,7 +252,7 @@ class Ambient:
         self.cluster.api.admin.create(tree)
 
     def enter(self, pod: Pod) -> AmbientPod:
-        """Return a Pod of the cluster, to run commands in."""
+        """Wrap a running Pod of the cluster, so that a test can run commands in it."""
         meta = pod.manifest["metadata"]
         account = pod.manifest["spec"]["serviceAccountName"]
         return AmbientPod(pod.name, meta["namespace"], account, pod.namespace, self._files)

@@ -21,7 +21,7 @@ from tests.support.kube_objects import kube_object
 Tree = dict[str, Any]
 ROOTS = "kube-root-ca.crt"
 _TURN_SECONDS = 0.2
-_SELDOM = 5  # turns between two checks of rarely changing objects
+_SELDOM = 5  # rarely changing objects are checked only once in this many turns of the loop
 
 
 class InstalledCluster:
@@ -31,11 +31,11 @@ class InstalledCluster:
     get addresses that lead to these Pods.
 
     Args:
-        api: its API server, running, with nothing in it.
-        internet: where other clusters are.
+        api: the cluster's API server, which must be running and empty.
+        internet: the network that connects this cluster to other clusters.
         number: 1 to 9, different for each cluster.
         balancer: the address that its load balancer gives to Services.
-        names: the external DNS, as addresses by name.
+        names: the external DNS records, as a map from name to address.
     """
 
     def __init__(
@@ -84,7 +84,7 @@ class InstalledCluster:
     def rebalance(self, address: str) -> None:
         """Give *address* to new Services from now on.
 
-        The old address stops listening, but connections stay.
+        Nothing listens at the old address any more, but open connections continue.
         """
         self.network.own(address)
         old, self._balancer = self._balancer, address
@@ -94,7 +94,10 @@ class InstalledCluster:
     # -- who looks ---------------------------------------------------------------------------------------
 
     def until(self, look: Callable[[], Any], what: str, seconds: float = 180.0) -> Any:
-        """Poll *look* until its result is true, and return it. If a container fails, raise with its log."""
+        """Poll *look* until its result is true, and return that result.
+
+        If a container fails, raise an AssertionError that contains the container's log.
+        """
         end = time.monotonic() + seconds
         revision = self.api.revision()
         while not (seen := look()):
@@ -145,7 +148,10 @@ class InstalledCluster:
         return int(listener.getsockname()[1])
 
     def pod_port(self, key: str, port: int) -> int:
-        """Forward to a port of Pod `<namespace>/<name>`, dialled from inside the Pod as kubelets do."""
+        """Forward a loopback port to *port* of the Pod *key* (`<namespace>/<name>`).
+
+        The connection is opened from inside the Pod, as a kubelet does it.
+        """
         pods = {(each.manifest["metadata"]["namespace"], each.name): each for each in self.pods.values()}
         namespace, _, name = key.partition("/")
         place = Place(pods[namespace, name].namespace)
@@ -158,7 +164,7 @@ class InstalledCluster:
     # -- controllers -------------------------------------------------------------------------------------
 
     def _run(self) -> None:
-        """Read objects only after a write, because polling would cost more than the cluster itself."""
+        """Read objects only after a write, because constant polling would cost more than all other work."""
         looked = looked_after = 0  # revisions
         for turn in itertools.count():
             if self._ended.wait(_TURN_SECONDS):
@@ -179,7 +185,7 @@ class InstalledCluster:
                 self.failure = traceback.format_exc()
 
     def _look_after(self) -> None:
-        """Do the controller work that can wait for a second."""
+        """Do the less urgent work of the controllers, which runs at most once a second."""
         admin = self.api.admin
         for space in admin.items("v1", "Namespace"):
             self._furnish(space["metadata"]["name"])
@@ -205,7 +211,7 @@ class InstalledCluster:
             self._serve(service)
         ports = {port.get("nodePort") for service in self.services for port in service["spec"]["ports"]}
         for place in [place for place in self._relays if place[0] == self.network.outside]:
-            if place[1] not in ports:  # its Service is gone; open connections go on
+            if place[1] not in ports:  # the Service of this node port is gone; open connections continue
                 self._relays.pop(place).close()
 
     def _furnish(self, namespace: str) -> None:
@@ -244,7 +250,7 @@ class InstalledCluster:
     # -- addresses ---------------------------------------------------------------------------------------
 
     def _serve(self, service: Tree) -> None:
-        """Forward a Service's address to its ready Pods, and add a load balancer if it needs one."""
+        """Forward a Service's address to its ready Pods, and add a load balancer if the Service needs one."""
         spec, metadata = service["spec"], service["metadata"]
         host = spec.get("clusterIP", "None")
         if host == "None" or not spec.get("selector"):
