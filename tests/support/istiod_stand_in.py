@@ -1,7 +1,7 @@
 """The parts of istiod that peerd needs next to it: a CA, a Deployment, and controllers.
 
-The CA is peerd's own service with istiod's authentication (a token of the account, by TokenReview). The tests
-write the Deployment with its flags, and the addresses of ServiceEntries.
+The CA is peerd's own certificate service. Like istiod, it checks the caller's token with a TokenReview. The
+tests themselves write istiod's Deployment with its flags. They also write the addresses of ServiceEntries.
 """
 
 import time
@@ -30,7 +30,7 @@ BESIDE_ROLES = rbac.BASE.parent / "beside"
 
 
 class Istiod:
-    """The istiod of one cluster. After `start`, peerd needs `address` and `root_file`."""
+    """The istiod of one cluster. After `start`, pass `address` and `root_file` to peerd."""
 
     def __init__(self, api: ApiServer, root: Path, issuer: ca_create.Issuer, cluster: str) -> None:
         self._api = api
@@ -57,7 +57,7 @@ class Istiod:
         self.rolled_out()
 
     def flags(self, flags: dict[str, str]) -> None:
-        """Edit its Deployment, without replacing the Pods yet."""
+        """Set *flags* in istiod's Deployment, without replacing the Pods yet."""
         self._api.admin.apply(deployment(flags))
 
     def rolled_out(self) -> None:
@@ -100,7 +100,7 @@ def short(key: str) -> str:
 
 
 def deployment(flags: dict[str, str]) -> dict[str, Any]:
-    """Return the Deployment that istiod's chart makes, as far as peerd reads it."""
+    """Return the Deployment that istiod's chart makes, with only the fields that peerd reads."""
     env = [{"name": name, "value": value} for name, value in flags.items()]
     container = {"name": "discovery", "image": "pilot", "env": env}
     tree: dict[str, Any] = kube_objects.deployment("istiod", container, replicas=1)

@@ -1,4 +1,4 @@
-"""Whole clusters on real API servers: peerd processes with the shipped rights, and ztunnel-like clients.
+"""Whole clusters on real API servers: peerd processes with the shipped RBAC roles, and test ztunnels.
 
     east = KubeCluster("east", api_server, tmp_path / "east", root)  # *root*: an identity.x509_builder.Issuer
     await east.prepare()                          # roles, network, CA, a ztunnel's Pod, a port for peers
@@ -58,7 +58,7 @@ class Replica(Cluster):
         kinds = ("xds", "peer", "http", "plaintext")
         root = cluster.root / name
         root.mkdir(parents=True, exist_ok=True)
-        # `python -m` looks into the working directory first.
+        # `python -m` searches the working directory first, so change to the old version's directory.
         old = ("env", f"--chdir={code}", f"PYTHONPATH={code}", f"POD_NAME={name}", *SERVE)
         super().__init__(name, root, root, dict(zip(kinds, unused_ports(4), strict=True)), old)
         self._is_old = code is not None
@@ -104,7 +104,7 @@ class KubeCluster:
         name: the cluster id; its network is `<name>-net`.
         api: its API server, running, with nothing in it.
         root: a directory of its own.
-        issuer: the mesh's root; None: peerd makes a CA of its own, which no peer trusts.
+        issuer: the mesh's root CA. With None, peerd makes a CA of its own, which no peer trusts.
         flags: further flags of `peerd serve`.
         ca_files: further files of the Secret `cacerts`, such as `ca-crl.pem`.
     """
@@ -134,7 +134,7 @@ class KubeCluster:
 
     @property
     def peer_port(self) -> int:
-        """The port that its peers dial."""
+        """The port that this cluster's peers dial."""
         return self._balancer.port
 
     async def prepare(self) -> None:
@@ -157,11 +157,11 @@ class KubeCluster:
         self.operator_token = self.api.token(SYSTEM, "default", audiences=[AUDIENCE])
 
     def ztunnel_token(self) -> str:
-        """A new token of the ztunnel on the only node, bound to its Pod."""
+        """Return a new token that is bound to the Pod of the cluster's only ztunnel."""
         return self.api.token(SYSTEM, "ztunnel", audiences=[AUDIENCE], pod=self._ztunnel)
 
     def roots(self) -> bytes:
-        """Return the roots that ztunnel mounts, from the ConfigMap that peerd wrote in its namespace."""
+        """Return the roots that ztunnel mounts, from the ConfigMap in the system namespace."""
         config_map = self.api.admin.get(kube_object("ConfigMap", "istio-ca-root-cert", SYSTEM))
         assert config_map is not None, "there is no ConfigMap istio-ca-root-cert"
         return str(config_map["data"]["root-cert.pem"]).encode()
@@ -169,7 +169,7 @@ class KubeCluster:
     # -- objects -----------------------------------------------------------------------------------------
 
     def gateway(self, other: "KubeCluster", *, hbone: int = 15008) -> Tree:
-        """The istio-remote Gateway that leads to *other*, whose own gateway is at port *hbone*."""
+        """Return an istio-remote Gateway to *other*. *hbone* is the port of that cluster's gateway."""
         link = remote_gateway(
             f"peer-{other.name}", f"{other.name}-net", "127.0.0.1", control=other.peer_port, data=hbone
         )
@@ -218,7 +218,7 @@ class KubeCluster:
         return client
 
     async def reconnect(self, client: Ztunnel, *, seconds: float = 20.0) -> None:
-        """Reconnect as ztunnel does: keep trying, and offer all known versions."""
+        """Reconnect as ztunnel does: keep trying, and send the versions of all known resources."""
         async with asyncio.timeout(seconds * BUSY):
             while True:
                 try:
@@ -233,7 +233,10 @@ class KubeCluster:
         self._ways[dead.name].ports = [other.ports["xds"]]
 
     async def until(self, look: Callable[[], Any], seconds: float, what: str) -> Any:
-        """Poll *look* (sync or async) and return its first true result. Retry failed asserts and lookups."""
+        """Poll *look* (sync or async) and return its first true result.
+
+        Try again if *look* raises AssertionError or LookupError.
+        """
         last: object = None
         seconds *= BUSY
         end = time.monotonic() + seconds

@@ -84,7 +84,7 @@ def service(name, labels=None, *, ports=(80,), namespace="shop", created="", ann
 
 
 def remote_gateway(name, network, *addresses, control=0, data=15008, **metadata):
-    """Return an istio-remote Gateway in the system namespace. *control*: the port of the control plane."""
+    """Return an istio-remote Gateway in the system namespace. *control* is the control plane's port."""
     ports = {"cross-network": (data, "HBONE")} | ({"xds-tls": (control, "TLS")} if control else {})
     metadata["labels"] = {"topology.istio.io/network": network, **(metadata.get("labels") or {})}
     spec = {

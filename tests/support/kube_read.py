@@ -9,7 +9,7 @@ from tests.support.recorded_sink import running
 
 
 async def connect(kubeconfig, transport=HttpTransport):
-    """Return a connection of peerd, which the caller closes."""
+    """Return a connection that uses peerd's own client. The caller must close it."""
     credentials = Credentials(str(kubeconfig))
     await credentials.load()
     return transport(credentials)

@@ -3,8 +3,8 @@
     async with Kubelet(api_server, {("istio-system/peerd-0", 15014): replica.ports["http"]}) as kubelet:
         ...  # Pods with `spec.nodeName: kubelet.node` can be forwarded to
 
-The API server connects to it as to every Node. A Pod's port leads to a port of this machine. *node* may exist
-already.
+The API server connects to it as to a real kubelet. Each port of a Pod is mapped to a port of this machine.
+*node* may exist already.
 """
 
 import asyncio
@@ -42,7 +42,7 @@ class Kubelet:
         url = await self._server.enter_async_context(serving(routes, context))
         node = kube_object("Node", self.node)
         held = await asyncio.to_thread(self._api.admin.apply, node)
-        # The API server prefers a host name. The other addresses are announced to peers.
+        # The API server dials the Hostname address first. peerd announces the other addresses to peers.
         others = [each for each in held.get("status", {}).get("addresses", ()) if each["type"] != "Hostname"]
         others = others or [{"type": "InternalIP", "address": "127.0.0.1"}]
         status = {
@@ -90,7 +90,7 @@ async def _to_client(reader: asyncio.StreamReader, socket: web.WebSocketResponse
 
 
 def peerd_pod(name: str, node: str, *, port: int = 15014, **labels: str) -> dict[str, Any]:
-    """Return the Pod of a replica, as the chart makes it. Its page is on *port*."""
+    """Return the Pod of a replica, as the chart makes it. Its status page is on *port*."""
     tree: dict[str, Any] = pod(name, "peerd", "10.244.0.2", namespace=SYSTEM, node=node, ambient=False)
     tree["metadata"]["labels"] = {"app.kubernetes.io/name": "peerd", "app": "istiod", **labels}
     ports = [{"name": "http-monitoring", "containerPort": port}]

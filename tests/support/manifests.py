@@ -46,7 +46,7 @@ status:
 
 
 def remote_gateway(cluster, addresses, port, *, network=""):
-    """Return the istio-remote Gateway `peer-<cluster>` to the control plane on *port*."""
+    """Return the istio-remote Gateway `peer-<cluster>`. The peer's control plane is on *port*."""
     return _REMOTE.format(
         cluster=cluster, network=network or f"{cluster}-net", addresses=address_list(addresses), port=port
     )

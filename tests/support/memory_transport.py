@@ -1,7 +1,7 @@
 """Connects servers and channels inside one process: the simulated network, without delays.
 
-Only one message can be in flight in each direction. So `send` waits until the other side reads, which is the
-strictest behaviour that a transport may have.
+Only one message can be in flight in each direction. So `send` waits until the other side reads. No transport
+may be stricter than this.
 """
 
 from random import Random
@@ -22,12 +22,18 @@ class MemoryNetwork(Fabric):
         return link
 
     def channel(self, address, *, source="memory", certificate=None, max_message=MAX_MESSAGE):
-        """Return a channel from *source*, which shows *certificate* and receives at most *max_message*."""
+        """Return a channel from the host *source*, which presents *certificate*.
+
+        *max_message* limits the size of received messages.
+        """
         return SimChannel(Host(self, source, certificate=certificate), address, max_message)
 
 
 class MemoryServer(SimServer):
-    """Runs `handlers[method path]` for each stream. Clients see *certificate*."""
+    """For each stream, runs the handler that *handlers* has for the method's path.
+
+    Clients see *certificate*.
+    """
 
     def __init__(self, network, address, handlers, *, certificate=None, max_message=MAX_MESSAGE):
         host = Host(network, address.partition(":")[0], certificate=certificate)

@@ -33,10 +33,10 @@ class Authority:
         return public_key_sha256(self.certificate)
 
     def leaf(self, uri=PEERD, *, days=1.0, roots=None, valid=None):
-        """Make a certificate for *uri* with this CA's own chain.
+        """Issue a certificate for *uri*, and return it with its key and this CA's chain.
 
-        Its trusted roots are *roots*, by default this CA's root. It is valid for *days* from now on, or
-        between the two times in *valid*.
+        The result trusts *roots*, by default this CA's root. The certificate is valid for *days* from now on,
+        or between the two times in *valid*.
         """
         key, now = pem.new_key(), dt.datetime.now(dt.UTC)
         names = [x509_builder.uri_san(uri)]

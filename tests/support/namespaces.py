@@ -9,12 +9,12 @@ _START = 'ip link set lo up && exec "$@"'
 
 
 def alone(command: Sequence[str]) -> list[str]:
-    """Return *command* in a new network namespace that has only loopback and ends with the process."""
+    """Wrap *command* to run in a new, temporary network namespace that has only loopback."""
     return [*_NAMESPACE, "sh", "-c", _START, "sh", *command]
 
 
 def beside(pid: int, command: Sequence[str]) -> list[str]:
-    """Return *command* in the network namespace of the process *pid*."""
+    """Wrap *command* to run in the network namespace of the process *pid*."""
     return ["nsenter", "--target", str(pid), "--net", *(["--user"] if os.getuid() else []), *command]
 
 

@@ -1,4 +1,4 @@
-"""Proxies that istiod deploys and configures, as objects, with the fields that peerd reads."""
+"""Manifests of the proxies that istiod deploys and configures, with the fields that peerd reads."""
 
 WAYPOINT = """\
 apiVersion: gateway.networking.k8s.io/v1

@@ -13,11 +13,14 @@ BEFORE_COMMANDS = "2cf9844d5458da9da0dd054d6cb28bbc4fc772d3"
 
 
 def unpack(commit: str, directory: Path) -> Path:
-    """Unpack the package `peerd` of a commit into *directory*, and return that. It uses today's libraries."""
+    """Unpack the package `peerd` of a commit into *directory*, and return the directory.
+
+    The old code runs with today's libraries.
+    """
     command = ["git", "-C", str(ROOT), "archive", commit, "peerd"]
     done = subprocess.run(command, capture_output=True, check=False)
     if done.returncode:
-        # Skip in CI too: shallow clones are normal, and no installation can supply the history.
+        # Skip in CI too: shallow clones are normal, and the history is not a tool that CI could install.
         pytest.skip(f"NO OLD VERSION: {done.stderr.decode().strip()}; clone the whole history")
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
         archive.extractall(directory, filter="data")

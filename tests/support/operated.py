@@ -1,9 +1,9 @@
-"""Clusters for operators: a kubeconfig, a load balancer, port-forwards, and the command `peerd`.
+"""Clusters for tests of the `peerd` command, with a kubeconfig, a load balancer and port-forwards.
 
 async with operated("east", api_server, tmp_path, root) as east: starts one peerd without links.
 write_kubeconfig(tmp_path / "config", {"admin@east": east, "admin@west": west})
 result = await peerd("multicluster", "link", "--contexts", "admin@east,admin@west", config=...)
-There is no Envoy: the gateway's port for control planes leads to peerd, and a stand-in answers on the other.
+No Envoy runs. The gateway's port 15012 leads straight to peerd, and a stand-in answers on the HBONE port.
 """
 
 import asyncio
@@ -33,7 +33,10 @@ Tree = dict[str, Any]
 
 
 class OperatedCluster(KubeCluster):
-    """A KubeCluster whose east-west gateway accepts HBONE on `gateway_port`, behind all load balancers."""
+    """A KubeCluster whose east-west gateway accepts HBONE on `gateway_port`.
+
+    This is the local port to which the load balancer forwards.
+    """
 
     gateway_port = 0
 
@@ -42,7 +45,7 @@ class OperatedCluster(KubeCluster):
 async def operated(
     name: str, api: ApiServer, root: Path, issuer: ca_create.Issuer, *, flags: tuple[str, ...] = ()
 ) -> AsyncIterator[OperatedCluster]:
-    """One cluster with one replica of peerd, which runs gateways."""
+    """Run a cluster with one replica of peerd. The replica is configured to deploy gateways."""
     cluster = OperatedCluster(name, api, root / name, issuer, flags=("--gateway-image=peerd:test", *flags))
     address = f"{address_block()}.1"
     control, data = Balancer(), Balancer()
@@ -89,7 +92,7 @@ async def balance(api: ApiServer, address: str) -> None:
 def write_kubeconfig(
     path: Path, contexts: Mapping[str, ApiServer], tokens: Mapping[str, str] | None = None
 ) -> Path:
-    """Write a kubeconfig for several clusters, for their admins or with *tokens*."""
+    """Write one kubeconfig for several clusters. A context without an entry in *tokens* is an admin's."""
     return kubeconfig.write(
         path, {name: api.access((tokens or {}).get(name, "")) for name, api in contexts.items()}
     )

@@ -1,7 +1,8 @@
 """Follows a request through several clusters, to find which workload answers or why the request fails.
 
-First ztunnel chooses (tests/support/ztunnel_choice.py). Behind a double tunnel, the gateway of the other
-cluster chooses again by name (wire-contract §3.5), and the caller checks the identity of the answer.
+First ztunnel chooses a workload (tests/support/ztunnel_choice.py). With double HBONE, the gateway of the
+remote cluster then chooses an endpoint by host name (wire-contract §3.5). Finally the caller checks the
+identity of that endpoint.
 """
 
 from collections import defaultdict
@@ -14,7 +15,7 @@ from tests.support.ztunnel_choice import DOUBLE_HBONE, Client, RefusedError, Ztu
 def answers(clusters, client, destination, port):
     """Return the possible answers to a request of *client*, each with its share. The shares add up to 1.
 
-    An answer is `west`, `west by waypoint wp`, or `error: ` and the reason.
+    An answer is `west`, `west by waypoint wp`, or `error: <reason>`.
     """
     home = clusters[client.cluster]
     try:
@@ -29,7 +30,7 @@ def answers(clusters, client, destination, port):
 
 
 def words(shares):
-    """Return a text such as `east 1/4, west 3/4`. A single answer has no share."""
+    """Return a text such as `east 1/4, west 3/4`. If there is only one answer, its share is left out."""
     if len(shares) == 1:
         return next(iter(shares))
     return ", ".join(f"{answer} {share}" for answer, share in sorted(shares.items()))
@@ -70,8 +71,9 @@ def _direct(clusters, client, target):
 
 
 def _behind_gateway(name, far, host, port, target):
-    """Return where the gateway of cluster *name* sends `host:port`, and whether the caller accepts the
-    answer.
+    """Return the answers to a request for `host:port` through the gateway of cluster *name*.
+
+    An answer is an error if the caller does not accept the endpoint's identity.
     """
     known = Ztunnel(far.addresses.values())
     inside = Client(far.network, "istio-system", name)
@@ -97,7 +99,10 @@ def _behind_gateway(name, far, host, port, target):
 
 
 def _local(far, service, port):
-    """Return the healthy endpoints that the gateway can call on 15008 in its network. *port* 0 means any."""
+    """Return the healthy endpoints in the gateway's network that accept HBONE on port 15008.
+
+    *port* 0 means any.
+    """
     members = []
     for member in far.workloads_of(service.resource_name):
         (entry,) = [entry for entry in member.services if entry.service == service.resource_name]
@@ -115,7 +120,7 @@ def _local(far, service, port):
 def _listens_itself(entry):
     """Whether the Service has port 15008.
 
-    A waypoint's Pod listens there itself, because it is not captured.
+    A waypoint's Pod listens on that port itself, because ztunnel does not capture it.
     """
     return any(port.service_port == 15008 for port in entry.ports)
 

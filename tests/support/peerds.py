@@ -37,13 +37,13 @@ status:
 
 
 class Cluster:
-    """One cluster. Its directory stays when a peerd ends, and `start` runs the next one.
+    """One cluster. Its directory stays when its peerd stops, and `start` runs a new peerd there.
 
     Args:
         name: the cluster id; its network is `<name>-net`.
         root: a directory of its own.
-        certificates: the directory of the root, with a CA directory for each cluster below it.
-        peer_port: where it serves peers.
+        certificates: the directory of the root CA; it has a subdirectory with each cluster's CA.
+        peer_port: the port that peers dial.
     """
 
     def __init__(self, name: str, root: Path, certificates: Path, peer_port: int) -> None:
@@ -88,7 +88,7 @@ class Cluster:
     # -- processes ---------------------------------------------------------------------------------------
 
     def config(self) -> ServeConfig:
-        """The settings of its peerds."""
+        """Return the settings of this cluster's peerd."""
         return ServeConfig(
             source=f"dir:{self.manifests}",
             ca_dir=str(self._certificates / self.name),
@@ -110,7 +110,7 @@ class Cluster:
             await self.peerd.ready()
 
     async def stop(self) -> None:
-        """Stop it. The streams of its clients end."""
+        """Stop the peerd. The streams of its clients end."""
         peerd, self.peerd = self.peerd, None
         if peerd is not None:
             await peerd.stop(0)
@@ -124,7 +124,10 @@ class Cluster:
     # -- who looks ---------------------------------------------------------------------------------------
 
     async def ztunnel(self, before: Ztunnel | None = None) -> Ztunnel:
-        """Return a ztunnel that has both first responses. It resumes with the state of *before*, if given."""
+        """Return a ztunnel that has received its first addresses and policies.
+
+        If *before* is given, the new ztunnel resumes with the state of *before*.
+        """
         roots = (self._certificates / "root-cert.pem").read_bytes()
         client = Ztunnel(self.name, self.bound["--xds-addr"], roots, self._token)
         self._clients.append(client)
@@ -136,13 +139,13 @@ class Cluster:
         return client
 
     def peer(self, other: str) -> PeerSnapshot:
-        """Return the status of its peer."""
+        """Return the status of the peer *other*."""
         assert self.peerd is not None
         key = ObjectKey("istio-system", f"peer-{other}")
         return next(row for row in self.peerd.federation.table.snapshot() if row.key == key)
 
     async def until_peer(self, other: str, condition: Callable[[PeerSnapshot], bool]) -> PeerSnapshot:
-        """Wait until the status of its peer is as expected, and return that status."""
+        """Wait until the status of the peer *other* meets *condition*, and return that status."""
         last: PeerSnapshot | None = None
         try:
             async with asyncio.timeout(PATIENCE):
@@ -163,5 +166,8 @@ class Cluster:
 
 
 def received(client: Ztunnel, since: int = 0) -> int:
-    """Count the Address resources and removals that a ztunnel received, from its message *since* on."""
+    """Count the Address resources and removals that a ztunnel received.
+
+    Start at the message with index *since*.
+    """
     return sum(each.resources + each.removed for each in client.messages[since:] if each.type_url == ADDRESS)

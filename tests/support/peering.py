@@ -56,7 +56,7 @@ class TestTls:
 def service(
     name: str, healthy: int = 1, *, namespace: str = "shop", network: str = "net", **fields: object
 ) -> FederatedService:
-    """Return a summary as derivation makes it. *fields* override the defaults."""
+    """Return the summary of an exported service, as derivation makes it. *fields* override the defaults."""
     default = FederatedService(
         name=name,
         namespace=namespace,
@@ -124,7 +124,7 @@ class PeeringCluster:
         self.importer = Importer(local, self._changed, storage, rules)
         self.table = PeerTable(self.importer, self.clock, lambda _key: self.moved.set())
         self.authorizer = PeerAuthorizer(lambda: parse_spiffe_id(PEERD), name)
-        self.epoch = f"{random.getrandbits(48):012x}"  # as long as a real one
+        self.epoch = f"{random.getrandbits(48):012x}"  # the same length as a real epoch
         self.locations = PeerLocations()
         self.service = PeerService(
             authorizer=self.authorizer,
@@ -184,7 +184,7 @@ class PeeringCluster:
             await handshakes_over(self._server)
 
     def gateway(self, other: "PeeringCluster | str", **fields: object) -> RemotePeer:
-        """Add an istio-remote Gateway that leads to *other*, or to an address."""
+        """Return the peer that an istio-remote Gateway to *other* describes. *other* may be an address."""
         if isinstance(other, PeeringCluster):
             host, port = split_address(other.address)
             name, network = other.name, other.info.network
@@ -246,7 +246,7 @@ def renamed(info: PeerInfo, **fields: object) -> PeerInfo:
 
 
 async def handshakes_over(server: Http2Server) -> None:
-    """Wait until the sockets of interrupted handshakes are closed. Only asyncio has access to them."""
+    """Wait until the sockets of interrupted handshakes are closed. Only asyncio can close them."""
     listener = server._server
     for _ in range(3000):
         if not getattr(listener, "_active_count", 0):

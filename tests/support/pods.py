@@ -11,7 +11,7 @@ REVIEWS = "spiffe://td/ns/shop/sa/reviews"
 
 
 class Pods(PodIndex):
-    """An index with ztunnel zt-1 and a reviews Pod on node n1, and a ratings Pod on n2."""
+    """An index of Pods. Node n1 runs ztunnel zt-1 and a reviews Pod; node n2 runs a ratings Pod."""
 
     def __init__(self, **ztunnel):
         super().__init__()

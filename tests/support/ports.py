@@ -1,4 +1,7 @@
-"""Ports and loopback addresses that must be known before a program starts. Workers of pytest share none."""
+"""Ports and loopback addresses that must be known before a program starts.
+
+Each pytest worker has its own ports and addresses.
+"""
 
 import itertools
 import os
@@ -18,7 +21,7 @@ def shares(first, end):
 
 
 # Stay below the ephemeral range, where an outgoing connection could take a port first. The demo uses the
-# ports between ours and that range, and the addresses above ours.
+# ports between ours and the ephemeral range. It also uses the addresses above ours.
 _ports = shares(first_ephemeral() // 2, first_ephemeral() * 3 // 4)
 _blocks = shares(1 << 8, 200 << 8)
 
@@ -29,6 +32,9 @@ def unused_ports(count):
 
 
 def address_block():
-    """Return `127.a.b`: 256 addresses that no other test has. On Linux, all of 127.0.0.0/8 is loopback."""
+    """Return a prefix `127.a.b` for 256 addresses that no other test uses.
+
+    On Linux, all of 127.0.0.0/8 is loopback.
+    """
     number = next(_blocks)
     return f"127.{number >> 8}.{number & 255}"

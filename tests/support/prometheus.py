@@ -1,4 +1,4 @@
-"""Runs Prometheus' own engine, by promtool, on metrics of real programs."""
+"""Uses promtool to run Prometheus' own query engine on the metrics of real programs."""
 
 import json
 import re
@@ -16,14 +16,14 @@ _LINE = re.compile(r"(?P<name>[^{ ]+)(?:\{(?P<labels>.*)\})? (?P<value>[^ ]+)")
 
 
 class Recording:
-    """Several scrapes, as if they were 15 s apart. After the last one nothing changes."""
+    """Several scrapes, as if they were 15 s apart. After the last scrape, all values stay the same."""
 
     def __init__(self) -> None:
         self._samples: dict[str, dict[int, str]] = {}
         self._count = 0
 
     def add(self, pages: Mapping[str, str]) -> None:
-        """Add the answers of `/metrics`, by instance."""
+        """Add one scrape. *pages* maps each instance to the text of its `/metrics`."""
         for instance, page in pages.items():
             for line in page.splitlines():
                 if line and not line.startswith("#"):
@@ -39,7 +39,7 @@ class Recording:
         return f"{(self._count - 1) * SCRAPED_EVERY}s"
 
     def series(self) -> list[dict[str, str]]:
-        """Return `input_series` for promtool, which continue for two hours."""
+        """Return `input_series` for promtool. The last values repeat for two hours."""
         last = self._count - 1
         inputs = []
         for name, samples in self._samples.items():
@@ -51,7 +51,10 @@ class Recording:
 
 
 def board(*, ztunnel: bool = False) -> list[str]:
-    """Return the expressions of our dashboard as Grafana sends them, for peerd or for ztunnels."""
+    """Return the expressions of our dashboard as Grafana sends them.
+
+    With *ztunnel*, return those about ztunnel's metrics; otherwise return those about peerd's metrics.
+    """
     panels = json.loads(BOARD.read_text())["panels"]
     queries = [target["expr"] for panel in panels for target in panel.get("targets", ())]
     for name, value in (("$__rate_interval", "1m"), ("$cluster", ".*"), ("$peer", ".*")):
@@ -68,8 +71,8 @@ def check_traffic(
 ) -> None:
     """Check that the dashboard shows traffic only from the first to the second cluster of each pair.
 
-    *failed* lists all pairs with failed connections, each with ztunnel's reason. If it is None, failures are
-    not checked.
+    *failed* lists all pairs with failed connections, each with ztunnel's reason. If *failed* is None,
+    failures are not checked.
     """
     expected = {f'source_cluster="{start}",destination_cluster="{end}"': 1 for start, end in pairs}
     *traffic, failures = board(ztunnel=True)
@@ -87,7 +90,7 @@ def check_traffic(
 def check_data(recording: Recording, expressions: Iterable[str], directory: Path) -> None:
     """Check that every expression returns a number at the last scrape.
 
-    PromtoolError lists those that fail.
+    Otherwise raise PromtoolError, which lists the failed expressions.
     """
     # `x == x` filters out NaN.
     number = {f"clamp_max(count(({each}) == ({each})), 1)": {"": 1} for each in expressions}
@@ -95,7 +98,10 @@ def check_data(recording: Recording, expressions: Iterable[str], directory: Path
 
 
 def check_alerts(recording: Recording, expected: Mapping[str, float], directory: Path) -> None:
-    """Check that exactly these alerts fire two hours after the last scrape, in the given numbers."""
+    """Check which alerts fire two hours after the last scrape.
+
+    *expected* maps the name of every firing alert to the number of its instances.
+    """
     firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
     counts = {f'alertname="{name}"': count for name, count in expected.items()}
     check_values(recording, {firing: counts}, directory, at="2h")
@@ -104,7 +110,10 @@ def check_alerts(recording: Recording, expected: Mapping[str, float], directory:
 def check_values(
     recording: Recording, expected: Mapping[str, Mapping[str, float]], directory: Path, *, at: str = ""
 ) -> None:
-    """Check that each expression returns these values, by labels, at the last scrape, or *at* a time."""
+    """Check the results of expressions at the time *at*, by default at the last scrape.
+
+    For each expression, *expected* maps labels to values.
+    """
     tests = [
         {
             "expr": expression,

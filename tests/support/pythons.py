@@ -41,7 +41,7 @@ def installed(python: Path, version: str, packages: list[str], place: Path) -> P
 
 
 def _dependencies(python: Path, version: str) -> Path:
-    """Return the pinned dependencies of peerd for one Python, installed once."""
+    """Return the directory with peerd's pinned dependencies for one Python. They are installed only once."""
     pinned = (ROOT / "requirements.txt").read_bytes() + (ROOT / "pyproject.toml").read_bytes()
     kept = _CACHE / f"{version}-{hashlib.sha256(pinned).hexdigest()[:16]}"
     if kept.exists():

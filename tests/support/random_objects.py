@@ -1,4 +1,7 @@
-"""Random objects of every kind that peerd reads. They use few names, so that they refer to each other."""
+"""Random objects of every kind that peerd reads.
+
+There are only a few names, so the objects often refer to each other.
+"""
 
 import operator
 
@@ -21,7 +24,7 @@ def one_of(*values):
 
 
 def tree(optional=None, **fields):
-    """Return a JSON object with a random value for each field; *optional* ones may be missing."""
+    """Return a JSON object with a random value for each field. Fields in *optional* may be missing."""
     return st.fixed_dictionaries(fields, optional=optional)
 
 
@@ -57,7 +60,7 @@ _all_labels = st.builds(lambda app, more: {"app": app, **more}, apps, _labels)
 
 
 def _and(labels):
-    """Return random labels together with these."""
+    """Return random labels, merged with *labels*."""
     return st.builds(operator.or_, _all_labels, labels)
 
 

@@ -1,6 +1,6 @@
 """Random peers: their Gateways, their PeerInfo, and their services and endpoints.
 
-Two peers may contradict each other or themselves. `linked` gives peers without contradictions.
+A peer's data may contradict itself or the data of another peer. `linked` gives peers without contradictions.
 """
 
 from hypothesis import strategies as st
@@ -35,7 +35,7 @@ _CREATED = one_of("2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z")
 _CLUSTERS = one_of("west", "west", "north")
 _NETWORKS = one_of("net2", "net2", "net1")  # our own network is net1, if we have one
 _FRESHNESS = one_of(Freshness.FRESH, *Freshness)
-# Our own Pods use some of these addresses too.
+# One of these addresses may also belong to a Pod of our own cluster.
 _ADDRESSES = one_of(bytes((10, 0, 0, 1)), bytes((10, 0, 0, 9)), bytes((10, 0, 0, 10)))
 _SELDOM = one_of(False, False, False, True)
 
@@ -122,7 +122,8 @@ _NOTES = one_of(
 def _way(draw, name="", network=""):
     """Return a random istio-remote Gateway.
 
-    *name* and *network* are random unless they are given. A random network may be missing.
+    *name* and *network* are random unless they are given. Without *network*, the Gateway may have no network
+    label.
     """
     values = draw(one_of(["192.0.2.1"], ["192.0.2.2"], ["192.0.2.1", "192.0.2.2"]))
     addresses = [{"type": "IPAddress", "value": value} for value in values]

@@ -18,7 +18,7 @@ def _delete(kind):
     return _put(kind).map(lambda put: ObjectChange(kind, put.key, None))
 
 
-# Objects that others refer to are drawn more often.
+# Pods, Services and Gateways are drawn more often, because other objects refer to them.
 _KINDS = one_of(*sorted(TREES), "Pod", "Pod", "Pod", "Service", "Service", "Gateway", "Gateway")
 _puts = _KINDS.flatmap(_put)
 _HOSTS = [
@@ -53,7 +53,7 @@ def _in_system(tree):
 _systems = st.builds(_system, one_of("net1", "net1", ""), one_of("", "acme", "acme", "beta"))
 _segments = TREES["Segment"].map(_in_system)
 
-# A Service that is exported to peers or uses their endpoints, and one of its Pods that peers can reach.
+# Labels that export a Service to peers, or that let it use the endpoints of peers.
 _REACHING = one_of(
     {"solo.io/service-scope": "global"},
     {"solo.io/service-scope": "segment"},
@@ -126,5 +126,5 @@ histories = st.one_of(_batches, st.builds(lambda ground, rest: [ground, *rest], 
 worlds = st.one_of(st.lists(_puts, max_size=3), st.lists(_puts, min_size=15, max_size=50))
 # Objects and peers.
 populated = st.builds(lambda ground, rest: [*ground, *rest], _grounds, st.lists(_events, max_size=30))
-# Objects that peerd writes into its own cluster, and that change what is derived.
+# The setting `generate` says which objects peerd writes into its own cluster. It changes what is derived.
 settings_of_worlds = one_of(*(Settings(generate=generate) for generate in Generate))

@@ -29,7 +29,10 @@ _ROLES = (
 
 @dataclass(frozen=True, order=True)
 class Grant:
-    """One verb on one resource. An empty `namespace` means all of them, an empty `name` all objects."""
+    """One verb on one resource.
+
+    An empty `namespace` means all namespaces, and an empty `name` means all objects.
+    """
 
     group: str
     resource: str
@@ -45,8 +48,9 @@ class Grant:
     def covers(self, request: Request) -> bool:
         """Whether this right allowed a request.
 
-        A role with resource names allows list and watch only with a name in the field selector. The audit log
-        then shows that name. An apply that created the object also needed `create`.
+        If a role has `resourceNames`, it allows `list` and `watch` only with one of these names in the field
+        selector. The audit log then shows that name. A server-side apply that created the object also needed
+        `create`.
         """
         verbs = {request.verb}
         if request.verb == "patch" and request.status == http.HTTPStatus.CREATED:
@@ -60,7 +64,7 @@ class Grant:
 
 
 def manifests(directory: Path = BASE) -> list[dict[str, Any]]:
-    """Return the shipped account, roles and bindings. Pass a mode's *directory* to get those of that mode."""
+    """Return the shipped account, roles and bindings. Each mode has its own *directory* of manifests."""
     return [
         tree
         for name in _ROLES
@@ -71,7 +75,10 @@ def manifests(directory: Path = BASE) -> list[dict[str, Any]]:
 
 
 def install(server: ApiServer) -> Path:
-    """Create them (and the system namespace) in *server*. Return peerd's kubeconfig with a real token."""
+    """Create the system namespace and the shipped account, roles and bindings in *server*.
+
+    Return peerd's kubeconfig with a real token.
+    """
     system = kube_object("Namespace", NAMESPACE)
     for tree in [system, *manifests()]:
         server.admin.apply(tree)

@@ -1,7 +1,7 @@
 """A real API server with the interface of `fake_objects`: requests are recorded, and can be made to fail.
 
-It has no watch. After each write it reads the object and passes it on. So a test decides when its process
-learns of a change, as with objects in memory.
+It has no watch. After each write, it reads the object and passes it to the callback `changed`. So a test
+decides when the tested code learns of a change, as with `fake_objects`.
 """
 
 from peerd.kube.resources import SERVICE_ENTRY, WORKLOAD_ENTRY

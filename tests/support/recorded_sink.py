@@ -1,4 +1,4 @@
-"""A sink that records what a source sends, and whether it breaks the contract."""
+"""A sink that records what a source sends, and checks that the source follows the `Sink` contract."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -69,7 +69,7 @@ class RecordedSink:
         return sum(each.kind == kind and each.key.name == name for batch in self.batches for each in batch)
 
     async def until(self, holds, seconds=30.0):
-        """Wait until something is true, in the time of the event loop."""
+        """Wait until *holds* returns true. The timeout uses the event loop's clock."""
         async with asyncio.timeout(seconds):
             while not holds():
                 await self._more.wait()
@@ -81,7 +81,10 @@ class RecordedSink:
 
 @asynccontextmanager
 async def running(source, seconds=30.0):
-    """Run a source until the block ends. Yield its sink once it has synced, or at once if *seconds* is 0."""
+    """Run a source until the block ends.
+
+    Yield the sink after the source has synced. If *seconds* is 0, do not wait.
+    """
     sink = RecordedSink()
     task = asyncio.ensure_future(source.run(sink))
     try:

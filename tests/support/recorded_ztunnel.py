@@ -1,8 +1,8 @@
 """A stand-in for a ztunnel in dedicated mode. It replays recorded requests to its control plane.
 
-It is started like ztunnel, with the same variables, and sends what a real one sent on machine `shop/legacy`
-(tests/conformance/transcripts/ztunnel-machine.json). It answers on the readiness port, logs what it gets, and
-passes the machine's connections on.
+It is started like ztunnel, with the same environment variables. It sends what a real ztunnel sent on machine
+`shop/legacy` (tests/conformance/transcripts/ztunnel-machine.json). It answers on the readiness port, logs
+what it gets, and forwards the machine's connections.
 """
 
 import asyncio
@@ -25,7 +25,10 @@ RECORDED = Path(__file__).parents[1] / "conformance" / "transcripts" / "ztunnel-
 
 
 def requests(stream: int) -> list[bytes]:
-    """Return the messages that the real ztunnel sent on a stream: 1 is discovery, 2 its certificate."""
+    """Return the messages that the real ztunnel sent on a stream.
+
+    Stream 1 is xDS, and stream 2 is the certificate request.
+    """
     entries = json.loads(RECORDED.read_text())
     return [base64.b64decode(each["bytes"]) for each in entries if each["stream"] == stream]
 
@@ -54,7 +57,7 @@ async def certify(channel: GrpcChannel) -> None:
 
 
 async def discover(channel: GrpcChannel, ready: asyncio.Event) -> None:
-    """Ask for both types, and accept everything, until the stream ends."""
+    """Subscribe to addresses and policies, and accept every response until the stream ends."""
     stream = await open_stream(channel, DELTA_METHOD)
     address, authorization, *acks = requests(1)
     await stream.send(address)

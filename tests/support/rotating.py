@@ -18,9 +18,10 @@ _PAUSE = 1.0
 
 
 class Workload:
-    """A mutual TLS server, and a client that keeps calling all others, each time with a new handshake.
+    """A mutual TLS server, and a client that keeps calling all other workloads.
 
-    Like a ztunnel, it gets its certificate and the roots that it trusts from its cluster's CA.
+    Each call makes a new handshake. Like a ztunnel, the workload asks its cluster's CA for a certificate and
+    for the roots to trust.
 
     Args:
         cluster: its cluster id.
@@ -72,7 +73,7 @@ class Workload:
         Path(self._applicant.token_file).write_text(self._token())
 
     async def start(self) -> None:
-        """Get the first certificate, and answer."""
+        """Get the first certificate, and start the server."""
         await self.renew()
         self._address = await self._server.start()
 
@@ -85,7 +86,7 @@ class Workload:
             await asyncio.sleep(_PAUSE)
 
     async def until_answered(self, more: int) -> None:
-        """Wait until this many further requests got an answer."""
+        """Wait until the number of answered requests has grown by *more*."""
         wanted = self.answered + more
         while self.answered < wanted:  # noqa: ASYNC110 (polling is simpler than an event)
             await asyncio.sleep(0.1)

@@ -18,8 +18,9 @@
 An object is `<Kind> <namespace>/<name>: {labels, annotations, created, status, ...}`. All other keys go into
 its `spec`. There are these shorthands:
 
-  Pods <ns>/<app> [in <region>/<zone>]: a number, or count, ready, outside, account, node, labels, ports, ips
-  Waypoint <ns>/<name>: its Gateway, its Service and this many Pods
+  Pods <ns>/<app> [in <region>/<zone>]: a number, or a mapping with these optional keys:
+        count, ready, outside, account, node, labels, ports, ips
+  Waypoint <ns>/<name>: a number of Pods; the Gateway and the Service are made too
   Segment <name>
   Gone <Kind> <ns>/<name>
 
@@ -51,7 +52,7 @@ _QUESTION = re.compile(
 
 
 class Link:
-    """An istio-remote Gateway of one cluster that leads to another, and its imports."""
+    """An istio-remote Gateway from one cluster to another, and the imports that come through it."""
 
     def __init__(self, text):
         match = _LINK.fullmatch(text)
@@ -65,7 +66,7 @@ class Link:
         self.exports: Exports = ({}, {})  # what was imported
 
     def changes(self, peer, home):
-        """Return what the importer of *home* would pass on now."""
+        """Return the changes that the importer of *home* would pass to derivation now."""
         before = self.exports
         if not self.cut:
             self.exports, self.info = exports_to(home, peer), peer.info
@@ -99,7 +100,7 @@ class Scenario:
             yield step
 
     def steps(self):
-        """Yield the name of each step, wrong answers, and changes that people can see."""
+        """For each step, yield its name, its wrong answers, and the view of each changed cluster."""
         before = {}
         for step in self.play():
             views = {name: view(cluster) for name, cluster in self.clusters.items()}
@@ -115,7 +116,7 @@ class Scenario:
         ]
 
     def afresh(self):
-        """Return the same clusters, made from their present objects in the opposite order."""
+        """Build the clusters again from their present objects, which are applied in reverse order."""
         fresh = {
             name: Cluster(name, [*reversed(changes.values())], **self._settings[name])
             for name, changes in self._objects.items()
@@ -178,7 +179,7 @@ class Scenario:
         self.clusters[name].apply(changes)
 
     def _new_namespaces(self, name, changes):
-        """Return the namespaces that an API server would require."""
+        """Return the missing namespaces of these objects, because an API server would require them."""
         put_here = [each for each in changes if isinstance(each, ObjectChange) and each.object is not None]
         there = {key.name for kind, key in self._objects[name] if kind == "Namespace"}
         there |= {each.key.name for each in put_here if each.kind == "Namespace"}
@@ -186,7 +187,7 @@ class Scenario:
         return [put("Namespace", {"metadata": {"name": each}}) for each in sorted(wanted - there)]
 
     def wrong(self, ask, clusters):
-        """Return the questions with a wrong answer; *clusters* are as ztunnels see them."""
+        """Return the questions with a wrong answer. *clusters* has what each cluster's ztunnels see."""
         mismatches = []
         for question, expected in ask.items():
             answer = self._answer(question, clusters)
@@ -250,7 +251,7 @@ class Scenario:
         return [put(kind, tree)]
 
     def _some_pods(self, cluster, text, body):
-        """Return this many Pods of an app in one place, and delete surplus ones."""
+        """Return the changes that set the number of an app's Pods in one place. Extra Pods are deleted."""
         owner, _, place = text.partition(" in ")
         namespace, _, app = owner.partition("/")
         suffix = f"-{place.partition('/')[2]}" if place else ""

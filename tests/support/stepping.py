@@ -25,7 +25,7 @@ class SteppedTime:
         await future
 
     async def settle(self):
-        """Run everything that needs no time."""
+        """Let all ready tasks run, without advancing the clock."""
         for _ in range(20):
             await asyncio.sleep(0)
 

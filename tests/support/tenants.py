@@ -1,4 +1,7 @@
-"""A cluster with several tenants and the view of each, to test how one tenant can affect the others."""
+"""A cluster with several tenants, and what each tenant sees.
+
+Tests use it to check how one tenant can affect the others.
+"""
 
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.world import World
@@ -27,7 +30,10 @@ SEGMENT = [
 
 
 def entry(name, host, namespace, **spec):
-    """Return a ServiceEntry with one port. The tenant's entries are a month newer than the others."""
+    """Return a ServiceEntry with one port.
+
+    Entries in the namespace TENANT are a month newer than all other entries.
+    """
     created = f"2026-0{1 + (namespace == TENANT)}-01T00:00:00Z"
     ports = [{"number": 80, "name": "http", "protocol": "HTTP"}]
     metadata = {"name": name, "namespace": namespace, "creationTimestamp": created}
@@ -143,7 +149,7 @@ def derived(changes):
 
 
 def seen_by_clients(seen, namespaces=OTHERS):
-    """Return where requests of each namespace go, by namespace and target."""
+    """Return where requests go, keyed by the caller's namespace and the called name or address."""
     records = [each for each in seen.parts["addresses"].values() if isinstance(each, Workload | Service)]
     ztunnel = Ztunnel(records)
     answers = {}
@@ -212,7 +218,7 @@ def seen_by_peers(seen):
 
 
 def policies(seen):
-    """Return the policies outside the tenant's namespace, and the policies of each workload outside it."""
+    """Return the policies of all namespaces except TENANT, and the policies that their workloads use."""
     rules = {name: each for name, each in seen.parts["policies"].items() if not name.startswith(f"{TENANT}/")}
     for name, each in seen.parts["addresses"].items():
         if isinstance(each, Workload) and each.namespace != TENANT:

@@ -1,4 +1,4 @@
-"""Timers of an event loop that a test controls: `call_later` runs when the test lets time pass."""
+"""Timers that a test controls: the callbacks of `call_later` run when the test lets time pass."""
 
 import asyncio
 
@@ -14,7 +14,7 @@ class _Handle:
 
 
 class Timers:
-    """A clock and the timers of the running event loop, while *patch* is active."""
+    """A clock that also replaces the timers of the running event loop, while *patch* is active."""
 
     def __init__(self, patch, now=1_000.0):
         self.now = now

@@ -18,7 +18,7 @@ from peerd.model.mesh import Settings
 
 
 class Inputs:
-    """Everything that was put and not deleted, ordered by the last put."""
+    """Everything that was put and not deleted, in the order of each input's latest put."""
 
     def __init__(self):
         self._held: dict[tuple[str, object], Change] = {}
@@ -89,9 +89,10 @@ PARTS = (
 
 
 class Seen:
-    """The state of a client that applies all commits. A change that changes nothing is an error.
+    """The state of a client that applies all commits. It is an error if a commit repeats an unchanged record.
 
-    `parts` has everything by part and name. Each part is an attribute, too: `addresses`, `exports`, …
+    `parts[part][name]` is a record, where `part` is a field of Commit. Each part is an attribute, too:
+    `addresses`, `exports`, …
     """
 
     def __init__(self):

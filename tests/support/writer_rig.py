@@ -1,4 +1,4 @@
-"""A writer with an API server in memory, a watch that can be late, and time that the test controls."""
+"""A test setup for the writer: an in-memory API server, a watch that can lag, and a controlled clock."""
 
 import random
 

@@ -1,7 +1,7 @@
 """A model of ztunnel, as a test oracle: where does it send a request? (wire-contract §3.2 to §3.4)
 
-It uses only the records that a control plane has sent. It returns every endpoint that ztunnel may choose,
-with its share of many requests, and a problem if there is one.
+It uses only the records that a control plane has sent. It returns every endpoint that ztunnel may choose. For
+each endpoint it gives the share of requests, and the reason if those requests would fail.
 """
 
 from collections import defaultdict
@@ -47,9 +47,10 @@ class RefusedError(Exception):
 class Target(Record, frozen=True):
     """A workload that may be chosen, for `share` of all requests.
 
-    `path` says how it is reached. `port` is its port, or 0 if a gateway finds it by `authority`. The workload
-    may show any of `identities`, and its gateway any of `outer`. `waypoint` is true if the workload is a
-    waypoint in front of the destination. `problem` says why the request would fail, or is empty.
+    `path` says how the workload is reached. `port` is the workload's port; it is 0 if a gateway finds the
+    workload by `authority`. The caller accepts any of `identities` from the workload, and any of `outer` from
+    its gateway. `waypoint` is true if the workload is a waypoint in front of the destination. `problem` says
+    why the request would fail, or is empty.
     """
 
     workload: Workload
@@ -88,8 +89,9 @@ class Ztunnel:
     # -- look-ups (§3.2) ---------------------------------------------------------------------------------
 
     def named(self, client, hostname):
-        """Return the service of a host name, as for DNS and inbound requests. Wildcards come after exact
-        names.
+        """Return the service of a host name, as for DNS and inbound requests.
+
+        An exact name wins over a wildcard.
         """
         exact = [each for each in self._services.values() if each.hostname == hostname]
         wild = [
@@ -217,7 +219,7 @@ class Ztunnel:
         )
 
     def pick(self, client, service, port, *, waypoint=False):
-        """Return the best usable endpoints of a service, and the share of each."""
+        """Return the usable endpoints that the service's load balancing prefers, each with its share."""
         usable = [
             workload
             for workload in self._healthy(service)
@@ -234,7 +236,7 @@ class Ztunnel:
         return [member for member in members if everybody or member.status is WorkloadStatus.HEALTHY]
 
     def gateway(self, client, gateway):
-        """Return the workload at the address of a waypoint or of a network's gateway."""
+        """Return the service or workload at the address of a waypoint or of a network's gateway."""
         match gateway.destination:
             case NetworkAddress(network, address):
                 service = self.behind(client, address) if network == client.network else None
@@ -280,7 +282,7 @@ class Ztunnel:
 def _ranked(client, services):
     """Choose a visible service.
 
-    Prefer the client's own namespace, then a canonical one, then the first name.
+    Prefer a service in the client's namespace, then a canonical service, then the first service by name.
     """
     visible = [
         service
@@ -308,7 +310,7 @@ def _reachable(client, workload):
 
 
 def _entry(service, workload, port):
-    """Return the endpoint's own target for a port of the service."""
+    """Return the endpoint's own port mapping for a port of the service, or None."""
     for entry in workload.services:
         if entry.service == service.resource_name:
             return next((each for each in entry.ports if each.service_port == port), None)

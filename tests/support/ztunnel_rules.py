@@ -2,7 +2,7 @@
 
 `violations` takes a resource or its record, and returns a sentence for each broken rule. The rules cover
 values that ztunnel rejects, and values that it accepts but does not use as intended. `world_violations`
-checks a whole set of resources: names that do not exist, and VIPs that hide each other.
+checks a whole set of resources. For example, it finds references to missing names, and shared VIPs.
 """
 
 from collections import Counter, defaultdict
@@ -27,13 +27,16 @@ _PORTS = range(1, 65_536)
 
 
 def violations(item, type_url=""):
-    """Return every rule that *item* alone breaks. *type_url* defaults to the one in a Resource's frame."""
+    """Return every rule that *item* alone breaks.
+
+    For a Resource, *type_url* defaults to the type in its frame.
+    """
     if isinstance(item, Resource):
         return list(_resource_violations(item, type_url))
     return _record_violations(item)
 
 
-@lru_cache(maxsize=1 << 14)  # tests check whole worlds again after each change
+@lru_cache(maxsize=1 << 14)  # cached, because tests check all records again after each change
 def _record_violations(record):
     if isinstance(record, Authorization):
         return payload_violations(AUTHORIZATION, policy_payload(record), record.resource_name)
@@ -254,10 +257,11 @@ def _match_violations(match):
 def world_violations(addresses, policies=(), *, network=""):
     """Return every rule that these records break, alone and together, for ztunnels of *network*.
 
-    These rules cover the whole set. Names are unique. Every policy and service of a workload exists, because
-    an unknown policy would allow everything (§2.3). Services of a namespace share no VIP in a network (item
-    27). One service of a host name is canonical (item 28). Where double HBONE is used, services have SANs,
-    and the gateway's address has a Workload on its network (§3.4).
+    The following rules apply to the set as a whole. Names are unique. Every service that a workload names
+    exists. Every policy that it names exists too, because an unknown policy would allow everything (§2.3).
+    Services of a namespace share no VIP in a network (item 27). At most one service of a host name is
+    canonical (item 28). Where double HBONE is used, services have SANs, and the gateway's address has a
+    Workload on its network (§3.4).
     """
     records = list(addresses)
     rules = list(policies)

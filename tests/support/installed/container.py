@@ -1,7 +1,7 @@
 """One container: a command in namespaces of its own, with only the settings of its Pod's manifest.
 
 Its root file system holds this machine's programs and libraries (read-only), and the mounted volumes. The
-command is process 1. Not simulated: limits of memory and CPU, seccomp.
+command is process 1. Seccomp and the limits of memory and CPU are not simulated.
 """
 
 import contextlib
@@ -60,13 +60,13 @@ class Container:
     Args:
         spec: the container of the Pod's manifest.
         pod: the Pod's spec.
-        image: what it runs.
-        namespace: the Pod's network.
+        image: the container's image.
+        namespace: the name of the Pod's network namespace.
         environment: the container's variables.
-        mounts: directory on this machine by path in the container, with `ro` or `rw`.
-        files: files of this machine by path, such as /etc/resolv.conf.
+        mounts: maps each path in the container to `ro` or `rw` and a directory on this machine.
+        files: maps paths in the container, such as /etc/resolv.conf, to files of this machine.
         scratch: an empty directory.
-        log: where its output goes.
+        log: the file for the container's output.
     """
 
     def __init__(
@@ -101,7 +101,7 @@ class Container:
         if security.get("allowPrivilegeEscalation") is False:
             identity.append("--no-new-privs")
         with log.open("ab") as output:
-            os.chown(log, user, -1)  # the command may reopen /dev/stdout
+            os.chown(log, user, -1)  # so that the command can reopen /dev/stdout
             self._process = subprocess.Popen(
                 [
                     *("setpriv", "--pdeathsig=KILL", "nsenter", f"--net=/run/netns/{namespace}"),
@@ -129,7 +129,7 @@ class Container:
         return self._process.poll()
 
     def signal(self, number: signal.Signals) -> None:
-        """Signal the command itself, not its parent, which only entered the namespaces."""
+        """Send a signal to the command itself. Its parent process only enters the namespaces."""
         pid = self._process.pid
         with contextlib.suppress(OSError, IndexError):
             child = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()[0]
@@ -143,7 +143,7 @@ class Container:
 
 
 def expand(text: str, environment: Mapping[str, str]) -> str:
-    """Expand `$(NAME)` as the kubelet does. `$$(NAME)` and unknown names stay unchanged."""
+    """Expand `$(NAME)` as the kubelet does. `$$(NAME)` and unknown names are not expanded."""
     return _VARIABLE.sub(lambda match: "$" if match[1] == "$" else environment.get(match[2], match[0]), text)
 
 

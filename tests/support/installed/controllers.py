@@ -1,4 +1,4 @@
-"""The Deployment and Job controllers, and the garbage collector. Each call is one step."""
+"""Simulates the Deployment and Job controllers and the garbage collector, one step for each call."""
 
 import hashlib
 import json
@@ -137,7 +137,7 @@ def publish(admin: Client, service: Tree, pods: list[Tree]) -> None:
 
 
 def _number(target: int | str, pods: list[Tree]) -> int:
-    """The port that *target* means in these Pods; 0 if none has that name."""
+    """Return the number of the port *target* in these Pods, or 0 if no port has that name."""
     if isinstance(target, int):
         return target
     ports = [port for pod in pods for each in pod["spec"]["containers"] for port in each.get("ports", ())]

@@ -24,7 +24,7 @@ class Ends:
 
     Args:
         name: the cluster's id; its network is `<name>-net`.
-        cluster: where they are.
+        cluster: the cluster in which the workloads run.
         ca: the directory of the cluster's CA.
     """
 

@@ -1,4 +1,4 @@
-"""Stand-ins for images, without a registry: peerd's (read from the Dockerfile) and Envoy's."""
+"""Stand-ins for the images of peerd and Envoy, without a registry. The Dockerfile defines peerd's image."""
 
 import compileall
 import json
@@ -26,7 +26,10 @@ class Image:
 
 
 OTHERS: dict[str, Image] = {}
-"""Images of other projects, by name without the tag. Tests that have those programs add them here."""
+"""Images of other projects, by name without the tag.
+
+A test that has a project's programs adds the image here.
+"""
 
 
 def find(name: str) -> Image | None:
@@ -44,7 +47,7 @@ def find(name: str) -> Image | None:
 
 @cache
 def _ours() -> Image:
-    """Return the Dockerfile's last stage, with the tests' environment in place of installed packages."""
+    """Return the image of the Dockerfile's last stage. Its packages come from the tests' own environment."""
     compileall.compile_dir(ROOT / "peerd", quiet=2)  # as the image's steps do
     stage = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2].splitlines()[1:]
     lines = [line.split(" ", 1) for line in stage if line and not line.startswith("#")]

@@ -3,8 +3,8 @@
     istio = Istio(checkout, programs, definitions, "split")
     istio.install("west", cluster, shell)        # before peerd, which then runs with --mode=split
 
-Upstream's Envoy stands in for Istio's, so a relay between agent and istiod (xds_relay.py) removes the few
-filters that only Istio's Envoy has.
+The tests run upstream Envoy instead of Istio's Envoy. So a relay (xds_relay.py) between Istio's agent and
+istiod removes the few filters that only Istio's Envoy has.
 """
 
 import shutil
@@ -34,8 +34,8 @@ class Istio:
     """The programs and files of one Istio.
 
     Args:
-        source: the checkout.
-        programs: the directory with its programs.
+        source: a checkout of Istio's repository.
+        programs: the directory with Istio's programs.
         routes: the directory with the standard CustomResourceDefinitions of the Gateway API.
         mode: peerd's mode, which determines istiod's flags (docs/beside-istiod.md).
     """
@@ -57,7 +57,7 @@ class Istio:
         )
         images.OTHERS[f"{_HUB}/proxyv2"] = Image(
             ("/istio/pilot-agent",),
-            {"PATH": PATH, "CLOUD_PLATFORM": "none"},  # else it asks a cloud's metadata server
+            {"PATH": PATH, "CLOUD_PLATFORM": "none"},  # else the agent asks a cloud's metadata server
             1337,
             {"/istio": str(programs), "/envoy": envoy, "/template": str(self._files)},
         )
@@ -131,7 +131,7 @@ def _values(name: str, relay: str, mode: str) -> dict[str, object]:
 
 
 def _certify(ca: Path, address: str, directory: Path) -> None:
-    """Write `relay.pem` and `relay.key`, a certificate of the cluster's CA for *address*."""
+    """Issue a certificate for *address* with the cluster's CA, and write `relay.pem` and `relay.key`."""
     bundle = load_bundle(ca, time.time())
     issued = server_certificate(bundle, (address,), time.time())
     (directory / "relay.pem").write_bytes(issued.certificate_chain)

@@ -40,10 +40,10 @@ class Machine:
     """One machine.
 
     Args:
-        internet: where the nodes of the clusters are.
-        address: one of 203.0.113.0/24.
-        ztunnel: the program.
-        root: an empty directory for its files.
+        internet: the network that connects the nodes of the clusters.
+        address: the machine's address, in 203.0.113.0/24.
+        ztunnel: the path of the ztunnel program.
+        root: an empty directory for the machine's files.
     """
 
     def __init__(self, internet: Internet, address: str, ztunnel: Path, root: Path) -> None:
@@ -117,12 +117,12 @@ class Machine:
         self._processes.append(subprocess.Popen([*command, sys.executable, "-c", APPLICATION, text]))
 
     def words(self) -> str:
-        """Return the end of its ztunnel's log."""
+        """Return the end of the log of this machine's ztunnel."""
         logs = (self.root / "etc/systemd/running").glob("*.log")
         return "\n".join(log.read_text("utf-8", "replace")[-6000:] for log in logs)
 
     def close(self) -> None:
-        """End its processes, and delete its network namespace."""
+        """End the machine's processes, and delete its network namespace."""
         for file in (self.root / "etc/systemd/running").glob("*.pid"):
             os.kill(int(file.read_text()), signal.SIGKILL)
         for process in self._processes:

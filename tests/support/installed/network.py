@@ -54,7 +54,10 @@ def _left() -> list[str]:
 
 
 class Place:
-    """An event loop in its own thread, inside a network namespace. An empty name means the test's own."""
+    """An event loop in its own thread, inside a network namespace.
+
+    An empty *namespace* means the network namespace of the test process.
+    """
 
     def __init__(self, namespace: str = "") -> None:
         self.namespace = namespace
@@ -206,11 +209,11 @@ class Network:
             "link set lo up",
             f"address add {self.outside}/24 dev outside",
             "link set outside up",
-            # Without a fixed MAC address, the bridge changes it as Pods join, and connections stall.
+            # Set a MAC address. Otherwise the bridge's address changes as Pods join, and connections stall.
             "link add pods address 02:00:00:00:00:01 type bridge",
             f"address add {self.node_ip}/24 dev pods",
             "link set pods up",
-            f"route add local {SERVICES} dev lo",  # every Service is answered here
+            f"route add local {SERVICES} dev lo",  # the node itself answers for all Service addresses
         ]
         lines += [f"route add 10.244.{n}.0/24 via 203.0.113.{n}0" for n in range(1, 10) if n != number]
         ip("-n", node, "-batch", "-", lines=lines)
@@ -236,12 +239,12 @@ class Network:
         ip("netns", "del", namespace)
 
     def own(self, address: str) -> None:
-        """Let the node answer for an address on its bridge (10.244…) or outside."""
+        """Add an address to the node: to its bridge (10.244…), or to its external interface (203…)."""
         device = "outside" if address.startswith("203.") else "pods"
         ip("-n", self.node.namespace, "address", "replace", f"{address}/32", "dev", device)
 
     def masquerade(self, address: str) -> None:
-        """Use source NAT to the node's address, so that Pods reach an address with no route back to them."""
+        """Use source NAT on the node, so that Pods can reach *address* although it has no route to them."""
         self._in(self.node.namespace, f"iptables -w -t nat -A POSTROUTING -d {address} -j MASQUERADE")
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""Pods outside ambient, on the first node of an installed cluster: plain, or with a sidecar of a real istiod.
+"""Pods outside ambient, on the first node of an installed cluster. A Pod may have a real Istio sidecar.
 
 serve(mesh, shell, "ratings")                                     # plain
 serve(mesh, shell, "ratings", sidecar=istioctl, hbone=False)      # with a sidecar that takes no HBONE
@@ -51,7 +51,7 @@ def serve(
     metadata = {"ISTIO_META_ENABLE_HBONE": str(hbone).lower(), "ISTIO_META_DNS_CAPTURE": "true"}
     annotations = {
         "proxy.istio.io/config": json.dumps({"proxyMetadata": metadata}),
-        "sidecar.istio.io/nativeSidecar": "false",  # the kubelet of these clusters has no such containers
+        "sidecar.istio.io/nativeSidecar": "false",  # the kubelet of these clusters has no native sidecars
     }
     container = {"name": "application", "image": f"{_IMAGE}:1", "args": [f"{name} in {mesh.name}"]}
     spec = {"nodeName": NODE, "serviceAccountName": name, "containers": [container]}

@@ -1,4 +1,4 @@
-"""Simulates the kubelet of a node: it runs the containers of Pods, and reports probes as conditions."""
+"""Simulates the kubelet of a node: it runs containers, and writes the results of probes as Pod conditions."""
 
 import asyncio
 import shutil
@@ -27,7 +27,7 @@ class Pod:
         network: the network that the Pod joins.
         manifest: the Pod as the API server has it.
         root: a directory of its own.
-        services: returns all Services, for their environment variables.
+        services: returns all Services; containers get environment variables for them.
     """
 
     def __init__(
@@ -75,7 +75,7 @@ class Pod:
         )
 
     def port(self, target: int | str) -> int:
-        """Return a port by number, or by the name that a container gives it."""
+        """Return the port number for *target*, which is a number or the name of a container's port."""
         return next(
             port_of(each, target) for each in self.manifest["spec"]["containers"] if _has(each, target)
         )
@@ -275,7 +275,7 @@ class Pod:
 
 
 def port_of(container: Mapping[str, Any], port: int | str) -> int:
-    """Return a port by number, or by the name that the container gives it."""
+    """Return the port number for *port*, which is a number or the name of a port of the container."""
     if isinstance(port, int):
         return port
     return int(next(each["containerPort"] for each in container["ports"] if each.get("name") == port))

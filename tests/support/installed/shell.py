@@ -1,4 +1,4 @@
-"""Commands as they are written in the documentation, run by a shell: helm, kubectl, peerd."""
+"""A shell that runs helm, kubectl and peerd commands exactly as the documentation shows them."""
 
 import os
 import subprocess
@@ -15,7 +15,7 @@ class Shell:
 
     Args:
         cluster: the cluster that helm and kubectl connect to.
-        directory: the working directory; files written there appear beside the project's own files.
+        directory: the working directory; it gets links to `manifests`, `Dockerfile` and `image`.
         kubeconfig: a kubeconfig to use instead of the administrator's.
     """
 

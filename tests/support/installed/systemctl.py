@@ -1,6 +1,6 @@
-"""A stand-in for `systemctl` on a machine without systemd. It runs the units of `peerd machine add`.
+"""A stand-in for `systemctl` on a machine without systemd. It runs the units that `peerd machine add` writes.
 
-A long-running service gets a file with its process id, and a log, in `/etc/systemd/running`.
+The process id and the log of a long-running service are files in `/etc/systemd/running`.
 """
 
 import os
@@ -20,7 +20,10 @@ def settings(unit: str) -> list[tuple[str, str]]:
 
 
 def execute(unit: str, key: str) -> None:
-    """Run the commands of a key in order, with the unit's environment and restrictions."""
+    """Run the commands of *key*, such as ExecStart, in order.
+
+    Apply the unit's environment and restrictions.
+    """
     for command in _commands(unit, key):
         subprocess.run(command, env=_environment(unit), check=True, timeout=90)
 
@@ -74,7 +77,7 @@ def stop(unit: str) -> None:
 
 
 def main(verb: str, *words: str) -> None:
-    """`link PATH…`, `enable --now UNIT…`, `disable --now UNIT…`, `start UNIT…` or `stop UNIT…`."""
+    """Run `link PATH…`, `enable --now UNIT…`, `disable --now UNIT…`, `start UNIT…` or `stop UNIT…`."""
     names = [word for word in words if not word.startswith("-")]
     if verb == "link":
         _UNITS.mkdir(parents=True, exist_ok=True)

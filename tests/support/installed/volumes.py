@@ -21,7 +21,7 @@ class NotYetError(Exception):
 
 
 class Volumes:
-    """Volumes that are made when a Pod starts; `refresh` updates them from their objects.
+    """Volumes that are made when a Pod starts; `refresh` updates them from ConfigMaps and Secrets.
 
     Args:
         api: the cluster.
@@ -42,7 +42,7 @@ class Volumes:
         self.refresh()
 
     def mounts(self, container: Tree) -> dict[str, tuple[str, Path]]:
-        """Return the directory for each path in the container, with `ro` or `rw`."""
+        """Map each mount path of the container to `ro` or `rw` and a directory on this machine."""
         by_path = {
             each["mountPath"]: ("ro" if each.get("readOnly") else "rw", self._root / each["name"])
             for each in container.get("volumeMounts", ())
@@ -126,7 +126,7 @@ class Volumes:
 
 
 def _user(spec: Tree) -> int | None:
-    """Return the user of all containers of a Pod, or None if the manifest does not name one."""
+    """Return the user of all containers of a Pod, or None if they differ or no user is named."""
     of_pod = spec.get("securityContext", {}).get("runAsUser")
     users = {each.get("securityContext", {}).get("runAsUser", of_pod) for each in spec["containers"]}
     return users.pop() if len(users) == 1 else None

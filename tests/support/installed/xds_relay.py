@@ -1,6 +1,6 @@
-"""`xds_relay LISTEN TARGET DIRECTORY`: xDS from an istiod's plaintext port to Istio's agents, over TLS.
+"""`xds_relay LISTEN TARGET DIRECTORY`: relays xDS from istiod's plaintext port to Istio's agents, over TLS.
 
-Upstream's Envoy lacks a few extensions of Istio's Envoy: telemetry, ALPN, and a factory for strings in the
+Upstream Envoy lacks a few extensions of Istio's Envoy: telemetry, ALPN, and a factory for strings in the
 filter state. The relay removes or replaces them, and passes on everything else.
 """
 
@@ -27,7 +27,7 @@ _UNLIMITED = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_l
 
 
 def adapt(resource: Any) -> None:
-    """Change one resource, an `Any`, so that upstream's Envoy accepts it."""
+    """Change one resource, an `Any`, so that upstream Envoy accepts it."""
     if resource.type_url.endswith(".Listener"):
         listener = Listener.FromString(resource.value)
         for chain in (*listener.filter_chains, listener.default_filter_chain):
@@ -66,7 +66,7 @@ def _adapt_filters(filters: Any) -> None:
 
 
 def _text(each: Any) -> bytes:
-    """The type of a filter, also if it is wrapped in a TypedStruct."""
+    """Return bytes that contain the filter's type, even if the filter is wrapped in a TypedStruct."""
     config = each.typed_config
     return config.type_url.encode() + (config.value if "TypedStruct" in config.type_url else b"")
 

@@ -1,10 +1,10 @@
 """A model of istiod, as a test oracle: it computes istiod's resources from the objects of one cluster.
 
 It follows wire-contract §4 and measurements of istiod (docs/beside-istiod.md).
-tests/unit/support/test_istiod_model.py compares it with recordings of a real one. It covers what global
-services need: Services, ServiceEntries, Pods, WorkloadEntries, inline endpoints, waypoints of services, and
-gateways of other networks. It leaves out policies, slices and DNS endpoints. tests/support/istiod_webhook.py
-has istiod's webhook.
+tests/unit/support/test_istiod_model.py compares the model with recordings of a real istiod. The model covers
+what global services need: Services, ServiceEntries, Pods, WorkloadEntries, inline endpoints, waypoints of
+services, and gateways of other networks. It leaves out policies, EndpointSlices and DNS endpoints. The model
+of istiod's webhook is in tests/support/istiod_webhook.py.
 """
 
 from tests.support.istiod_model.definitions import served

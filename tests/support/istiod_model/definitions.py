@@ -38,7 +38,7 @@ _PASSTHROUGH = LoadBalancing((), Mode.PASSTHROUGH, HealthPolicy.ALLOW_ALL)
 class Definition(Record, frozen=True):
     """A service from any kind of object, with the selector of its endpoints.
 
-    `port_names` has the name and the named target of each port.
+    For each port, `port_names` has a pair: the port's name, and the name of its target port or "".
     """
 
     service: WireService
@@ -167,7 +167,7 @@ def _protocol(port):
 
 
 def _distribution(held, spec, obj):
-    """Return the traffic distribution: from the field, else the object's annotation, else its namespace's.
+    """Return the traffic distribution: from *spec*, else from an annotation of *obj* or of its namespace.
 
     Unknown values count as unset.
     """

@@ -8,7 +8,7 @@ from tests.support.istiod_model.objects import gateway_address
 
 
 class Networks:
-    """Gateways to other networks: of class istio-remote, with a network and an HBONE listener."""
+    """The Gateways of class istio-remote that have a network label and an HBONE listener."""
 
     def __init__(self, held):
         self._ways: dict[str, list[tuple[GatewayAddress, Gateway, str]]] = defaultdict(list)

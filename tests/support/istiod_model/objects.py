@@ -26,12 +26,12 @@ class Held:
 
 
 def annotations(obj):
-    """Return the known annotations. A Service keeps them in a separate field."""
+    """Return the annotations that peerd knows. A Service's record has them in a separate field."""
     return obj.metadata.known if isinstance(obj, Service) else obj.metadata.annotations
 
 
 def gateway_address(namespace, network, value, port):
-    """Return a gateway by its IP in a network, or by its host name as seen from a namespace."""
+    """Return a gateway's address. An IP address belongs to *network*, and a host name to *namespace*."""
     ip = parse_ip(value)
     if ip is None:
         return GatewayAddress(NamespacedHostname(namespace, value), port)

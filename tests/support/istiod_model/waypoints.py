@@ -9,7 +9,7 @@ class Waypoints:
         self._held = held
 
     def of(self, obj):
-        """Return the waypoint of a Service or ServiceEntry, and how it shares traffic with a canary."""
+        """Return the waypoint of a Service or ServiceEntry, and the weights if there is a canary waypoint."""
         labels, namespace = obj.metadata.labels, obj.metadata.namespace
         if labels.get("gateway.istio.io/managed", "").startswith("istio.io-"):
             return None, ()

@@ -84,7 +84,7 @@ class Workloads:
             meta, spec = entry.metadata, entry.spec
             network = spec.network or self._held.network
             if self._flags.multi_network and network != self._held.network:
-                continue  # istiod merges only services of its own global scope (measured)
+                continue  # istiod uses other networks only for its own global services (measured)
             labels = {**spec.labels, **meta.labels}
             selecting = [
                 each
@@ -110,7 +110,7 @@ class Workloads:
             )
 
     def _inline(self):
-        """Return the inline endpoints of the served ServiceEntries. Skip endpoints without an address."""
+        """Return the inline endpoints of the served ServiceEntries. An address may be a host name."""
         for entry in self._held.all(ServiceEntry):
             meta = entry.metadata
             of_entry = [
@@ -138,7 +138,7 @@ class Workloads:
 
 
 def _tunnel(labels, redirection):
-    """Return HBONE if the workload supports it (a label) or is captured by ztunnel (an annotation)."""
+    """Return HBONE if a label says that the workload supports it, or if ztunnel captures the workload."""
     native = "http" in labels.get("networking.istio.io/tunnel", "").split(",")
     return TunnelProtocol.HBONE if native or redirection == "enabled" else TunnelProtocol.NONE
 
@@ -161,7 +161,10 @@ def _pod_ports(definition, container_ports):
 
 
 def _entry_ports(definition, mapped):
-    """Use the entry's port map, else the target port. A Service's named target must be in the map."""
+    """Return an entry's ports for a service: from the entry's port map, else the service's target ports.
+
+    A port with a named target is left out unless that name is in the map.
+    """
     ports = []
     for port, (name, target_name) in zip(definition.service.ports, definition.port_names, strict=True):
         if target_name:

@@ -66,7 +66,7 @@ def test_beside_an_istiod_the_port_for_ztunnels_may_be_in_use():
 
 
 def test_kialis_port_may_be_that_of_another_setting():
-    """The chart always sets Kiali's port. After a clash, peerd starts without that port."""
+    """The chart always sets the port for Kiali. If that port clashes, peerd starts without it."""
     config = ServeConfig(
         source="kube",
         state_dir="state",

@@ -1,4 +1,4 @@
-"""Addresses of global names: recorded before they are used, retried, and freed (D28)."""
+"""Addresses of global names are recorded before use and freed after use. Failures are retried (D28)."""
 
 import asyncio
 
@@ -16,7 +16,7 @@ from tests.support.timers import Timers
 
 
 def pool_of_two(host, pool, taken):
-    """Return a pool with two addresses, which are allocated in order."""
+    """Return the first free address of a pool that has only two, or None."""
     for last in (1, 2):
         if bytes((240, 64, 0, last)) not in taken:
             return Allocation(bytes((240, 64, 0, last)), b"")
@@ -55,7 +55,10 @@ class Cluster:
         self.takeovers.close()
 
     async def record(self, hosts="", *, freed="", **takeovers):
-        """Record the requests of one commit. *takeovers* names services in namespace shop."""
+        """Record the addresses and takeovers that one commit asks for.
+
+        The keys of *takeovers* are services in namespace shop.
+        """
         wanted = [(host, "global") for host in hosts] + [(host, None) for host in freed]
         keyed = [(f"shop/{name}", takeover) for name, takeover in takeovers.items()]
         return await self.allocator.record(Commit(1, wanted_hosts=tuple(wanted), takeovers=tuple(keyed)))

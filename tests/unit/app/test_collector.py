@@ -1,4 +1,4 @@
-"""The collector's settings after the first sync."""
+"""The garbage collector's settings after the first sync."""
 
 import gc
 from itertools import accumulate
@@ -25,7 +25,7 @@ def test_existing_objects_are_frozen_and_the_collector_runs_less_often():
     freeze_objects()
     assert gc.isenabled()
     assert gc.get_freeze_count() > 1000
-    # The products are the numbers of new objects between two collections of each generation.
+    # Multiplying the thresholds gives the number of new objects between two collections of a generation.
     now, then = (accumulate(thresholds, mul) for thresholds in (gc.get_threshold(), before))
     assert all(map(gt, now, then))
 

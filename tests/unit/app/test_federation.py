@@ -44,7 +44,7 @@ async def at_once():
 
 
 class East(Federation):
-    """A federation that has not started to dial, with a state directory."""
+    """A `Federation` that has a state directory and has not started to dial its peers."""
 
     def __init__(self, state, **settings):
         self.changes = []
@@ -153,7 +153,10 @@ async def test_a_peer_that_syncs_while_another_one_is_served_is_waited_for_too(e
 
 
 async def test_saved_services_are_part_of_the_first_derivation(restored):
-    """The first derivation runs before any Gateway is known. The peer does not count as unknown (D13)."""
+    """The first derivation runs before any Gateway is known.
+
+    With saved services, the peer does not count as unknown (D13).
+    """
     assert ImportChange(WEST.key, REVIEWS.resource_name, REVIEWS) in restored.restored
     restored.start(WEST)
     assert restored.unsynced()
@@ -206,7 +209,7 @@ async def test_a_stream_cannot_name_another_segment_than_the_peer_of_our_gateway
 
 
 async def test_a_trust_domain_that_the_mesh_has_left_is_no_longer_accepted(tmp_path):
-    """This also holds with automatic links. They add only the trust domains in the allow list."""
+    """This also holds with automatic links. Such links add only the trust domains in the allow list."""
     own = SpiffeId("old.example", "istio-system", "peerd")
     east = East(tmp_path, linking="automatic", linking_allow=("*", "west=third.example", "north=*"))
     east.begin(lambda: own, PeerInfo("east", "east-net", "old.example", "lineage"), None)

@@ -33,7 +33,7 @@ ENTRY = GeneratedServiceEntry(
 
 
 class Rig:
-    """One replica with an API server that tells all replicas of every change."""
+    """One replica and its API server. The server reports every change to all replicas that share it."""
 
     def __init__(self, api=None, *, leads=True):
         self.api = api or FakeObjects()
@@ -54,7 +54,10 @@ class Rig:
         self.entries.apply_generated([GeneratedChange(KINDS[plural], ObjectKey(namespace, name), tree)])
 
     async def commit(self, *, pool="", takeover="", generated=((KEY, ENTRY),)):
-        """Commit the entry. *pool* and *takeover* add a request if given; None withdraws it."""
+        """Commit the entry.
+
+        *pool* requests an address, and *takeover* requests a takeover. The value None withdraws that request.
+        """
         wanted = () if pool == "" else ((HOST, pool),)
         takeovers = () if takeover == "" else (("shop/reviews", takeover),)
         commit = Commit(1, generated=generated, wanted_hosts=wanted, takeovers=takeovers)
@@ -119,7 +122,10 @@ async def test_a_refused_status_is_reported_and_tried_again():
 
 @pytest.mark.parametrize(("takeover", "word"), [(Takeover(), "label"), (Takeover(by_rule=True), "rule")])
 async def test_a_takeover_is_recorded_and_passed_on(takeover, word):
-    """An annotation keeps the takeover after the Service is deleted. Every replica reads it (D23)."""
+    """An annotation keeps the takeover after the Service is deleted.
+
+    Every replica reads the annotation (D23).
+    """
     rig = Rig()
     await rig.commit(takeover=takeover)
     assert rig.annotations()["peering.peerd.io/takeover"] == word

@@ -1,4 +1,7 @@
-"""Any replica stores automatic links in the API server. Without one, they are in memory and on disk."""
+"""Any replica can store automatic links in the API server.
+
+Without an API server, the links are kept in memory and on disk.
+"""
 
 import asyncio
 
@@ -36,7 +39,7 @@ def written(rig):
 
 
 def address(rig):
-    """Return the address of the link one second after a change."""
+    """Return the address of the link in the API server."""
     return written(rig)["spec"]["addresses"][0]["value"]
 
 

@@ -95,7 +95,10 @@ def test_a_cluster_without_a_gateway_address_reports_that_and_is_not_announced()
 
 
 def test_more_addresses_of_a_gateway_are_not_announced():
-    """Our new address would make all links reconnect. A peer's new address would spread to all members."""
+    """Announcing our own additional address would make all links reconnect.
+
+    A peer's additional address would be sent on to all members.
+    """
     cluster = Cluster()
     words = []
     cluster.federation.announce_members = words.append
@@ -129,7 +132,7 @@ def test_a_cluster_that_left_is_not_linked_again_while_others_still_name_it():
     for rows, announced in (
         ((link("edge", capability=""),), reports_west),
         ((), reports_west),  # its link is deleted
-        ((), Announced),  # all other clusters have noticed
+        ((), Announced),  # the other clusters no longer announce west
     ):
         cluster.federation.table.snapshot, cluster.federation.announced = lambda rows=rows: rows, announced
         cluster.linking._update()

@@ -167,7 +167,7 @@ async def test_waiting_for_derivation_ends_when_the_queued_changes_are_derived()
 
 
 async def test_other_tasks_run_after_each_slice_of_derivation():
-    """A batch reads the clock 40 times, and a slice 4 times."""
+    """The batch reads the clock 40 times, and each slice ends after 4 reads."""
     pipeline = Derivation(steps=40, tick=SLICE / 4)
     turns = set()
 

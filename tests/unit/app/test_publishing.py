@@ -38,7 +38,7 @@ COMMIT = Commit(1, network="east-net", federation=(("shop/web.shop.mesh.internal
 
 
 class Replica:
-    """One process with one peer: a source, and the publisher of its status."""
+    """One peerd process with one peer. It runs only a source and the code that publishes status."""
 
     def __init__(self, server, seed):
         transport, random = server.transport(), Random(seed)
@@ -167,7 +167,7 @@ async def test_one_of_three_replicas_writes_the_status():
 
 @virtual
 async def test_a_killed_writer_is_replaced_and_changes_are_written():
-    """This takes at most 20 s. Objects that are already correct are not written again."""
+    """The replacement takes at most 20 s. Objects that are already correct are not written again."""
     async with running() as rig:
         killed = rig.writer
         (other,) = [each for each in rig.replicas if each is not killed]

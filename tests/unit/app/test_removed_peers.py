@@ -1,4 +1,7 @@
-"""If a peer has many imports, they are withdrawn first. The deleted Gateway and later changes follow."""
+"""When a peer with many imports is removed, its imports are withdrawn first.
+
+Only then does derivation get the deletion of the peer's Gateway, and later changes of that Gateway.
+"""
 
 import asyncio
 import contextlib

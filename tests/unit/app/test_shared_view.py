@@ -36,7 +36,7 @@ def test_the_name_of_a_gateway_is_not_shown():
 
 @virtual
 async def test_a_large_mesh_reaches_the_limit_only_when_its_view_changes():
-    """Otherwise the alert for limits that are reached constantly would fire."""
+    """Otherwise the limit would count as reached all the time, and an alert would fire."""
     views, before = [], hits(VIEW_NEIGHBOURS)
     sharing = asyncio.ensure_future(
         share(SimpleNamespace(announce_view=views.append), lambda: SharedView(1, 0, (), 7))

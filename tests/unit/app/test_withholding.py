@@ -19,9 +19,10 @@ PEER = ObjectKey("istio-system", "peer-west")
 
 
 def rule(*objects, unsynced=True, unknown=False, present=(), cluster="east", domains=("mesh.internal",)):
-    """Return the rule while a peer is *unsynced*. The peer is *unknown* if none of its state was restored.
+    """Return the `Withholding` rule for a cluster with one peer.
 
-    The names in *present* have changed. All other names were removed.
+    *unsynced* means that the peer has not synced, and *unknown* that none of its state was restored. The
+    names in *present* count as changed. All other names count as removed.
     """
     return Withholding(
         cluster,
@@ -41,7 +42,7 @@ def test_nothing_is_withheld_once_every_peer_has_synced_or_expired(name):
 
 @pytest.mark.parametrize("name", [GLOBAL, LOCAL, REMOTE])
 def test_policies_are_never_withheld(name):
-    """They come only from this cluster, and a wrong policy is a security problem."""
+    """Policies come only from this cluster, and a wrong policy is a security problem."""
     assert not rule(unknown=True)(AUTHORIZATION, name)
 
 
@@ -54,7 +55,7 @@ def test_policies_are_never_withheld(name):
         (OWN_POD, False, False),
         (ENTRY, False, False),  # no peer can export such a name (D23)
         (SEGMENT, False, True),  # the domain of an unknown peer is unknown too
-        (LOCAL, False, True),  # an unknown peer may have taken it over
+        (LOCAL, False, True),  # an unknown peer may have taken over this name
         ("shop/reviews.shop.notmesh.internal", False, True),  # not the domain mesh.internal
     ],
 )
@@ -74,7 +75,7 @@ OPTED_OUT = service("reviews", {"solo.io/service-scope": "cluster"})
     ("name", "objects", "if_unknown"),
     [
         (OWN_POD, [], False),
-        (REMOTE, [], False),  # the store has its last known state
+        (REMOTE, [], False),  # the store has the workload's last known state
         (GLOBAL, [], True),
         (LOCAL, [], True),  # this cluster has no such Service
         (LOCAL, [service("reviews")], False),

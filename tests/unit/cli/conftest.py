@@ -1,4 +1,4 @@
-"""Fixtures: the initial logging setup of each command, and the settings that `peerd serve` requires."""
+"""Fixtures that restore the logging setup after each test, and give the settings that `peerd serve` needs."""
 
 import pytest
 

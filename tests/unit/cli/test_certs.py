@@ -1,4 +1,4 @@
-"""`peerd certs`: its files work together, and it overwrites nothing."""
+"""`peerd certs`: the files that it writes work together, and it overwrites no existing file."""
 
 import errno
 import os
@@ -125,7 +125,7 @@ def test_a_step_that_cuts_somebody_off_is_refused_or_forced(run, tmp_path, monke
     assert file.read_bytes() != before
     assert "--contexts" in run("rotate certs/east --issuer certs --force", code=2).output
 
-    # The same root with a new expiry date: both certificates verify the same signatures.
+    # Renew the root with the same key. The old and the new certificate verify the same signatures.
     root, now = load_root(tmp_path / "certs"), time.time()
     renewed = sign_ca(root.certificate.subject, root.key, utc(now), utc(now + 86_400))
     write_new(tmp_path / "renewed", {"root-cert.pem": write_certificates(renewed)})

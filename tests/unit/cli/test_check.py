@@ -1,4 +1,4 @@
-"""`peerd multicluster check`: wrong usage is an error before any cluster is asked."""
+"""`peerd multicluster check`: wrong usage is reported before the command contacts any cluster."""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,7 @@
-"""Settings of `peerd serve`: their sources, their values, and errors that name setting, value and fix."""
+"""Settings of `peerd serve`: their sources, values and errors.
+
+An error names the setting, its value and the fix.
+"""
 
 import re
 import subprocess
@@ -45,7 +48,7 @@ def test_flag_wins_over_environment_file_and_default(base, tmp_path):
     ],
 )
 def test_file_may_use_yaml_types(base, tmp_path, text, field, value):
-    """YAML reads `off` as a boolean, and lists as lists."""
+    """For example, YAML reads `off` as a boolean and `[a, b]` as a list."""
     file = tmp_path / "peerd.yaml"
     file.write_text(text)
     assert getattr(resolve(base, {}, file), field) == value
@@ -151,7 +154,7 @@ def test_invalid_setting_exits_2_with_one_line():
 
 
 def test_help_imports_no_server():
-    """`peerd --help` is fast because it imports no command and no library but click."""
+    """`peerd --help` is fast because it imports no subcommand, and no library except click."""
     code = (
         "import sys; from peerd.cli.main import main; main(['--help'], standalone_mode=False);"
         "print(*(m for m in sys.modules if m.startswith('peerd.') or m in ('asyncio', 'msgspec')))"

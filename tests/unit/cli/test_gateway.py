@@ -85,7 +85,7 @@ def test_missing_envoy_is_named_with_fix(monkeypatch, tmp_path):
 
 @pytest.mark.parametrize("flag", ["health", "stats"])
 def test_port_in_use_is_named_before_envoy_starts(monkeypatch, tmp_path, flag):
-    """Envoy's own log would report the port much later."""
+    """Without this check, the conflict would appear only much later, in Envoy's log."""
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()

@@ -16,7 +16,7 @@ MAY_BE_EMPTY = {
 
 @pytest.mark.parametrize("setting", SETTINGS, ids=lambda setting: setting.name)
 def test_empty_text_is_refused_unless_it_means_the_default(base, setting):
-    """`--cluster-id "$UNSET"` in a shell gives such a value. An empty PEERD_… variable counts as unset."""
+    """`--cluster-id "$UNSET"` in a shell gives an empty value. An empty PEERD_… variable counts as unset."""
     given = {**base, setting.field: ""}
     if setting.name in MAY_BE_EMPTY:
         assert resolve(given, {}, None) == resolve(base, {}, None) or setting.kind == "list"
@@ -59,7 +59,7 @@ def test_empty_text_is_refused_unless_it_means_the_default(base, setting):
     ],
 )
 def test_serve_refuses_invalid_value(base, tmp_path, name, value):
-    """The value is given as a flag, as an environment variable and in the file."""
+    """The value is given as a flag, as an environment variable and in the configuration file."""
     field, variable = name.replace("-", "_"), f"PEERD_{name.replace('-', '_').upper()}"
     (tmp_path / "peerd.yaml").write_text(f"{name}: {value!r}")
     for flags, environment, file, origin in (

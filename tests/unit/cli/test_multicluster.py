@@ -1,4 +1,4 @@
-"""`peerd multicluster` refuses a command line that makes no sense, before it reads a kubeconfig."""
+"""`peerd multicluster` refuses invalid command lines before it reads a kubeconfig."""
 
 import re
 

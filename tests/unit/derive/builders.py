@@ -33,7 +33,7 @@ def waypoint(address="wp.shop.svc.cluster.local", name="wp"):
 
 
 def segment(*aliases, domain="mesh.acme"):
-    """Return Segment acme with these patterns of aliases."""
+    """Return Segment acme with these alias patterns."""
     spec = {"domain": domain, "aliases": [{"pattern": pattern} for pattern in aliases]}
     return manifest("Segment", "acme", spec, namespace="istio-system")
 

@@ -68,7 +68,7 @@ def test_a_host_gets_one_address_of_each_family_from_its_pool(pool):
 
 
 def test_the_pools_do_not_overlap():
-    """An istiod in the same cluster allocates from its own pool (decision D28)."""
+    """An istiod in the same cluster allocates ServiceEntry addresses from a different pool (decision D28)."""
     ours, users = POOLS[GLOBAL_POOL], POOLS[SERVICE_ENTRY_POOL]
     assert not ours.ipv4.overlaps(users.ipv4)
     assert not ours.ipv6.overlaps(users.ipv6)

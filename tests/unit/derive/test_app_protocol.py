@@ -1,4 +1,4 @@
-"""Application protocols of port names and declarations."""
+"""How a port's application protocol follows from its name or from its declared protocol."""
 
 import pytest
 
@@ -33,7 +33,10 @@ def test_the_protocol_is_read_from_app_protocol_or_port_name(port, expected):
 
 
 def test_declared_protocols_ignore_case():
-    """A ServiceEntry's `HTTPS` means TLS. Protocols that Istio does not map are unknown."""
+    """A ServiceEntry's `HTTPS` means TLS.
+
+    Protocols that ztunnel has no value for, such as `MONGO`, become UNKNOWN.
+    """
     assert [declared(p) for p in ("HTTPS", "http", "MONGO", "")] == [
         AppProtocol.TLS,
         AppProtocol.HTTP11,

@@ -206,7 +206,7 @@ REQUEST_FIELDS = ("hosts", "notHosts", "methods", "notMethods", "paths", "notPat
 CALLER_FIELDS = ("remoteIpBlocks", "requestPrincipals", "trustDomains")
 HEADER = {"from": [{"source": {"namespaces": ["n"]}}], "when": [{"key": "request.headers[x]"}]}
 OF_PORT, OF_NAMESPACE = Match(destination_ports=(80,)), Match(namespaces=exact("n"))
-# Rules with a field that ztunnel does not know, and the parts of them that remain.
+# Each case has a field that ztunnel does not know, a rule with that field, and the match that remains.
 BEYOND_LAYER_4 = [
     *[(each, {"to": [{"operation": {each: ["x"], "ports": ["80"]}}]}, OF_PORT) for each in REQUEST_FIELDS],
     *[
@@ -267,7 +267,7 @@ CALLERS = {
         ({"trustDomains": ["east.example"], "notPrincipals": [EAST]}, set()),
         ({"trustDomains": ["east.example"], "namespaces": ["bank"]}, set()),
     ],
-    ids=lambda param: str(sorted(param) if isinstance(param, set) else param),  # the same in all workers
+    ids=lambda param: str(sorted(param) if isinstance(param, set) else param),  # equal ids in all workers
 )
 @pytest.mark.parametrize("action", ["ALLOW", "DENY"])
 def test_trust_domains_select_the_callers_of_these_domains(source, admitted, action):

@@ -1,4 +1,4 @@
-"""A bad object is always reported. It never causes an exception, or a record that ztunnel refuses."""
+"""A bad object is always reported. It causes neither an exception nor a record that ztunnel refuses."""
 
 import random
 
@@ -146,7 +146,7 @@ def _spoil(tree, random):
 
 @st.composite
 def spoiled(draw):
-    """Return a random object of any kind with wrong values that can still be decoded."""
+    """Return a random object of any kind. It has wrong values, but it can still be decoded."""
     kind = draw(st.sampled_from(sorted(TREES)))
     return put(kind, _spoil(draw(TREES[kind]), random.Random(draw(st.integers(0, 1 << 32)))))
 

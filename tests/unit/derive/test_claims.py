@@ -1,4 +1,7 @@
-"""An entry cannot take a host or an address from another object. If it tries, it gets a warning."""
+"""A ServiceEntry or WorkloadEntry cannot take a host or an address from another object.
+
+An entry that tries gets a warning.
+"""
 
 import pytest
 
@@ -62,7 +65,7 @@ def test_an_address_that_two_hosts_recorded_belongs_to_the_one_that_is_left():
 
 
 def test_two_hosts_may_share_an_address():
-    """Each is reached by its name."""
+    """Callers reach each host by its name."""
     own = entry("mine", "own.example", TENANT, resolution="DNS", addresses=["203.0.113.9"])
     service = derived([*HONEST, own]).parts["addresses"][f"{TENANT}/own.example"]
     assert (service.visibility, service.canonical) == (Visibility.PUBLIC, False)
@@ -84,7 +87,7 @@ def test_an_entry_in_the_system_namespace_is_visible_everywhere():
     ids=["a VM", "a Node", "a gateway", "nobody"],
 )
 def test_a_workload_with_an_address_of_others_is_only_reached_through_services(address, network, of_others):
-    """ztunnel does not find workloads on the host's network by address."""
+    """Such a workload is marked HOST_NETWORK, because ztunnel never looks those up by address."""
     spec = {"address": address, "network": network}
     vm = manifest("WorkloadEntry", "vm", spec, namespace=TENANT, created="2026-06-01T00:00:00Z")
     records = derived([*HONEST, vm]).parts["addresses"]

@@ -1,4 +1,4 @@
-"""Traffic distribution of ordinary names is exactly that of istiod."""
+"""For names that are not global, peerd chooses the same traffic distribution as istiod."""
 
 import pytest
 

@@ -86,7 +86,10 @@ def test_draining_works_with_any_number_of_endpoints(pods_each, weight):
 
 
 def test_connections_move_to_clusters_that_are_not_drained():
-    """A drained cluster keeps the undrained part of its usual share. If all are drained, all get traffic."""
+    """A cluster that is drained by 40% keeps 60% of its usual share.
+
+    If all clusters are drained, they still get traffic.
+    """
     mesh = Mesh(west=5, north=3, south=2)
     mesh.drain("west", "40")
     mesh.drain("north", "50")
@@ -138,7 +141,7 @@ def test_local_endpoints_come_first_and_a_drained_cluster_serves_its_own_callers
 
 
 def test_draining_does_not_change_the_weight_of_local_endpoints():
-    """With distribution `Any`, a local Pod counts 1, whatever is drained elsewhere."""
+    """With distribution `Any`, a local Pod has weight 1, even if other clusters are drained."""
     anywhere = {"networking.istio.io/traffic-distribution": "Any"}
     own = service("reviews", GLOBAL, annotations=anywhere, created="2020-01-01T00:00:00Z")
     mesh = Mesh(west=8, north=8, east=[own, *pods("east", 4)])
@@ -189,12 +192,15 @@ def test_an_invalid_weight_drains_nothing_and_is_reported(value):
 
 
 def test_peers_of_version_0_1_0_see_fewer_endpoints():
-    """These peers do not support draining. They see zero endpoints only if another cluster has some."""
+    """These peers do not support draining.
+
+    They are told that a drained cluster has no endpoints only if another cluster can serve the name.
+    """
     mesh = Mesh(west=8, east=[service("reviews", GLOBAL), service("alone", GLOBAL), *pods("east", 8)])
     mesh.east.apply([pod("alone", "alone", "10.0.9.1")])
 
     def healthy(name):
-        """Return the endpoints that a peer of version 0.1.0 sees, and those that a newer one sees."""
+        """Return two counts of endpoints: as seen by a peer of version 0.1.0, and by a newer peer."""
         payload = decode_frame(encode_federated_service(mesh.east.exports[f"shop/{name}"]).frame).payload
         (old,) = peering_pb2.FederatedService.FromString(payload).capacity
         (new,) = decode_federated_service(payload).capacity

@@ -1,4 +1,7 @@
-"""The engine recomputes only the dependants of a change, in slices, and shows only complete batches."""
+"""The engine recomputes only what depends on a change.
+
+It works in time slices, and shows only the results of complete batches.
+"""
 
 import pytest
 from hypothesis import given
@@ -160,7 +163,7 @@ def test_a_union_prefers_the_earlier_source(engine):
 
 
 def test_one_change_to_an_aggregate_of_thousands_touches_one_group_and_one_contribution(engine):
-    """One batch asks only for the contribution of the changed record (O(1), decision D3)."""
+    """The batch computes only the changed record's contribution to the sum (O(1), decision D3)."""
     endpoints = engine.input("endpoints")
     calls = []
 
@@ -253,7 +256,7 @@ def test_an_error_affects_only_its_own_key_until_the_next_change(engine):
 
 
 class Graph:
-    """A small graph with every kind of collection, to compare histories."""
+    """A small graph with every kind of collection. Tests use it to compare histories of changes."""
 
     def __init__(self):
         self.engine = Engine()

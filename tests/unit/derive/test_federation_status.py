@@ -9,7 +9,7 @@ from tests.unit.derive.builders import GLOBAL, NAME, east
 
 
 def a_cluster(*objects):
-    """Return east with an API server."""
+    """Return cluster east, configured as if it had an API server."""
     return Cluster("east", [system("east"), *objects], generate=Generate.STANDALONE)
 
 

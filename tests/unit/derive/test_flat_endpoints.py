@@ -1,4 +1,4 @@
-"""Endpoints on one network: which a cluster exports, and which it imports (decisions D23, D31)."""
+"""Which endpoints a cluster exports and imports when it shares a network with a peer (decisions D23, D31)."""
 
 import msgspec
 import pytest

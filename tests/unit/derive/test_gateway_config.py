@@ -37,7 +37,7 @@ def own_gateway(*addresses, name="eastwest", port=15008, expose_istiod=None):
 
 
 def endpoints(cluster, name=EDS):
-    """Return the last byte of the address, and the weight, of each endpoint, by zone."""
+    """Return the endpoints of each zone as pairs: (last byte of the address, weight)."""
     return {
         place.locality.zone: [(each.address[-1], each.weight) for each in place.endpoints]
         for place in cluster.gateway_endpoints[name].places
@@ -66,7 +66,10 @@ def behind(cluster, port):
 
 
 def test_peers_cannot_remove_endpoints_of_our_ports():
-    """A peer's older Service with fewer ports sets the global name's ports, but our endpoints stay."""
+    """A peer's older Service has fewer ports, so the global name loses a port.
+
+    Our gateway still keeps the endpoints of all our ports.
+    """
     older = Cluster(
         "third", [system("elsewhere"), service("reviews", GLOBAL, created="2020-01-01T00:00:00Z")]
     )
@@ -128,7 +131,7 @@ def test_ports_share_their_endpoints_unless_a_pod_lacks_one():
 
 
 def waypoint_with_pods(*numbers, name="wp", address=""):
-    """Return a waypoint as istiod deploys it, with a host name or *address*."""
+    """Return a waypoint as istiod deploys it. Its Gateway has *address*, by default a host name."""
     labels = {
         "gateway.networking.k8s.io/gateway-name": name,
         "app": name,
@@ -156,7 +159,10 @@ def waypoint_with_pods(*numbers, name="wp", address=""):
 
 @pytest.mark.parametrize("address", ["", "10.96.9.1"], ids=["by name", "by address"])
 def test_a_service_with_a_waypoint_is_only_reached_through_it(address):
-    """The waypoint's Pods replace the service's Pods (D30). The service's preferences do not apply."""
+    """The waypoint's Pods replace the service's Pods (D30).
+
+    The service's traffic distribution does not apply to them.
+    """
     objects = [*waypoint_with_pods(7, 8, address=address), POD]
     cluster = west(*objects, labels=USES_WAYPOINT, trafficDistribution="PreferClose")
     assert endpoints(cluster) == {"": [(7, 1), (8, 1)]}
@@ -180,7 +186,7 @@ def test_a_waypoint_leads_to_pods_outside_ambient_too():
 
 
 def test_a_canary_waypoint_gets_its_share_whatever_its_size():
-    """The canary gets 20% of the calls, although it has one of the three Pods."""
+    """The canary gets 20% of the calls, although it has a third of the waypoints' Pods."""
     waypoints = [*waypoint_with_pods(1, 2), *waypoint_with_pods(9, name="new")]
     labels = {**USES_WAYPOINT, "istio.io/use-waypoint-canary": "new"}
     cluster = west(*waypoints, labels=labels, annotations={"istio.io/use-waypoint-canary-weight": "20"})
@@ -190,7 +196,7 @@ def test_a_canary_waypoint_gets_its_share_whatever_its_size():
 
 
 def test_a_gateway_has_a_listener_for_each_address():
-    """HBONE has its own port, and port 15012 needs a label."""
+    """The HBONE port comes from the Gateway's listener. Port 15012 is opened only if a label asks for it."""
     cluster = Cluster("west", [own_gateway("192.0.2.1", port=15443, expose_istiod="15012")])
     assert {(each.kind, each.bind, each.port) for each in cluster.gateway_listeners.values()} == {
         (kind, bind, port)
@@ -219,7 +225,7 @@ def test_a_label_with_an_invalid_port_is_reported(value):
 
 
 def test_one_port_for_both_listeners_is_reported():
-    """Envoy would accept only one of them."""
+    """Envoy would accept only one of the two listeners."""
     cluster = Cluster("west", [own_gateway(expose_istiod="15008")])
     message = "port 15008 is also that of the HBONE listener"
     assert cluster.problems("Gateway/istio-system/eastwest") == [message]
@@ -227,7 +233,10 @@ def test_one_port_for_both_listeners_is_reported():
 
 @pytest.mark.parametrize("class_name", ["istio-remote", "istio-east-west", "istio-waypoint"])
 def test_gateways_of_other_classes_have_no_listeners(class_name):
-    """istio-remote describes the gateway of another cluster. Open source Istio's class belongs to istiod."""
+    """istio-remote describes the gateway of another cluster.
+
+    istio-east-west is the class of open source Istio, so istiod configures those gateways.
+    """
     assert Cluster("west", [gateway(class_name)]).gateway_listeners == {}
 
 
@@ -263,7 +272,7 @@ def test_weights_stay_in_proportion_within_what_envoy_accepts():
     ],
 )
 def test_the_distribution_of_the_service_says_what_is_near(distribution, prefers):
-    """Network and cluster are not among the preferences: all endpoints share the gateway's (D26)."""
+    """The preferences omit network and cluster, because these are the same for all endpoints (D26)."""
     assert preference(distribution) == prefers
     assert west(POD, trafficDistribution=distribution).gateway_endpoints[EDS].prefers == prefers
 

@@ -1,4 +1,4 @@
-"""Gateways that link clusters only count in namespaces that the operator trusts."""
+"""A Gateway can link clusters only if it is in a namespace that the operator trusts."""
 
 import pytest
 
@@ -58,7 +58,7 @@ def test_a_gateway_in_a_trusted_namespace_counts(class_name, part, where, settin
 
 
 def test_a_namespace_where_peerd_runs_gateways_may_not_link_clusters():
-    """`gateway_namespaces` is only about our own gateways."""
+    """`gateway_namespaces` allows only this cluster's own gateways, not links to other clusters."""
     settings = Settings(gateway_namespaces=("edge",), trusted_gateway_namespaces=())
     seen = derived(a_link("edge", "istio-eastwest"), settings=settings)
     assert seen.parts["gateways"].keys() == {"edge/mine"}

@@ -68,7 +68,10 @@ def gateways(seen):
 
 
 def test_each_address_in_the_status_is_a_workload_and_the_first_is_used():
-    """A uid has the network, the original address and the HBONE port. Other types are ignored."""
+    """The workload's uid contains the network, the address as written, and the HBONE port.
+
+    Address types other than IPAddress and Hostname are ignored.
+    """
     status = (
         "{type: Hostname, value: gw.example.org}, {type: IPAddress, value: 'fd00::1'}, "
         "{type: NamedAddress, value: x}"
@@ -90,7 +93,10 @@ def test_a_gateways_identity_is_in_its_annotations_or_follows_from_its_name_and_
 
 
 def test_without_an_hbone_listener_the_peer_says_where_its_gateway_is():
-    """PeerInfo has addresses, port and account (D15). They are forgotten when the peer expires."""
+    """The PeerInfo has the gateway's addresses, port and account (D15).
+
+    peerd forgets them when the peer expires.
+    """
     assert gateways(world(listeners=WITHOUT_HBONE)) == []
     seen = world(KNOWN, listeners=WITHOUT_HBONE)
     assert gateways(seen) == [FROM_PEER]
@@ -129,8 +135,9 @@ def peer(seen):
 
 
 def test_a_remote_gateway_is_a_peer_with_defaults():
-    """The defaults are port 15012, our trust domain and system namespace, account peerd, and a day (D14,
-    D15).
+    """By default, the peer has port 15012 and account peerd, and expires after a day (D14, D15).
+
+    Its trust domain and system namespace default to ours.
     """
     expected = RemotePeer(
         key=KEY,
@@ -175,7 +182,7 @@ def test_annotations_describe_the_peers_control_plane(issuer):
     ],
 )
 def test_the_reason_why_a_peer_is_not_dialled_is_reported(changes, field, dialled):
-    """Without a valid expiry, the default applies."""
+    """An invalid expiry is reported too, but the peer is still dialled, with the default expiry."""
     seen = world(**changes)
     annotation = f"metadata.annotations[{field}]"
     expected = ("Gateway/istio-eastwest/west", annotation if "notes" in changes else field)
@@ -193,7 +200,7 @@ def test_the_reason_why_a_peer_is_not_dialled_is_reported(changes, field, dialle
     ],
 )
 def test_a_gateway_can_describe_this_cluster_itself(labels, view, is_self):
-    """peerd sees this in the Gateway's cluster label, or in the PeerInfo that it receives (D15)."""
+    """peerd recognizes its own cluster by the Gateway's cluster label or by the received PeerInfo (D15)."""
     assert peer(world(view, labels=labels)).self_peer is is_self
 
 

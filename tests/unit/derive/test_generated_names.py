@@ -9,7 +9,7 @@ from peerd.derive.generated.names import LOCAL, label_value, service_entry_name,
 
 SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
-# With few characters, many names are alike.
+# Use a small alphabet, so that many names are similar.
 labels = st.one_of(st.sampled_from("a0"), st.text("a0-", max_size=61).map("a{}0".format))
 names = st.one_of(labels, st.lists(labels, min_size=1, max_size=3).map(".".join))
 anything = st.text(st.characters(codec="utf-8", exclude_characters="\0"), min_size=1, max_size=300)

@@ -1,5 +1,6 @@
-"""With any selectors, names and ports, generated entries are valid and correct, and change nothing else
-(D41).
+"""Generated entries are valid and correct, and change no other service (D41).
+
+The test tries random selectors, names and ports.
 """
 
 import random
@@ -81,7 +82,10 @@ def some_pods(draw, net):
 
 
 def a_world(draw):
-    """Return a cluster with istiod, objects of users, and two peers, one of them possibly on its network."""
+    """Return a cluster with istiod, the objects of its users, and its two peers.
+
+    One of the peers may be on the cluster's network.
+    """
     takeover = {"solo.io/service-takeover": "true"} if draw.random() < 0.5 else {}
     own = [
         system("east"),
@@ -134,7 +138,7 @@ def test_generated_entries_are_valid_and_correct_and_change_nothing_else(seed):
 
 
 def _ordinary(served, users):
-    """Return services of users' objects with their endpoints, without the field `canonical`."""
+    """Return the services that users' objects define, each with its endpoints. Ignore `canonical`."""
     own = {obj.key for obj in users if isinstance(obj, KubeService | ServiceEntry)}
     names = {(key.namespace, key.name) for key in own}
     services = {

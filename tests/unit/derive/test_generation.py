@@ -81,7 +81,7 @@ def members(cluster, changes, host):
 
 
 def test_an_entry_is_in_its_services_namespace_with_the_same_selector():
-    """So istiod finds the local Pods itself, as a real one does. peerd writes no object per Pod."""
+    """With this selector, istiod finds the local Pods itself. So peerd writes no object per Pod."""
     east = linked(service("reviews", GLOBAL))
     assert (reviews(east).namespace, reviews(east).selector) == ("shop", OWN_SELECTOR)
     (workload,) = endpoints(east)
@@ -90,7 +90,7 @@ def test_an_entry_is_in_its_services_namespace_with_the_same_selector():
 
 
 def test_without_a_service_a_private_label_selects_the_endpoints():
-    """The objects are in the service's namespace if it exists, otherwise in the system namespace."""
+    """The entries go into the service's namespace. If that is missing, they go into the system namespace."""
     east = linked()
     assert (reviews(east).namespace, reviews(east).selector) == ("shop", private("reviews"))
     east.apply([gone("Namespace", "", "shop")])
@@ -124,7 +124,10 @@ def test_a_namespace_that_istiod_does_not_discover_has_no_entries():
 
 @pytest.mark.parametrize("flags", [None, IstiodFlags(False, "FLAG is not false", "Deployment/istiod")])
 def test_with_wrong_or_unknown_flags_entries_do_not_select_pods(flags):
-    """The entries are in the system namespace with a private label. The Service gets a warning (D41)."""
+    """The entries go into the system namespace, and select only a label of peerd's own.
+
+    The Service gets a warning (D41).
+    """
     objects = [*BASE, service("reviews", GLOBAL)] + ([IstiodChange(flags)] if flags else [])
     east = Cluster("east", objects, generate=Generate.BESIDE)
     east.pull("west", exporting())
@@ -140,7 +143,10 @@ def test_with_wrong_or_unknown_flags_entries_do_not_select_pods(flags):
 
 
 def test_if_selectors_overlap_the_wider_one_is_used():
-    """`reviews` would also select `v1`'s endpoints. So they get another label, and `v1` gets a warning."""
+    """The selector of `reviews` would also match the remote endpoints of `v1`.
+
+    So these endpoints get a different label, and Service `v1` gets a warning.
+    """
     own = [
         service("reviews", GLOBAL),
         service("v1", GLOBAL, selector={"app": "reviews", "version": "v1"}),
@@ -163,7 +169,7 @@ def twin(**more):
 
 
 def test_services_with_equal_selectors_share_entries():
-    """The same clusters serve both with the same accounts, so both have the same endpoints."""
+    """The same clusters export both Services with the same accounts, so their endpoints are equal."""
     own = [DB, twin(created=YOUNGER, ports=(81,)), pod("db-1", "db", "10.1.0.1")]
     for order in (own, own[::-1]):
         east = beside(NORTH_LINK, *order)
@@ -183,7 +189,10 @@ def test_services_with_equal_selectors_share_entries():
 def test_of_services_with_equal_selectors_but_other_exports_the_oldest_keeps_its_selector(
     west, endpoints_of_a
 ):
-    """Their endpoints in west differ. So the newer Service gets a warning and no local endpoints."""
+    """The two Services have different endpoints in west.
+
+    So the newer Service gets a warning, and its global name gets no local endpoints.
+    """
     own = [DB, twin(created=YOUNGER)]
     for order in (own, own[::-1]):
         east = beside(*order)
@@ -205,7 +214,10 @@ def user_entry(name, host, app="db", **spec):
 
 
 def test_a_users_service_entry_gains_no_endpoint():
-    """The user's entry has the same selector. It would get remote endpoints without their identities."""
+    """The user's entry has the same selector as the Service.
+
+    If remote endpoints matched that selector, the entry would get them, but without their identities.
+    """
     own = [service("reviews", GLOBAL), user_entry("theirs", "a.example.org", "reviews")]
     east = linked(*own)
     assert reviews(east).selector == private("reviews")
@@ -214,7 +226,7 @@ def test_a_users_service_entry_gains_no_endpoint():
 
 
 def test_a_service_without_selector_has_no_local_endpoints():
-    """No selector could find the endpoints. The Service has a warning."""
+    """A generated entry needs a selector to find local endpoints. The Service has a warning."""
     east = beside(service("reviews", GLOBAL, selector={}))
     assert reviews(east).selector == private("reviews")
     assert "no selector" in east.problems("Service/shop/reviews")[0]
@@ -237,7 +249,10 @@ def test_a_global_service_entry_keeps_its_own_endpoints():
 
 
 def test_a_global_service_entry_with_inline_endpoints_has_only_those_of_other_clusters():
-    """No selector finds inline endpoints, and istiod never uses HBONE for them. The entry has a warning."""
+    """A selector cannot match inline endpoints, and istiod never uses HBONE for them.
+
+    The entry has a warning.
+    """
     own = user_entry("db", "db.example.org", endpoints=[{"address": "192.0.2.1"}])
     east = linked(own, to=exporting("db"))
     assert members(east, [own], "db.shop.mesh.internal") == 1
@@ -259,7 +274,7 @@ def with_ports(*ports):
 
 
 def test_the_local_name_shares_the_entry_if_all_peers_may_serve_it():
-    """The Namespace asks for takeover: both names lead to the same endpoints (D25)."""
+    """The Namespace asks for takeover, so the local and the global name lead to the same endpoints (D25)."""
     east = linked(namespace("shop", TAKEOVER), to=peer(with_ports(HTTP), REMOTE_POD))
     assert [entry.hosts for entry in entries(east).values()] == [(GLOBAL_HOST, LOCAL_HOST)]
 
@@ -276,7 +291,10 @@ def test_names_that_a_port_cannot_distinguish_have_separate_entries(port):
 
 
 def test_names_with_different_distributions_have_separate_entries():
-    """A mesh rule's takeover keeps istiod's distribution. The global name prefers near endpoints (D26)."""
+    """A local name that a mesh rule takes over keeps istiod's traffic distribution.
+
+    The global name prefers nearby endpoints (D26).
+    """
     recorded = TakeoverChange("shop/reviews", Takeover(by_rule=True))
     east = linked(recorded, to=peer(with_ports(HTTP), REMOTE_POD))
     field = "networking.istio.io/traffic-distribution"
@@ -299,14 +317,14 @@ def test_the_local_name_has_its_own_entry_if_only_some_peers_may_serve_it():
 
 
 def test_the_local_name_of_a_service_is_not_taken_over_beside_istiod():
-    """istiod gives a Service no identities. The Service has a warning (D25)."""
+    """A takeover needs identities, but istiod sends none for a Service. The Service gets a warning (D25)."""
     east = linked(service("reviews", GLOBAL | TAKEOVER))
     assert reviews(east).hosts == (GLOBAL_HOST,)
     assert any("not taken over" in message for message in east.problems("Service/shop/reviews"))
 
 
 def test_the_name_of_another_segment_has_its_own_entry():
-    """Two domains are two names with endpoints of their own."""
+    """The service has one name in each segment's domain, and each name has its own endpoints."""
     east = linked(segment(), system("east", MEMBER), service("reviews", GLOBAL))
     assert {entry.hosts for entry in entries(east).values()} == {("reviews.shop.mesh.acme",), (GLOBAL_HOST,)}
     (workload,) = endpoints(east)
@@ -314,7 +332,7 @@ def test_the_name_of_another_segment_has_its_own_entry():
 
 
 def linked_in_segment(exported, imported, aliases):
-    """Return east, linked to west. Both are in one segment, but may have other *aliases*."""
+    """Return east, linked to west. Both are in one segment, but *aliases* can differ between them."""
     west = peer(system("west", MEMBER), segment(*aliases["west"]), exported, REMOTE_POD)
     return linked(segment(*aliases["east"]), system("east", MEMBER), imported, to=west)
 
@@ -324,13 +342,16 @@ SEGMENT_HOST, ALIAS = "reviews.shop.mesh.acme", "reviews.acme.example"
 
 
 def test_an_alias_shares_the_entry_where_all_clusters_have_it():
-    """Policies can name this one entry. Its annotation lists the aliases."""
+    """So a policy needs to name only one entry. An annotation of the entry lists the aliases."""
     (entry,) = entries(linked_in_segment(with_ports(HTTP), with_ports(HTTP), BOTH)).values()
     assert (entry.hosts, entry.aliases) == ((SEGMENT_HOST, ALIAS), (ALIAS,))
 
 
 def test_an_alias_that_a_port_cannot_distinguish_keeps_the_services_endpoints():
-    """The alias gets a second entry with the same selector. The first entry's annotation still lists it."""
+    """The alias gets a second entry with the same selector.
+
+    The first entry's annotation still lists the alias.
+    """
     main, alias = entries(linked_in_segment(with_ports(REDIS), with_ports(REDIS), BOTH)).values()
     assert (main.hosts, main.aliases) == ((SEGMENT_HOST,), (ALIAS,))
     assert (alias.hosts, alias.aliases) == ((ALIAS,), ())
@@ -338,7 +359,10 @@ def test_an_alias_that_a_port_cannot_distinguish_keeps_the_services_endpoints():
 
 
 def test_an_alias_of_this_cluster_only_gets_no_remote_endpoints():
-    """West does not know the alias, so it must not get west's endpoints. The Service has a warning (D23)."""
+    """West does not know the alias, so the alias must not get west's endpoints.
+
+    The Service has a warning (D23).
+    """
     own = service("reviews", GLOBAL)
     east = linked_in_segment(own, own, {**BOTH, "west": ()})
     by_hosts = {entry.hosts: entry for entry in entries(east).values()}
@@ -364,7 +388,10 @@ def test_an_alias_of_this_cluster_only_gets_no_remote_endpoints():
     ],
 )
 def test_the_distribution_is_written_in_istios_terms(distribution, written):
-    """Otherwise the namespace's annotation would apply. Unsupported values give a warning (D26)."""
+    """An entry always has a distribution, because otherwise the namespace's annotation would apply.
+
+    Values that Istio does not support cause a warning (D26).
+    """
     east = beside(service("reviews", GLOBAL, trafficDistribution=distribution))
     assert dict(reviews(east).annotations)["networking.istio.io/traffic-distribution"] == written
     warned = any("PreferClose" in text for text in east.problems("Service/shop/reviews"))
@@ -372,14 +399,20 @@ def test_the_distribution_is_written_in_istios_terms(distribution, written):
 
 
 def test_named_target_ports_are_found_by_name():
-    """The Pod's port is found by name. Generated names are too long to match a container's port."""
+    """The entry's port gets the target's name, so that istiod finds the Pod's port.
+
+    Other ports get generated names, which are too long to match the name of a container's port.
+    """
     east = beside(with_ports({"port": 80, "targetPort": "web"}, {"port": 81, "targetPort": 8081}))
     ports = [(port.number, port.name, port.target) for port in reviews(east).ports]
     assert ports == [(80, "web", 0), (81, "global-service-port-81", 8081)]
 
 
 def test_an_entry_has_the_waypoint_of_the_local_service():
-    """Generated endpoints, and names that only peers serve, do not use the namespace's waypoint (D30)."""
+    """Generated endpoints do not use the namespace's waypoint.
+
+    Names that only peers serve do not use it either (D30).
+    """
     ratings = [service("reviews", GLOBAL), service("ratings", GLOBAL), pod("r", "ratings", "10.9.0.1")]
     east = linked(waypoint(), service("reviews", GLOBAL | USES_WAYPOINT), to=peer(*ratings))
     east.apply([namespace("shop", USES_WAYPOINT)])
@@ -399,7 +432,10 @@ def test_standalone_generates_the_same_entries_without_endpoints():
 
 
 def test_mode_both_writes_for_istiod_and_serves_as_standalone():
-    """During a migration, istiod's ztunnels need the objects, and peerd's need the names and addresses."""
+    """During a migration, istiod's ztunnels need the generated objects.
+
+    The ztunnels that peerd serves need names and addresses from peerd.
+    """
     own = service("reviews", GLOBAL | TAKEOVER)
     both = linked(own, generate=Generate.BOTH)
     assert both.generated == linked(own).generated
@@ -408,7 +444,7 @@ def test_mode_both_writes_for_istiod_and_serves_as_standalone():
 
 
 def test_nothing_is_generated_without_an_api_server():
-    """A directory of manifests is only read."""
+    """peerd never writes into a directory of manifests."""
     assert Cluster("east", [system("east"), service("reviews", GLOBAL)]).generated == {}
 
 
@@ -419,7 +455,10 @@ def test_nothing_is_generated_without_an_api_server():
     ids=["ours", "only elsewhere"],
 )
 def test_names_that_istiod_hides_from_other_namespaces_are_reported(visibility, who, objects, place):
-    """No field of an entry can make the name visible. A policy that makes the namespace public can."""
+    """No field of an entry can make the name visible.
+
+    Only a mesh policy that makes the namespace public can do that.
+    """
     hidden = f"serviceEntryVisibility:\n  defaultVisibility: {visibility}\n"
     public = "  policies:\n  - {visibility: PUBLIC, matchingRules: [{namespaceSelector: {}}]}\n"
     east = linked(*objects, mesh_config(hidden))
@@ -433,7 +472,10 @@ def test_names_that_istiod_hides_from_other_namespaces_are_reported(visibility, 
     ("of_gateway", "written"), [("198.51.100.1", ""), ("gw.west.example", "255.255.255.255")]
 )
 def test_endpoints_behind_a_gateway_with_a_host_name_have_an_address(of_gateway, written):
-    """Envoy refuses a response if an endpoint has no address, for example before istiod resolves a name."""
+    """Envoy refuses a response if an endpoint has no address.
+
+    Without a placeholder address, that would happen until istiod has resolved the gateway's host name.
+    """
     labels = {"topology.istio.io/network": "west"}
     east = linked(gateway("istio-remote", of_gateway, name="west", labels=labels))
     assert [each.address for each in endpoints(east)] == [written]
@@ -444,7 +486,10 @@ def test_endpoints_behind_a_gateway_with_a_host_name_have_an_address(of_gateway,
     [(Generate.STANDALONE, 1), (Generate.SPLIT, 1), (Generate.BESIDE, 0), (Generate.BOTH, 0)],
 )
 def test_endpoints_behind_a_waypoint_are_exported_only_if_peers_can_reach_them(generate, healthy):
-    """Istiod's waypoints need a flag to accept calls by host name. ztunnels need that flag to be off."""
+    """Istiod's waypoints need a flag to accept calls by host name.
+
+    But if istiod also serves the ztunnels, that flag must be off.
+    """
     own = [service("reviews", GLOBAL | USES_WAYPOINT), pod("a", "reviews", "10.0.0.1"), waypoint()]
     own += [service("wp", ports=(15008,)), pod("wp", "wp", "10.0.0.9", ambient=False)]
     west = Cluster("west", [system("west"), namespace("shop"), *own], generate=generate)
@@ -454,7 +499,7 @@ def test_endpoints_behind_a_waypoint_are_exported_only_if_peers_can_reach_them(g
 
 
 def test_a_namespace_with_sidecars_is_warned_that_they_reach_no_other_cluster():
-    """The namespace has one warning, and only while another cluster serves a global name."""
+    """The namespace gets a single warning, which lasts only while another cluster serves a global name."""
     east = beside(sidecar("old-1", "old", "10.0.0.7"), sidecar("old-2", "old", "10.0.0.8"))
     assert east.problems("Namespace/shop") == []
     east.pull("west", exporting())

@@ -52,7 +52,7 @@ _gateways = st.builds(
     st.booleans(),
 )
 _objects = st.one_of(_services, _pods, _gone, _namespaces)
-# The names in a segment and its members can change.
+# A segment's domain and aliases can change, and so can its members.
 _segments = st.builds(
     lambda domain, patterns: segment(*patterns, domain=domain),
     st.sampled_from(["mesh.acme", "mesh.corp", ""]),
@@ -84,7 +84,7 @@ class Kept:
 
 
 def _east(network, change):
-    """Return east with a Gateway that names the network of west."""
+    """Return *change* for east. If it puts a Gateway, label the Gateway with west's *network*."""
     if change.kind != "Gateway" or change.object is None:
         return change
     labels = {**change.object.metadata.labels, "topology.istio.io/network": network}
@@ -106,8 +106,8 @@ def _addresses(cluster):
 def test_any_history_of_two_clusters_gives_what_a_fresh_start_gives(steps, freshness, network):
     """`Cluster` checks ztunnel's rules after every step, and addresses never change.
 
-    West is on its own network or on east's network. Both join and leave a segment, whose domain and aliases
-    change. The fresh start also gets the recorded state.
+    West is on its own network or on east's network. Both clusters join and leave a segment, whose domain and
+    aliases change. The freshly started east also gets the recorded takeovers.
     """
     networks = {"east": "east", "west": network}
     east, west = Cluster("east", [system("east")]), Cluster("west", [system(network)])

@@ -49,7 +49,7 @@ def capacities(cluster):
 
 
 def test_an_export_is_a_summary_of_healthy_ambient_endpoints_by_locality():
-    """Only ready endpoints count, but all identities are included (decision D27)."""
+    """Only ready endpoints count, but the identities of unready endpoints are exported too (decision D27)."""
     cluster = west(
         node("n1", "us", "us-1"),
         node("n2", "us", "us-2"),
@@ -125,7 +125,7 @@ def test_a_name_is_not_served_before_its_address_is_recorded():
 
 
 def test_an_imported_name_has_all_that_double_hbone_needs():
-    """It needs a VIP in our network, identities, a remote workload and a gateway workload (istio 57395)."""
+    """Double HBONE needs a local VIP, identities, a remote workload and a gateway workload (istio 57395)."""
     exporter = west(node("n1", "us", "us-1"), pod("x", "reviews", "10.5.0.50", node="n1"), pods=0)
     cluster = linked(east(), exporter)
     served = cluster.service(NAME)
@@ -164,7 +164,7 @@ def test_host_names_of_a_gateway_count_and_each_address_counts_once():
 
 
 def test_a_remote_workload_has_a_number_for_a_named_target_port():
-    """ztunnel never chooses a remote workload with target 0 (wire-contract §3.3)."""
+    """ztunnel never chooses a remote workload whose target port is 0 (wire-contract §3.3)."""
     ports = [{"name": "web", "port": 80, "targetPort": "web"}]
     named = manifest("Service", "reviews", {"selector": {"app": "reviews"}, "ports": ports}, labels=GLOBAL)
     for exporter, target in ((west(), 8080), (west(named), 80)):
@@ -173,7 +173,7 @@ def test_a_remote_workload_has_a_number_for_a_named_target_port():
 
 
 def test_each_locality_is_a_workload_and_the_gateways_labels_fill_gaps():
-    """This keeps the weights correct with several zones (istio 56355)."""
+    """One workload per locality keeps the weights correct if there are several zones (istio 56355)."""
     exporter = west(node("n1", "us", "us-1"), pod("a", "reviews", "10.5.0.8", node="n1"))
     labels = {"topology.kubernetes.io/region": "eu", "topology.kubernetes.io/zone": "eu-9"}
     workloads = remote(linked(east(labels=labels), exporter))
@@ -210,7 +210,7 @@ def test_a_peer_of_another_trust_domain_is_reported_on_its_gateway():
 
 @pytest.mark.parametrize("labels", [GLOBAL, {}, CLUSTER_ONLY])
 def test_an_exporter_cannot_take_over_a_local_name(labels):
-    """Only the importing cluster decides this (decision D23)."""
+    """Only the importing cluster can allow a takeover (decision D23)."""
     cluster = linked(east(service("reviews", labels)), west(labels=GLOBAL_ONLY))
     assert cluster.service(LOCAL).subject_alt_names == ()
     assert cluster.workloads_of(LOCAL) == []

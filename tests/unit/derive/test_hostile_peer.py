@@ -1,7 +1,7 @@
-"""A peer can send anything under its own identity, and only changes names that it owns.
+"""Whatever a peer sends under its own identity, it can change only the names that it owns.
 
-Its messages go through the importer and derivation, together with our own objects and two honest peers.
-Ztunnels, other peers and our gateways must then receive the same as before.
+The peer's messages go through the importer and derivation of a cluster that also has its own objects and two
+honest peers. For all other names, ztunnels, peers and our gateways must then receive the same as before.
 """
 
 import msgspec
@@ -51,7 +51,10 @@ def _honest(name, network, *objects):
 
 
 def _east():
-    """Return our own cluster with names, addresses and aliases that others may want, and two honest peers."""
+    """Return our own cluster, linked to two honest peers.
+
+    It has names, addresses and aliases that a hostile peer may try to take.
+    """
     addresses = [
         {"type": "InternalIP", "address": "10.9.0.1"},
         {"type": "ExternalIP", "address": "192.0.2.9"},
@@ -210,7 +213,7 @@ def _taken_back(changes):
 
 
 def _shared(cluster, owned):
-    """Return the global names and aliases that the peer exports too, as resource names."""
+    """Return the resource names of the global names and aliases that the hostile peer also exports."""
     return {
         name
         for name, record in cluster.addresses.items()
@@ -233,7 +236,7 @@ def _others(cluster, shared, before):
 
 
 def _places(cluster, names):
-    """Return the owners of each address that at least one of *names* has."""
+    """Map each address of the resources in *names* to all resources that have this address."""
     owners = {}
     for name, record in cluster.addresses.items():
         addresses = (

@@ -31,7 +31,10 @@ A, B, C = "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z", "2026-01-03T00:00:00Z"
     ],
 )
 def test_a_service_wins_then_age_then_name(infos, served, canonical):
-    """Each namespace has one winner, and one of the visible winners is canonical (wire-contract §4.4)."""
+    """In each namespace, one definition of the host name wins.
+
+    Of the winners that all namespaces can see, one is canonical (wire-contract §4.4).
+    """
     for order in (infos, infos[::-1]):
         entries = winners(tuple(order)).values()
         assert {str(entry.object) for entry in entries} == served

@@ -22,7 +22,7 @@ SERVICE = FederatedService(
 
 
 def imported(view=VIEW, *, annotations=None, labels=None, segment="", **fields):
-    """Import *SERVICE* with other *fields*; return None if it is refused."""
+    """Import a copy of SERVICE with these *fields* changed. Return None if the import is refused."""
     link = remote_gateway("west", "west", "198.51.100.20", annotations=annotations, labels=labels).object
     own = Segment(segment, f"mesh.{segment}" if segment else "mesh.internal")
     source = source_of(link, view, own, "east")

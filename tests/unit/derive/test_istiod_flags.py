@@ -1,4 +1,4 @@
-"""Istiod's flags are read from its Deployments. Unclear values count as wrong (D41)."""
+"""Istiod's flags are read from its Deployments. A value that peerd cannot determine counts as wrong (D41)."""
 
 import msgspec
 import pytest
@@ -79,7 +79,10 @@ def test_multi_network_may_be_false():
     ],
 )
 def test_an_istiod_that_serves_only_envoys_needs_multi_network(env, wrong):
-    """This applies if peerd serves the ztunnels. Without the flag, waypoints know no gateways or hosts."""
+    """istiod serves only Envoys if peerd serves the ztunnels.
+
+    Without the flag, waypoints do not use gateways, and do not accept calls by host name.
+    """
     flags = read(deployment(RIGHT, *env), multi_network=True)
     assert (flags.safe, flags.flag) == (not wrong, wrong)
 
@@ -104,13 +107,13 @@ def test_without_an_istiod_the_last_known_flags_count():
 
 
 def test_peerd_is_no_istiod():
-    """In standalone mode, peerd has istiod's label so that istioctl finds it (D35)."""
+    """In standalone mode, peerd has istiod's label so that istioctl finds peerd (D35)."""
     other = deployment(name="peerd", labels={"app.kubernetes.io/name": "peerd"}, container="peerd")
     assert read(deployment(RIGHT), other) == SAFE
 
 
 def test_other_container_names_are_unknown():
-    """Only istiod's own container has its flags."""
+    """peerd reads istiod's flags only from the container named `discovery`."""
     assert not read(deployment(RIGHT, container="pilot")).safe
 
 

@@ -1,4 +1,4 @@
-"""Labels give workloads their canonical names, and objects their revision."""
+"""Labels determine a workload's canonical name, and the revision to which an object belongs."""
 
 import pytest
 

@@ -31,7 +31,7 @@ def parse(text):
 
 
 def test_an_empty_configuration_has_the_defaults_of_the_ambient_profile():
-    """The defaults are cluster.local, root istio-system, and a rule for `istio.io/global` (D6, D25)."""
+    """The default trust domain is cluster.local, and a default rule handles `istio.io/global` (D6, D25)."""
     rule = ScopeRule(LabelSelector(), LabelSelector({"istio.io/global": "true"}), "GLOBAL")
     assert parse("") == (MeshConfig("cluster.local", service_scope_configs=(rule,)), [])
 
@@ -68,7 +68,7 @@ def test_fields_are_read_and_null_values_ignored():
     ],
 )
 def test_an_invalid_field_is_reported_and_has_its_default(text, field):
-    """Other fields of Istio's MeshConfig are not reported."""
+    """Fields of Istio's MeshConfig that peerd does not use are not reported."""
     config, fields = parse(f"{text}\ndefaultVirtualServiceExportTo: []\nrootNamespace: r\n")
     assert (config.trust_domain, fields) == ("cluster.local", [f"data.mesh.{field}"])
 
@@ -157,7 +157,7 @@ NOWHERE = "discoverySelectors: [{matchLabels: {env: prod}}]"
     ],
 )
 def test_policies_of_the_root_namespace_apply_to_the_whole_mesh(mesh, system_namespace, place, everywhere):
-    """The mesh configuration names the root namespace; otherwise it is the system namespace."""
+    """If the mesh configuration names no root namespace, the system namespace is the root."""
     mesh = config_map(mesh, namespace=system_namespace)
     seen = derived(mesh, *policies(place), system_namespace=system_namespace)
     deny = seen.parts["policies"][f"{place}/no-strangers"]
@@ -166,7 +166,10 @@ def test_policies_of_the_root_namespace_apply_to_the_whole_mesh(mesh, system_nam
 
 
 def test_policies_that_are_mesh_wide_only_for_istio_are_reported():
-    """Istio's default root is istio-system. The problem ends when the configuration names a root."""
+    """Istio's default root namespace is istio-system, but peerd's is the system namespace.
+
+    The problem disappears when the mesh configuration names a root namespace.
+    """
     in_istio_system = policies("istio-system")
     problems = diagnostics(derived(*in_istio_system, system_namespace="mesh-system"))
     assert [problem.object for problem in problems] == [
@@ -182,7 +185,7 @@ def test_policies_that_are_mesh_wide_only_for_istio_are_reported():
     ("generate", "places"), [(Generate.NOTHING, []), (Generate.BESIDE, ["Namespace/istio-system"])]
 )
 def test_beside_istiod_selectors_that_exclude_the_system_namespace_are_reported(generate, places):
-    """istiod would ignore everything that peerd writes there."""
+    """istiod would ignore everything that peerd writes into that namespace."""
     mesh = config_map("discoverySelectors: [{matchLabels: {team: shop}}]")
     seen = from_scratch([system("net1"), mesh], Settings(generate=generate))
     assert [problem.object for problem in diagnostics(seen)] == places
@@ -197,7 +200,10 @@ def test_beside_istiod_selectors_that_exclude_the_system_namespace_are_reported(
     ],
 )
 def test_the_network_comes_from_the_label_or_otherwise_from_the_flag(objects, flag, network, problems):
-    """This applies to workloads and service addresses. A flag that differs is reported (D6)."""
+    """Workloads and service addresses get this network.
+
+    A flag that differs from the label is reported (D6).
+    """
     seen = derived(*objects, network=flag)
     addresses = seen.parts["addresses"]["shop/s.shop.svc.cluster.local"].addresses
     assert seen.network == workload(seen, "p").network == addresses[0].network == network

@@ -58,7 +58,7 @@ class East(Cluster):
         self.apply([peer_change(infos[-1]), reviews, GatewayHistoryChange(WEST, self.history)])
 
     def probed(self, answering=(), silent=(), **fields):
-        """Report which addresses answer probes."""
+        """Tell derivation which addresses answer probes."""
         data = Answers(*(tuple((each, 15008) for each in hosts) for hosts in (answering, silent)))
         self.history = msgspec.structs.replace(self.history, **({"data": data} | fields))
         self.apply([GatewayHistoryChange(WEST, self.history)])
@@ -96,7 +96,7 @@ def _text(gateway):
 
 
 def test_a_link_may_have_another_address_than_the_peer_announces():
-    """The link may go through a NAT or a private link. As long as it works, nothing changes."""
+    """The link may go through NAT or a private network. As long as the link works, nothing changes."""
     east = East(info(NEW))
     assert (east.used, east.link_problems) == ({f"{OLD}:15008"}, [])
     east.probed(answering=(OLD, NEW))
@@ -106,7 +106,10 @@ def test_a_link_may_have_another_address_than_the_peer_announces():
 
 
 def test_an_address_that_the_peer_no_longer_announces_is_replaced_once_the_new_one_answers():
-    """The peer's gateway Service was recreated. Open connections still work, so only a warning shows it."""
+    """The peer's gateway Service was recreated.
+
+    Open connections still work, so a warning is the only sign of the new address.
+    """
     east = East(info(OLD), info(NEW))
     assert east.used == {f"{OLD}:15008"}
     assert east.probes == {f"{OLD}:15008", f"{NEW}:15008"}
@@ -123,7 +126,7 @@ def test_an_address_that_the_peer_no_longer_announces_is_replaced_once_the_new_o
 
 
 def test_a_failing_address_is_replaced_by_an_announced_one_until_it_answers_again():
-    """The peer never announced the failing address, which may be behind a host name."""
+    """The peer never announced the failing address. For example, it may have announced a host name."""
     east = East(info(NEW))
     east.probed(answering=(NEW,), silent=(OLD,))
     assert east.used == {f"{NEW}:15008"}
@@ -157,7 +160,7 @@ def test_ports_can_be_outdated_too():
 
 
 def test_a_link_by_node_port_follows_the_peer_and_its_own_address_is_reported():
-    """Requests use the announced address, but after a restart peerd would dial the missing node."""
+    """Requests use the announced address, but after a restart peerd would dial the removed node."""
     east = East(info(OLD, port=31508), info(NEW, port=31508), annotations=BY_NODE_PORT)
     assert east.used == {f"{NEW}:31508"}
     assert east.link_problems == [f"{MOVED}; peerd connects there until this is corrected"]
@@ -177,9 +180,9 @@ NODES = [f"203.0.113.{number}" for number in range(100, 100 + TOLD_NODES.value)]
 @pytest.mark.parametrize(
     ("before", "now"),
     [
-        (info(OLD), info()),  # while its Service is created again, no address can replace the old one
+        (info(OLD), info()),  # the Service is being recreated, so there is no new address yet
         (info(OLD, *NODES[1:]), info(*NODES)),  # peers announce only some of their nodes
-        (info(OLD), info(OLD, control=0)),  # an operator has rolled the peer back
+        (info(OLD), info(OLD, control=0)),  # an operator has downgraded the peer
     ],
     ids=["no address", "many nodes", "older version"],
 )
@@ -189,7 +192,7 @@ def test_harmless_address_changes_do_not_make_a_link_outdated(before, now):
 
 
 def test_beside_istiod_the_outdated_link_is_only_reported():
-    """istiod reads only the Gateway."""
+    """peerd cannot replace the address, because istiod reads it from the Gateway."""
     east = East(info(OLD), info(NEW), generate=Generate.BESIDE)
     east.probed(answering=(NEW,), silent=(OLD,))
     assert {way.value for way in east.ways.values() if not way.spare} == {OLD}
@@ -200,7 +203,7 @@ def test_beside_istiod_the_outdated_link_is_only_reported():
     ("labels", "used"), [({}, OLD), (LABEL, NEW), ({"topology.istio.io/cluster": "north"}, OLD)]
 )
 def test_an_edited_link_may_mean_another_cluster(labels, used):
-    """Then addresses that the old peer announced do not apply, unless a label still names that peer."""
+    """After an edit, the old peer's announced addresses apply only if a label still names that peer."""
     east = East(info(NEW), labels=labels)
     east.probed(answering=(NEW,), silent=(OLD,), link=("198.51.100.1",))
     assert east.used == {f"{used}:15008"}
@@ -215,7 +218,7 @@ def test_an_edited_link_may_mean_another_cluster(labels, used):
     ],
 )  # fmt: skip
 def test_a_peer_cannot_announce_addresses_of_this_cluster(value):
-    """peerd ignores addresses of local Pods, Services, nodes and of its own machine."""
+    """peerd ignores an announced address of a local Pod, Service or node, or of its own machine."""
     status = {"addresses": [{"type": "InternalIP", "address": "10.9.0.1"}]}
     node = put("Node", {"metadata": {"name": "n"}, "status": status})
     objects = (node, service("db", clusterIP="10.96.0.7"), pod("d", "db", "10.0.0.1"))
@@ -250,7 +253,7 @@ def moved():
 
 
 def test_a_peerd_without_its_state_directory_finds_the_new_address_in_the_gateways_status(moved):
-    """A replaced Pod has no other record, and the old address does not answer."""
+    """A new Pod has no other record of the new address, and the old address does not answer."""
     before = moved.peer
     fresh = Cluster("east", [system("east"), link_with_record(OLD, before.record)])
     peer = fresh.peers["istio-system/west"]
@@ -268,7 +271,7 @@ def test_a_peerd_without_its_state_directory_finds_the_new_address_in_the_gatewa
 
 
 def test_a_replica_with_an_outdated_peer_info_finds_the_new_address_in_the_status(moved):
-    """Otherwise it would remove the address from the status, and replicas that start later would miss it."""
+    """Otherwise the replica would remove the address from the status, and later replicas would miss it."""
     other = East(info(OLD))
     other.apply([link_with_record(OLD, moved.peer.record)])
     assert other.used == {f"{OLD}:15008"}, "the replica's data may be newer than the record"

@@ -56,7 +56,7 @@ def test_our_own_workloads_still_call_pods_directly():
 
 @pytest.mark.parametrize(("labels", "network"), [({}, "vm-net"), (ALLOWED, "east-net"), (ALLOWED, "")])
 def test_a_workload_entry_changes_nothing_where_no_operator_allows_machines(labels, network):
-    """The entry changes nothing in the cluster's own network, either."""
+    """Even where machines are allowed, an entry on the cluster's own network changes nothing."""
     records = world(labels, [network])
     assert networks_of_the_name(records) == {"east-net"}
     assert records["east//Pod/shop/reviews-1"].network_gateway is None
@@ -64,6 +64,6 @@ def test_a_workload_entry_changes_nothing_where_no_operator_allows_machines(labe
 
 
 def test_machines_can_be_in_a_limited_number_of_networks():
-    """Each network needs its own address for every global name."""
+    """The number is limited because every global name needs an address in each network."""
     records = world(networks=[f"vm-{number}" for number in range(MACHINE_NETWORKS.value + 1)])
     assert len(networks_of_the_name(records)) == 1 + MACHINE_NETWORKS.value

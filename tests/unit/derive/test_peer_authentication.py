@@ -1,4 +1,4 @@
-"""PeerAuthentications become policies, which workloads name."""
+"""PeerAuthentications become policies for ztunnel, and each workload lists the policies that apply to it."""
 
 from itertools import product
 
@@ -187,8 +187,9 @@ def levels():
 
 
 def test_a_listed_policy_always_exists():
-    """ztunnel ignores an unknown policy, which would open the workload. All 2,500 combinations of modes are
-    tested.
+    """ztunnel ignores an unknown policy, so the workload would be unprotected.
+
+    All 2,500 combinations of modes are tested.
     """
     count = 0
     for of_mesh, of_space, own, first, second in levels():

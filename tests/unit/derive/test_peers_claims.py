@@ -1,4 +1,7 @@
-"""A peer may claim any age, address and locality. It cannot displace us or cause excessive work."""
+"""A peer may claim any age, address and locality.
+
+It still cannot take our names or addresses, or cause excessive work.
+"""
 
 import pytest
 
@@ -20,7 +23,7 @@ ALIAS = "shop/www.acme.example"
 
 
 def member(name, *objects, created="2026-01-01T00:00:00Z"):
-    """Return a cluster of the segment. Its Service has the name of the cluster and the alias."""
+    """Return a cluster of the segment. Its Service is named after the cluster, and claims ALIAS."""
     own = [service(name, PUBLIC, created=created), pod(f"{name}-1", name, "10.0.0.1")]
     return Cluster(name, [system(name, MEMBER), ALIASES, *own, *objects])
 
@@ -83,7 +86,10 @@ def linked_by_node_port():
 
 
 def test_a_peer_with_many_localities_and_addresses_has_few_workloads():
-    """Less than 100 KB of records could make two million workloads. The total capacity is kept."""
+    """Without a limit, less than 100 KB of records could make two million workloads.
+
+    The few workloads that peerd makes have the same total capacity.
+    """
     nodes = tuple(DataPlaneAddress("IPAddress", f"203.0.{n >> 8}.{n & 255}", 31008) for n in range(1_500))
     places = tuple(Capacity("west", Locality("r", f"z{n % 3}", str(n)), 1) for n in range(1_500))
     reviews = exported("reviews", capacity=places)

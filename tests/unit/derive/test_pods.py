@@ -15,7 +15,7 @@ def a_pod(spec=None, status=None, **metadata):
 
 
 def owned(kind, name, generated=True, **labels):
-    """Return a Pod of this controller."""
+    """Return a Pod whose controller has this *kind* and *name*."""
     return a_pod(
         ownerReferences=[{"kind": kind, "name": name, "apiVersion": "v1", "controller": True}],
         generateName="pod-" if generated else "",
@@ -43,7 +43,10 @@ def owned(kind, name, generated=True, **labels):
     ],
 )
 def test_the_workload_has_the_name_of_the_pods_controller(pod, name):
-    """This holds only if the Pod's name is generated. Some controllers are named after their owner."""
+    """This holds only if the Pod's name is generated.
+
+    For some controllers, such as a ReplicaSet, the name of the controller's owner is used.
+    """
     assert workload_name(pod) == name
 
 
@@ -143,7 +146,7 @@ def test_other_slices_do_not_change_the_services_of_a_pod(changes):
 
 
 def test_slices_of_kubernetes_add_no_pods_to_services_with_a_selector():
-    """Only hand-written slices add Pods."""
+    """Only EndpointSlices that Kubernetes does not manage add Pods to such a Service."""
     managed = "selected, endpointslice.kubernetes.io/managed-by: endpointslice-controller.k8s.io"
     assert services(managed, app="y") == {}
     assert services("selected", app="y").keys() == {SELECTED}

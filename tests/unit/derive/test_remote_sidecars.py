@@ -35,7 +35,7 @@ def east(peer, *objects, generate=Generate.SPLIT):
 
 
 def endpoints(cluster):
-    """The specs of all generated WorkloadEntries, with the mode of TLS."""
+    """Return the TLS mode and the spec of each generated WorkloadEntry."""
     return [
         (tree["metadata"]["labels"]["security.istio.io/tlsMode"], tree["spec"])
         for key, tree in manifests(cluster.generated).items()
@@ -104,7 +104,10 @@ def test_draining_moves_calls_of_sidecars_to_other_clusters(weight, other, expec
 
 
 def test_no_caller_bypasses_a_waypoint():
-    """This holds for the other cluster's waypoint and for ours. Ours would send plain text."""
+    """This holds for a waypoint in either cluster.
+
+    The importing cluster's waypoint would send plain text to the remote sidecars.
+    """
     exporter = west(GATEWAY, waypoint(), labels=GLOBAL | USES_WAYPOINT)
     assert exporter.exports["shop/old"].sidecars == ()
     assert not [name for name in exporter.gateway_clusters if name.startswith("sidecars/")]
