@@ -1,4 +1,4 @@
-"""A test runs every command of the manual."""
+"""Every command in the manual is run by some test."""
 
 import subprocess
 
@@ -14,7 +14,10 @@ def test_each_block_of_commands_belongs_to_a_test_that_reads_it_from_the_page():
 
 
 def test_make_has_the_two_commands_of_readme():
-    """They are `make demo` and `make test`, which runs this test."""
+    """The commands are `make demo` and `make test`.
+
+    Both run with `--dry-run`, because `make test` would run this test again.
+    """
     (text,) = commands("README.md", "Try it")
     demo, test = (line.partition("#")[0].split() for line in text.splitlines())
     for command, does in ((demo, "peerd demo"), (test, "pytest")):

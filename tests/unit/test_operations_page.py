@@ -32,7 +32,7 @@ def test_operations_page_describes_each_metric():
     text = Metrics(lambda: snapshot).render().decode()
     metrics = {line.split()[2] for line in text.splitlines() if line.startswith("# TYPE")}
     metrics = {name for name in metrics if not name.startswith("process_")}
-    metrics -= {f"{name}_total" for name in metrics}  # the second names of istiod's counters
+    metrics -= {f"{name}_total" for name in metrics}  # istiod's counters also have a name with `_total`
     assert metrics
     assert {name for name in metrics if f"`{name}`" not in page} == set()
 
@@ -47,7 +47,7 @@ def test_links_lead_to_files_and_headings():
 
 
 def test_alerts_lead_to_headings():
-    """Alerts name headings of the manual."""
+    """Each alert's `runbook_url` points to a heading of the manual."""
     (group,) = yaml.safe_load((ROOT / "manifests/charts/peerd/files/alerts.yaml").read_text("utf-8"))[
         "groups"
     ]

@@ -1,4 +1,4 @@
-"""The shares and ports of remote endpoints."""
+"""The share of traffic that each remote endpoint gets, and its ports."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""Labels for the scope: which one wins, what opts out, and wrong values."""
+"""Labels that set a service's scope: which label wins, how to opt out, and wrong values."""
 
 import pytest
 

@@ -7,7 +7,7 @@ from tests.unit.derive.builders import GLOBAL, GLOBAL_ONLY, NAME, east, linked, 
 
 
 def older_service(*ports, labels=GLOBAL, **spec):
-    """Return a Service that is older than west's, with ports such as `53/UDP`."""
+    """Return a Service that is older than the Service in cluster west. Write *ports* like `53/UDP`."""
     split = [port.split("/") for port in ports]
     listed = [{"name": f"p{n}", "port": int(port), "protocol": kind} for n, (port, kind) in enumerate(split)]
     spec["ports"] = listed

@@ -1,4 +1,4 @@
-"""The cluster's segment: its domain, its templates, and what is wrong with them (decision D25)."""
+"""The cluster's segment: its domain, its alias templates, and mistakes in either (decision D25)."""
 
 import pytest
 
@@ -10,12 +10,12 @@ SCOPE = {"solo.io/service-scope": "segment"}
 
 
 def member(*objects, labels=SCOPE):
-    """Return west with Service reviews. *objects* must include the Segment."""
+    """Return cluster west with the Service `reviews`. *objects* must include the Segment."""
     return Cluster("west", [system("west", MEMBER), service("reviews", labels), *objects])
 
 
 def hosts(cluster):
-    """Return the exported names of reviews."""
+    """Return the host names that *cluster* exports for the Service `reviews`."""
     export = cluster.exports["shop/reviews"]
     return {export.global_host, *export.aliases}
 

@@ -69,7 +69,7 @@ def test_addresses_in_the_status_win_over_an_allocation():
 
 
 def test_blocks_are_masked_and_blocks_of_one_address_have_no_length():
-    """10.1.2.3/16 is 10.1.0.0 with length 16, /32 and /128 are plain addresses."""
+    """10.1.2.3/16 becomes 10.1.0.0 with length 16. Blocks with /32 or /128 become plain addresses."""
     blocks = "[10.1.2.3/16, 10.9.9.9/32, 'fd00::1/128', 'fd00::/8']"
     assert service(derive(entry(f"resolution: STATIC, addresses: {blocks}")), KEY).addresses == (
         NetworkAddress("", b"\x0a\x01\x00\x00", 16),
@@ -110,9 +110,10 @@ VISIBLE = """
     [("yes", (Visibility.PUBLIC, True)), ("maybe", (Visibility.NAMESPACE, False)), ("no", None)],
 )
 def test_visibility_is_that_of_the_first_policy_that_matches(trusted, expected):
-    """Without a match, the default applies. Only PUBLIC entries are canonical, and NONE is not served.
+    """If no policy matches, the default applies.
 
-    An unknown rule matches nothing, and does not affect other policies.
+    Only PUBLIC entries are canonical. Entries with visibility NONE are not served. An unknown rule matches
+    nothing, and does not affect other policies.
     """
     seen = derive(VISIBLE % trusted + entry("resolution: STATIC, endpoints: [{address: 192.0.2.1}]"))
     if expected is None:
@@ -126,7 +127,7 @@ def test_visibility_is_that_of_the_first_policy_that_matches(trusted, expected):
     [("yes", "infra", True), ("maybe", "infra", False), ("maybe", "shop", True)],
 )
 def test_an_entry_that_others_cannot_see_has_no_waypoint_in_another_namespace(trusted, home, bound):
-    """A waypoint of another namespace would make it visible there (wire-contract §4.4, §4.5)."""
+    """Such a waypoint would make the entry visible in that namespace (wire-contract §4.4, §4.5)."""
     gateway = f"""
     ---
     apiVersion: gateway.networking.k8s.io/v1
@@ -175,7 +176,10 @@ def test_entries_with_dns_and_without_endpoints_have_one_for_each_host(more, hos
 
 
 def test_an_entry_of_another_revision_is_ignored():
-    """`istio.io/rev` is our revision or missing. If we have no revision, every entry counts."""
+    """An entry counts if its `istio.io/rev` label is missing or names peerd's revision.
+
+    If peerd has no revision, every entry counts.
+    """
     ours = Settings(revision="stable")
     for label, settings, served in (("canary", ours, False), ("stable", ours, True), ("canary", None, True)):
         seen = derive(entry("resolution: STATIC", f"istio.io/rev: {label}"), settings=settings)
@@ -183,7 +187,7 @@ def test_an_entry_of_another_revision_is_ignored():
 
 
 def test_an_entry_with_too_many_hosts_ports_and_endpoints_is_cut_and_reported(monkeypatch):
-    """Each endpoint lists all ports of all hosts. Even within Istio's limits, that can be gigabytes."""
+    """Each endpoint lists all ports of all hosts, so an entry within Istio's limits can need gigabytes."""
     small = ENTRY_PORTS._replace(value=6)
     monkeypatch.setattr("peerd.derive.local.service_entries.ENTRY_PORTS", small)
     endpoints = ", ".join(f"{{address: 10.9.0.{number}}}" for number in range(4))

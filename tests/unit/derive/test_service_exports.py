@@ -21,7 +21,7 @@ def cluster(name, *objects, **settings):
 
 
 def linked(*own, west, **settings):
-    """Return east with its *own* objects and the imports from *west*."""
+    """Return cluster east with the objects *own*, linked to a cluster west that has the objects *west*."""
     east = cluster("east", LINK, *own, **settings)
     east.pull("west", cluster("west", *west))
     return east
@@ -62,7 +62,7 @@ def test_only_clusters_with_a_service_export_serve_its_name():
 
 
 def with_ports(created, **numbers):
-    """Return the Service with named ports."""
+    """Return the Service `reviews` with one named port for each item of *numbers*."""
     change = service("reviews", created=created)
     named = tuple(ServicePort(port=number, name=name) for name, number in numbers.items())
     spec = msgspec.structs.replace(change.object.spec, ports=named)
@@ -70,7 +70,10 @@ def with_ports(created, **numbers):
 
 
 def test_the_name_has_the_ports_of_all_clusters_and_the_oldest_wins_a_conflict():
-    """The global name has only the oldest Service's ports. The ServiceExport reports the conflict too."""
+    """The global name, in contrast, has only the ports of the oldest Service.
+
+    The conflict is also reported on the ServiceExport.
+    """
     in_west = with_ports("2026-02-01T00:00:00Z", http=8080, admin=9000)
     east = linked(with_ports("2026-01-01T00:00:00Z", http=80), EXPORT, west=[in_west, EXPORT, REMOTE_POD])
     assert ports(east, NAME) == [80]
@@ -83,7 +86,7 @@ def test_the_name_has_the_ports_of_all_clusters_and_the_oldest_wins_a_conflict()
 
 
 def test_a_headless_service_in_one_cluster_is_a_conflict_only_for_service_exports():
-    """Nothing changes for clusters that use the label."""
+    """Clusters that export the Service with the scope label report no conflict."""
     headless = service("reviews", GLOBAL, clusterIP="None", created="2026-02-01T00:00:00Z")
     east = linked(service("reviews", GLOBAL), west=[headless])
     assert east.problems("Service/shop/reviews") == []
@@ -127,7 +130,7 @@ def test_settings_without_an_effect_are_reported():
 
 @pytest.mark.parametrize(("api_server", "first"), [("10.96.0.1", "240."), ("fd00:96::1", "fdf0:")])
 def test_each_cluster_with_the_namespace_has_a_service_import(api_server, first):
-    """The ServiceImport has the name's address, in the one IP family that every Pod has."""
+    """The ServiceImport has the address of the clusterset.local name, in the IP family that all Pods have."""
 
     def service_import():
         return east.generated.get("ServiceImport/shop/reviews")
@@ -147,7 +150,10 @@ def test_each_cluster_with_the_namespace_has_a_service_import(api_server, first)
 
 
 def test_service_exports_can_be_switched_off():
-    """Then another program may serve these names. peerd does not serve such names of peers, either."""
+    """Another program can then serve the clusterset.local names.
+
+    peerd does not serve these names even if a peer exports them.
+    """
     missing = manifest("ServiceExport", "missing")
     exported = [service("reviews"), EXPORT, REMOTE_POD]
     east = linked(service("reviews"), missing, EXPORT, west=exported, service_exports=False)

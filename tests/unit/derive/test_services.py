@@ -47,7 +47,7 @@ def test_dual_stack_addresses_keep_their_order():
 
 
 def test_external_names_are_not_served():
-    """ztunnel's DNS passes them on to the cluster's DNS."""
+    """ztunnel's DNS proxy passes queries for these names on to the cluster's DNS."""
     assert derive(SERVICE % "type: ExternalName, externalName: a.example.org").parts["addresses"] == {}
 
 

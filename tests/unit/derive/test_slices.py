@@ -59,7 +59,7 @@ BY_HAND = """
 
 
 def test_a_hand_written_slice_gives_its_ports_to_its_pods():
-    """Its targetRef needs no uid or namespace. The Service's own target port would be 80."""
+    """The slice's targetRef needs no uid or namespace. Without the slice, the target port would be 80."""
     seen = derive(BY_HAND)
     pod = seen.parts["addresses"]["Kubernetes//Pod/shop/p"]
     assert [entry.ports for entry in pod.services] == [(Port(80, 8080),)]

@@ -44,7 +44,7 @@ def test_takeover_by_a_namespace_is_not_recorded_and_ends_with_its_label():
     [(Takeover(), LoadBalancing((Scope.NETWORK,), Mode.FAILOVER)), (Takeover(by_rule=True), None)],
 )
 def test_after_a_restart_the_record_is_enough(takeover, expected):
-    """If a rule asked for the takeover, the name keeps istiod's distribution."""
+    """If a mesh rule asked for the takeover, the name keeps the traffic distribution that istiod gives it."""
     cluster = east()
     cluster.apply([TakeoverChange(SERVICE, takeover)])
     linked(cluster, west())

@@ -1,4 +1,4 @@
-"""A tenant can write anything into its namespace, and changes nothing for others."""
+"""Whatever a tenant writes into its own namespace, nothing changes for other namespaces."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -110,14 +110,14 @@ def written(kind, name, own_labels, notes, spec):
 
 
 def pods(name, own_labels, notes):
-    """Draw Pods, whose addresses come from Kubernetes."""
+    """Return a tenant's Pod. Its address is fixed, because Kubernetes assigns it, not the tenant."""
     spec = {"nodeName": "n1", "serviceAccountName": name}
     status = {"phase": "Running", "podIP": "10.0.7.7", "conditions": [{"type": "Ready", "status": "True"}]}
     return manifest("Pod", name, spec, namespace=TENANT, status=status, labels=own_labels, annotations=notes)
 
 
 def slices(name, address):
-    """Draw slices with Pods of others, by address and by name."""
+    """Return a tenant's EndpointSlice that refers to Pods of other namespaces, by address and by name."""
     metadata = {"namespace": TENANT, "name": name, "labels": {"kubernetes.io/service-name": name}}
     pod = {"kind": "Pod", "namespace": "bank", "name": "ledger-1"}
     tree = {

@@ -13,7 +13,7 @@ OBJECTS = {
 
 
 def problems(kind, place, name, value):
-    """Return the problems of an object with this label or annotation."""
+    """Return the suggested fix of each problem that this label or annotation causes."""
     metadata = f"metadata: {{name: x, {place}: {{{name}: '{value}'}}}}"
     seen = derive(f"{OBJECTS[kind]}\n{metadata}\n")
     field = f"metadata.{place}[{name}]"

@@ -109,7 +109,10 @@ def test_a_label_of_the_gateway_or_its_class_says_what_a_waypoint_serves(of_gate
     ],
 )
 def test_a_service_inherits_the_waypoint_of_its_namespace(labels, bound):
-    """`none` opts out, a missing waypoint is not replaced, and Services of gateways have none."""
+    """The label value `none` opts out, and the Service of a gateway inherits no waypoint.
+
+    If a Service names a missing waypoint, the namespace's waypoint is not used instead.
+    """
     assert (served(space_labels=USES, service_labels=labels).waypoint is not None) is bound
 
 

@@ -186,7 +186,7 @@ def test_policies_of_the_namespace_and_the_root_are_sorted_and_mtls_comes_last()
     ],
 )
 def test_a_workload_without_labels_lists_only_policies_that_select_everything(namespace, selector, applies):
-    """An empty selector has no labels, or no matchLabels at all (§4.7)."""
+    """A selector is empty if its matchLabels is empty or missing (wire-contract §4.7)."""
     record = entry("", "", "address: 192.0.2.1", policy(selector, namespace=namespace))
     assert record.authorization_policies == ((f"{namespace}/p",) if applies else ())
 

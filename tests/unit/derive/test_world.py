@@ -1,4 +1,4 @@
-"""A World: batches, unknown kinds, and the memory for Pods."""
+"""A World: batches, unknown kinds, and the memory that Pods use."""
 
 from peerd.derive.world import World
 from peerd.limits import POD_SHAPES

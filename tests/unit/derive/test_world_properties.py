@@ -1,4 +1,4 @@
-"""With any history, the world depends only on the present objects, and reports only changes."""
+"""After any history of changes, a World depends only on the present objects. It reports only changes."""
 
 from itertools import pairwise
 
@@ -25,13 +25,13 @@ class Follower:
         self.world, self.seen, self.inputs = World(settings or Settings()), Seen(), Inputs()
 
     def apply(self, batch):
-        """Derive a batch. `Seen` refuses changes without an effect, and names that occur twice."""
+        """Derive a batch. `Seen` fails the test if a reported change has no effect or a name occurs twice."""
         self.world.apply(batch)
         self.seen.take(finish(self.world))
         self.inputs.note(batch)
 
     def watchers(self):
-        """Return the values of each collection, and the keys that depend on it."""
+        """Return each collection's name and values, and the keys that depend on the collection."""
         return [
             (
                 each.name,
@@ -45,7 +45,7 @@ class Follower:
 @relaxed
 @given(histories, settings_of_worlds)
 def test_any_history_gives_what_a_fresh_start_gives(history, given_to):
-    """If everything is deleted, no record, result or dependency remains, except those of the mesh itself."""
+    """After all objects are deleted, only the records, results and dependencies of an empty mesh remain."""
     follower = Follower(given_to)
     for batch in history:
         follower.apply(batch)
@@ -61,11 +61,11 @@ def test_any_history_gives_what_a_fresh_start_gives(history, given_to):
 @relaxed
 @given(histories, st.randoms(use_true_random=False))
 def test_no_revision_shows_half_a_batch(history, order):
-    """The next batch arrives while one is derived."""
+    """The next batch arrives while the current batch is still being derived."""
     world, seen, undisturbed = World(Settings()), Seen(), Follower()
     world.apply(history[0])
     for batch, following in pairwise([*history, []]):
-        world.work(lambda: True)  # the batch is open now
+        world.work(lambda: True)  # starts to derive the batch, and pauses at once
         world.apply(following)
         seen.take(finish(world, lambda: order.random() < 0.5))
         undisturbed.apply(batch)
@@ -109,7 +109,7 @@ def test_if_namespaces_are_renamed_the_results_are_renamed(objects):
         assert expected == sorted(msgspec.json.encode(item) for item in after.parts[part].items())
 
 
-# Mistakes of the objects themselves, such as two Services with one address.
+# Violations that the user's objects cause, not peerd. An example is two Services with one address.
 _MISTAKES_OF_OBJECTS = ("nobody can reach it", "share VIP", "no valid destination", "no subject_alt_names")
 
 
@@ -124,7 +124,7 @@ def test_ztunnel_accepts_everything_that_is_sent(objects):
 
 
 def test_work_of_a_change_does_not_grow_with_the_cluster():
-    """If one Pod becomes unready, as many functions run with 1,000 Pods as with 10."""
+    """When one Pod becomes unready, the same number of functions runs with 10 Pods and with 1,000."""
     for size in (10, 1000):
         pods = [pod(f"web-{i}", "web", f"10.0.{i // 256}.{i % 256}") for i in range(size)]
         follower = Follower()
@@ -133,5 +133,5 @@ def test_work_of_a_change_does_not_grow_with_the_cluster():
         follower.world.apply([pod("web-5", "web", "10.0.0.5", ready=False)])
         commit = finish(follower.world)
         assert [name for name, _ in commit.addresses] == ["Kubernetes//Pod/shop/web-5"]
-        # the Pod itself, and the capacity of its Service
+        # One function runs for the Pod itself, and one for the capacity of its Service.
         assert follower.world.transformations - before == 2

@@ -29,7 +29,7 @@ while True:
         os.unlink({ADMIN_SOCKET!r})
         break
 """
-"""A stand-in for Envoy with an admin socket, which only one process can have."""
+"""A stand-in for Envoy. Only one process at a time can listen on its admin socket."""
 
 COMPANION = """\
 import asyncio, sys
@@ -52,7 +52,7 @@ asyncio.run(main())
 
 @pytest.fixture
 def directory(tmp_path):
-    """Return a gateway's directory with this Envoy."""
+    """Return a gateway's directory that contains the stand-in for Envoy."""
     path = Path(settings(tmp_path).directory)
     path.mkdir(exist_ok=True)
     (path / "envoy").write_text(textwrap.dedent(ENVOY))

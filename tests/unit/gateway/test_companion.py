@@ -1,4 +1,7 @@
-"""The companion gets a certificate for its own account, renews it early, and uses the old one meanwhile."""
+"""The companion gets a certificate for its own account and renews it early.
+
+It uses the old certificate until the new one arrives.
+"""
 
 import asyncio
 import json
@@ -33,7 +36,7 @@ class Clock:
 
 
 class Ca:
-    """A CA behind a channel. It first answers with `fail`, then with certificates for `identity`."""
+    """A CA behind a channel. It refuses the first `fail` calls, then issues certificates for `identity`."""
 
     def __init__(self, bundle, identity):
         self.bundle = bundle
@@ -104,7 +107,7 @@ async def running(companion):
 
 
 async def until(condition):
-    """Wait for a change of files."""
+    """Wait until *condition* is true."""
     while not condition():  # noqa: ASYNC110
         await asyncio.sleep(0.01)
 
@@ -221,7 +224,7 @@ async def test_roots_that_are_added_to_the_file_are_trusted_without_a_new_certif
 async def test_a_root_that_is_taken_away_is_trusted_no_longer(ca, companion, tmp_path):
     """A new certificate is requested at once, not after half of the old one's lifetime (D42)."""
     old = trusted(tmp_path)
-    ca.bundle = make_ca(tmp_path)  # the CA has another root now, and the file names only that one
+    ca.bundle = make_ca(tmp_path)  # the CA now has a new root, and root-cert.pem contains only that root
     new = (tmp_path / "root-cert.pem").read_text()
     async with running(companion):
         await until(lambda: old.strip() not in trusted(tmp_path))

@@ -1,4 +1,4 @@
-"""The controller of our gateways handles each namespace separately, so that none delays another."""
+"""The gateway controller handles each namespace separately, so that no namespace delays another."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -29,7 +29,7 @@ HOME = msgspec.structs.replace(INSTALLATION, namespaces=("edge", "other"))
 
 
 class NoRole(Faults):
-    """An API server that refuses rights in some namespaces, and some kinds of objects."""
+    """An API server that answers 403 for the namespaces in `without`, and 422 for writes of one kind."""
 
     def __init__(self):
         self.without = set()
@@ -78,7 +78,7 @@ class Rig:
         self.controller.object(ObjectKey(namespace, name), obj)
 
     def parameters(self, namespace, data):
-        """Write the ConfigMap `edge`, or delete it."""
+        """Write the ConfigMap `edge`, or delete it if *data* is None."""
         if data is None:
             self.server.delete("ConfigMap", namespace, "edge")
         else:
@@ -115,7 +115,7 @@ async def test_a_namespace_without_a_role_holds_up_no_other():
         rig.faults.without = {"edge"}
         await asyncio.sleep(20)
         assert rig.runs() == {"istio-system"}
-        rig.gateway("edge", there=False)  # this process does not know the earlier one's objects
+        rig.gateway("edge", there=False)  # this process does not know an earlier process's objects
         rig.faults.without = {"istio-system"}
         await asyncio.sleep(20)
         assert rig.runs() == {"istio-system"}

@@ -70,7 +70,7 @@ def test_other_pods_and_deleted_ones_have_no_place():
 
 
 def test_endpoints_of_a_service_that_prefers_something_are_ranked():
-    """The order depends on the place of the replica. Endpoints of other services stay unchanged."""
+    """The ranking depends on the replica's location. Endpoints of other services stay unchanged."""
     views = GatewayViews(GatewayPlaces())
     base = encode_endpoints(endpoints())
     views.put(NAME, endpoints())

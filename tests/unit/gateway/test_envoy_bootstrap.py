@@ -1,4 +1,4 @@
-"""The addresses and the description in the configuration of a replica's Envoy."""
+"""The bootstrap of a gateway replica's Envoy: its addresses, and how it describes the replica."""
 
 import json
 from pathlib import Path

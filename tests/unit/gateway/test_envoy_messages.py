@@ -85,7 +85,7 @@ def test_the_ipv6_wildcard_address_also_accepts_ipv4(bind, both):
 
 
 def test_the_hbone_port_wants_tls_1_3_and_a_certificate_of_files():
-    """Messages contain no secrets (D37)."""
+    """The xDS messages contain only the paths of files, and no secrets (D37)."""
     (chain,) = listener(ListenerKind.HBONE).filter_chains
     tls = tls_pb2.DownstreamTlsContext()
     assert chain.transport_socket.typed_config.Unpack(tls)
@@ -102,7 +102,7 @@ def test_the_hbone_port_wants_tls_1_3_and_a_certificate_of_files():
 
 
 def test_the_hbone_port_takes_connect_and_routes_by_the_one_route():
-    """No other filter sees the traffic (D38)."""
+    """The router is the only HTTP filter that sees the traffic (D38)."""
     (chain,) = listener(ListenerKind.HBONE).filter_chains
     manager = http_connection_manager_pb2.HttpConnectionManager()
     assert chain.filters[0].typed_config.Unpack(manager)

@@ -1,4 +1,4 @@
-"""Envoy's files are complete, private, and trust each domain only under its own roots."""
+"""Envoy's files are complete and private. They accept each trust domain only under its own roots."""
 
 import json
 import stat
@@ -70,7 +70,10 @@ def test_each_trust_domain_is_admitted_under_its_own_roots_alone(tmp_path):
 
 
 def test_roots_may_come_as_text_and_a_file_counts_first(tmp_path):
-    """peerd passes the roots to the gateways that it runs. Invalid PEM is reported by trust domain."""
+    """peerd passes roots as text to the gateways that it runs.
+
+    Invalid PEM is reported with its trust domain.
+    """
     one, two = tmp_path / "one", tmp_path / "two"
     roots = {}
     for name in (one, two):

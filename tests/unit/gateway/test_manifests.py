@@ -102,7 +102,7 @@ def test_an_autoscaled_deployment_sets_no_replicas():
 
 
 def test_no_port_without_its_label():
-    """Port 15012 is exposed only with the label (D37)."""
+    """Port 15012 is exposed only if the Gateway has the label `istio.io/expose-istiod` (D37)."""
     manifests = workloads(gateway(labels={}), {}, INSTALLATION)
     ports = only(manifests, SERVICE)["spec"]["ports"]
     assert [port["name"] for port in ports] == ["hbone", "status"]
@@ -167,7 +167,7 @@ def test_objects_are_written_in_order():
     ],
 )
 def test_addresses_come_from_the_service(service, addresses):
-    """Only the addresses of its own load balancer count."""
+    """For a Service of type LoadBalancer, only the load balancer's addresses count, not the cluster IPs."""
     assert service_addresses(service) == addresses
 
 

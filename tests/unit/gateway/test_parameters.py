@@ -100,7 +100,7 @@ def test_settings_that_reach_beyond_a_gateway_are_refused(field):
 
 
 def test_a_misspelt_field_is_reported_with_the_likely_name():
-    """The API server itself would answer 500."""
+    """Without this check, the API server would answer with status 500."""
     with pytest.raises(ParameterError, match="write replicas, if that is meant"):
         read({"deployment": "spec: {replica: 3}"})
 

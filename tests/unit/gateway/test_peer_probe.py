@@ -44,7 +44,7 @@ class Rig:
         self.clock = SteppedTime()
         self.asked = []
         self.changed = []
-        self.answers = {}  # URIs by address, or the reason of a failure
+        self.answers = {}  # for each address: the URIs in its certificate, or the reason why it fails
         self.names = {}  # DNS answers for the host names that the peer sends
         self.probes = GatewayProbes(
             self._probe,
@@ -65,7 +65,7 @@ class Rig:
         return answer
 
     async def run(self, seconds):
-        """Start the due probes once a second."""
+        """Let *seconds* pass, and once a second start the probes that are due."""
         for _ in range(seconds):
             self.probes.start_due()
             await self.clock.settle()
@@ -154,7 +154,7 @@ async def test_one_address_of_several_is_enough(rig):
 
 
 async def test_an_address_is_silent_if_another_one_answers_between_its_failures(rig):
-    """Within seconds, ztunnels can use the other address. Later the first one is tried again."""
+    """Within seconds, ztunnels can use the address that answers. Later the silent address is tried again."""
     rig.probes.ways([way(), way("192.0.2.9", announced=True, spare=True)])
     await rig.run(1)
     old, new = ("192.0.2.1", 15008), ("192.0.2.9", 15008)
@@ -170,7 +170,7 @@ async def test_an_address_is_silent_if_another_one_answers_between_its_failures(
 
 
 async def test_a_gateway_that_is_away_as_a_whole_makes_no_address_silent(rig):
-    """The addresses fail and recover at different times, because they are probed one after the other."""
+    """The addresses seem to fail and recover at different times, because they are probed one by one."""
     rig.probes.ways([way(), way("192.0.2.9", announced=True, spare=True)])
     await rig.run(1)
     before = rig.probes.answers(WEST)
@@ -219,7 +219,7 @@ async def test_probes_per_second_are_limited(rig):
 
 @pytest.fixture
 async def gateway():
-    """Return TLS servers like gateways, which require a client certificate."""
+    """Yield a function that starts a TLS server. Like a gateway, the server requires a client certificate."""
     servers = []
 
     async def serve(authority, refusals):
@@ -252,7 +252,7 @@ async def test_a_handshake_shows_the_servers_identity(gateway, mesh):
 
 
 async def test_another_root_is_refused(gateway, mesh):
-    """The message has both roots."""
+    """The message names both the server's root and the root that we trust."""
     port = await gateway(Authority("other"), [])
     with pytest.raises(ProbeError, match=r"issued under 'CN=other', which .* trusted here: 'CN=root'"):
         await tls_probe(FixedTls(mesh.leaf()))("127.0.0.1", port)

@@ -1,4 +1,4 @@
-"""The serial numbers that gateways refuse, from the same ConfigMap as for ztunnels."""
+"""The serial numbers that gateways refuse. They come from the ConfigMap that ztunnels also read."""
 
 import base64
 import time
@@ -60,7 +60,7 @@ def of_version_6():
     ],
 )
 def test_of_a_damaged_text_the_readable_lists_and_the_last_good_text_count(tmp_path, text, reason, readable):
-    """So a typing error never admits a revoked caller, even after a restart."""
+    """A typing error must never admit a revoked caller, even after a restart."""
     first, problems = Revocations("istio-system", table := Table(tmp_path / "revocations")), []
     first.apply([config_map(cas.revocations(ROOT, 7).decode())])
     table.close()

@@ -67,7 +67,7 @@ async def test_loopback_needs_no_token_if_the_setting_allows_it(address, host):
     "address", ["10.0.0.7", "fd00::7", "::ffff:10.0.0.7", "127.0.0.6", "192.168.127.1", "::", "", "x"]
 )
 async def test_everybody_else_needs_a_token(address):
-    """127.0.0.6 is the address of a sidecar, which forwards the requests of other callers."""
+    """Requests from 127.0.0.6 need a token too, because a sidecar forwards other callers from there."""
     assert (await ask("", OPEN, address, host="localhost")).status == 401
     assert await ask("istioctl's", OPEN, address, host="peerd.istio-system") is None
 
@@ -80,7 +80,7 @@ async def test_everybody_else_needs_a_token(address):
     ],
 )  # fmt: skip
 async def test_a_foreign_host_name_is_refused(host):
-    """Another site's name may resolve to our address (DNS rebinding). The message has the right URL."""
+    """Another site's name may resolve to our address (DNS rebinding). The refusal says which URL to use."""
     status, message = await ask("", OPEN, host=host)
     assert status == 403
     assert "open http://localhost" in message

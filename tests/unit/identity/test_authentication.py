@@ -33,7 +33,7 @@ def _certificate(*uris, issuer="abc"):
 
 
 async def _refused(authenticate, stream):
-    """Return the reason in the log. The caller gets only one general text."""
+    """Return the logged reason for the refusal. The caller always gets the same general text."""
     with capture_logs() as logs, pytest.raises(StreamClosed) as caught:
         await authenticate(stream)
     assert (caught.value.code, caught.value.message) == (
@@ -121,7 +121,7 @@ async def test_a_chain_uses_the_first_valid_credential():
 
 
 async def test_without_authentication_steps_every_caller_is_refused():
-    """This is the case if tokens cannot be verified (decision D42)."""
+    """There are no authentication steps if peerd has no way to verify tokens (decision D42)."""
     assert await _refused(chain(), FakeStream(metadata={"authorization": "Bearer good"}))
 
 

@@ -135,7 +135,7 @@ def test_files_that_do_not_fit_together_are_refused_by_name(tmp_path, changes, m
 
 
 def test_a_ca_in_a_secret_is_read_like_files():
-    """istiod's own Secret may lack chain and root, but the operator's may not (wire-contract §5.2)."""
+    """istiod's self-signed Secret may lack the chain and the root. `cacerts` may not (wire-contract §5.2)."""
     where, secret = "Secret/istio-system/cacerts", cas.self_signed_files()
     assert not bundle_of({**secret, "notes": b"x"}, where, NOW).intermediates
     own = {**secret, "cert-chain.pem": b"", "key.pem": b"", "root-cert.pem": b""}

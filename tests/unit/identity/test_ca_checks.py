@@ -117,7 +117,7 @@ def test_a_root_without_extensions_is_taken():
     ],
 )
 def test_names_that_a_ca_does_not_allow_are_reported(constraints, allowed):
-    """OpenSSL agrees for each form of constraint."""
+    """For each form of name constraint, OpenSSL gives the same result as peerd."""
     root = cas.ca("root")
     ca = a_ca(root, CA, constraints)
     own = own_certificate.identity_certificate(cas.bundle_of(files_of(ca, root)), IDENTITY.value, NOW)

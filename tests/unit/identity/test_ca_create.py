@@ -1,4 +1,4 @@
-"""peerd's own root is made once, is private, and is the same for two processes."""
+"""peerd's own root is created once, and its files are private. Two processes get the same root."""
 
 import stat
 import threading
@@ -19,7 +19,7 @@ def test_the_root_is_created_once_and_kept(tmp_path):
 
 
 def test_only_the_owner_can_read_it(tmp_path):
-    """Files have mode 0600 in a directory with 0700, and nothing else remains."""
+    """The files have mode 0600 and their directory has mode 0700. No temporary files remain."""
     directory = ensure_self_signed(tmp_path / "ca", "test", NOW)
 
     assert stat.S_IMODE(directory.stat().st_mode) == 0o700

@@ -1,4 +1,4 @@
-"""A rotation of files refuses each step that would disconnect workloads."""
+"""Rotation of a CA's files: peerd refuses each step that would disconnect workloads."""
 
 import pytest
 from cryptography import x509

@@ -24,7 +24,7 @@ def east(tmp_path, root):
 
 
 def test_unchanged_files_have_no_effect(east):
-    """This holds for files that only got a new modification time."""
+    """A file whose modification time is new, but whose content is the same, also has no effect."""
     directory = CaDirectory(east, Turned())
     before = directory.bundle
 
@@ -76,7 +76,10 @@ def test_a_directory_that_keeps_changing_is_not_read(east, root):
 
 
 def test_a_secret_volume_is_followed_through_its_links(tmp_path, root):
-    """Kubernetes replaces a link to a directory. Names and times may be equal, but inodes differ."""
+    """Kubernetes updates the volume by pointing a link to a new directory.
+
+    The old and new files may have the same names and times, but their inodes differ.
+    """
     for generation in ("one", "two"):
         ca_create.write_new(tmp_path / generation, cas.cluster_files(root))
         for path in (tmp_path / generation).iterdir():
@@ -138,7 +141,7 @@ async def test_watching_reports_changes_and_each_problem_once(east, root):
 
 
 def test_expiry_is_warned_in_time():
-    """The warning starts 30 days before expiry. For a short lifetime, it starts in the last fifth."""
+    """The warning starts 30 days before expiry, or in the last fifth of the lifetime if that is later."""
     root = ca_create.make_root("test", NOW, days=400)
     long, short = (
         cas.bundle_of(cas.cluster_files(root, days=200)),

@@ -19,7 +19,7 @@ TEXT = st.text("a/:é本😀\0")
 
 @given(st.builds(CertificateRequest, TEXT, st.integers(-(2**63), 2**63 - 1), TEXT, TEXT))
 def test_a_request_is_read_as_it_was_written(request):
-    """The fields are CSR, lifetime, identity and signer. Missing metadata is an empty string."""
+    """The fields are CSR, lifetime, identity and signer. A missing identity or signer is an empty string."""
     assert decode_certificate_request(encode_certificate_request(request)) == request
 
 

@@ -1,4 +1,4 @@
-"""Each condition for a certificate, and its refusal (wire-contract §5.4)."""
+"""Each condition for getting a certificate, and the refusal if it is not met (wire-contract §5.4)."""
 
 import msgspec
 import pytest

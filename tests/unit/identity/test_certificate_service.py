@@ -1,4 +1,4 @@
-"""CreateCertificate: its answers, and every refusal with code and istiod's text."""
+"""CreateCertificate: its answers, and the status code and text of each refusal. The texts are istiod's."""
 
 import asyncio
 import threading
@@ -197,7 +197,10 @@ async def test_an_expired_ca_is_not_the_callers_fault():
 
 
 async def test_impersonation_is_refused_until_the_pods_are_known():
-    """The code is UNAVAILABLE, which does not blame ztunnel. Callers still get their own identities."""
+    """The code is UNAVAILABLE, because ztunnel is not at fault.
+
+    A caller can still get a certificate for its own identity.
+    """
     pods = Pods()
     service = _service(pods=pods)
     pods.synced = False

@@ -21,7 +21,10 @@ REVIEWS = "spiffe://cluster.local/ns/shop/sa/reviews"
 @pytest.mark.parametrize("use_rsa", [False, True], ids=["ec", "rsa"])
 @pytest.mark.parametrize("levels", [1, 2, 3])
 def test_every_chain_passes_ztunnel_and_openssl(levels, use_rsa):
-    """Chains have one, two or three levels. `openssl verify -x509_strict` checks client and server use."""
+    """Chains have one, two or three levels.
+
+    `openssl verify -x509_strict` checks each certificate for use by a client and by a server.
+    """
     match levels:
         case 1:
             files = cas.self_signed_files(use_rsa=use_rsa)
@@ -62,7 +65,10 @@ def test_nothing_of_the_request_but_its_key_is_taken():
     ("asked", "given"), [(0, DAY), (-5, DAY), (1, 1), (3600, 3600), (MAX_TTL, MAX_TTL)], ids=str
 )
 def test_lifetime_follows_the_request(asked, given):
-    """0 or less means 24 hours, and the maximum is 90 days. Certificates are backdated by two minutes."""
+    """A requested lifetime of 0 or less means 24 hours, and the maximum is 90 days.
+
+    Certificates are backdated by two minutes.
+    """
     chain = sign_request(cas.bundle_of(cas.self_signed_files()), cas.csr(), REVIEWS, asked, NOW)
 
     leaf = x509.load_pem_x509_certificate(chain[0].encode())
@@ -160,7 +166,7 @@ def test_an_rsa_key_past_the_limit_is_refused_and_counted(monkeypatch):
 
 
 def test_roots_are_one_last_element_in_the_order_of_the_file():
-    """During a rotation, both roots are in the last element (decision D42)."""
+    """During a rotation, the last element of the chain contains both roots (decision D42)."""
     old, new = ca_create.make_root("old", NOW), ca_create.make_root("new", NOW)
     files = cas.cluster_files(old)
     files["root-cert.pem"] += pem.write_certificates(new.certificate)
@@ -173,7 +179,7 @@ def test_roots_are_one_last_element_in_the_order_of_the_file():
 
 
 def test_a_damaged_request_is_refused_or_signed():
-    """Other exceptions would write a traceback into the log for each call."""
+    """Any exception other than SigningError would write a traceback into the log for each call."""
     bundle = cas.bundle_of(cas.cluster_files(ca_create.make_root("test", NOW), days=30))
     good = x509.load_pem_x509_csr(cas.csr().encode()).public_bytes(serialization.Encoding.DER)
     version = good.index(b"\x02\x01\x00") + 2

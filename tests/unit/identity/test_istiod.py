@@ -1,4 +1,7 @@
-"""Beside istiod, peerd gets and renews its certificate there. istiod's flags are read or configured."""
+"""In beside mode, peerd gets and renews its certificate at istiod.
+
+peerd either reads istiod's flags from the cluster or takes them from a setting.
+"""
 
 import asyncio
 import random
@@ -32,7 +35,7 @@ class Clock(SystemClock):
 
 
 class Istiod:
-    """A CA with an in-memory transport. `refuse` is the answer to the next callers."""
+    """A CA with an in-memory transport. While `refuse` is set, callers get it as their answer."""
 
     def __init__(self, root, issuer):
         ca_create.write_new(root / "ca", ca_create.make_cluster_ca(issuer, "east", time.time()))
@@ -90,7 +93,7 @@ def config(tmp_path, istiod):
 
 @pytest.fixture
 async def identity(config, istiod, monkeypatch):
-    """Return a running identity. Each call of `look` ends its current sleep."""
+    """Return a running IstiodIdentity. It sleeps until the test calls `look`."""
     turns = asyncio.Queue()
     slept = asyncio.Queue()
 
@@ -195,7 +198,7 @@ async def test_missing_files_are_reported(identity, config, tmp_path):
 
 @pytest.mark.parametrize(("word", "safe"), [("auto", None), ("right", True), ("wrong", False)])
 def test_istiods_flags_can_be_given(word, safe):
-    """This is for an istiod that runs elsewhere (D41)."""
+    """The setting is for an istiod that runs elsewhere, where peerd cannot read its Deployment (D41)."""
     flags = explicit_flags(ServeConfig(source="kube", state_dir="s", mode="beside", istiod_flags=word))
     assert (flags is None) is (safe is None)
     assert flags is None or flags.safe is safe

@@ -51,7 +51,7 @@ def test_the_published_es256_example_verifies():
 
 
 def test_rs256_verifies():
-    """API servers with an RSA key sign like this, also without a key id."""
+    """API servers with an RSA key use RS256. The token may have a key id or none."""
     key = rsa.generate_private_key(65537, 2048)
     numbers = key.public_key().public_numbers()
     entry = {

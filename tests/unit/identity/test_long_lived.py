@@ -1,4 +1,4 @@
-"""A certificate of more than a day still counts after a restart, and for every replica."""
+"""After a restart, and on every replica, peerd still knows of certificates that last more than a day."""
 
 import asyncio
 from functools import partial

@@ -54,7 +54,7 @@ def test_only_the_account_that_an_entry_names_is_a_machine(who, is_machine):
 
 
 def test_an_entry_counts_only_where_an_operator_allows_machines():
-    """A WorkloadEntry is not enough: its Namespace needs the operator's label. Either may come first."""
+    """A WorkloadEntry is not enough: an operator must also label its Namespace. The order does not matter."""
     machines = Machines()
     machines.apply([entry("vm-1", "legacy"), namespace()])
     assert not machines.has(caller())
@@ -67,7 +67,7 @@ def test_an_entry_counts_only_where_an_operator_allows_machines():
 
 
 def test_the_last_entry_of_an_account_ends_its_right():
-    """The right also ends if the entry is changed to name another account."""
+    """The account also loses its right if its last WorkloadEntry is changed to name another account."""
     machines = Machines()
     machines.apply([ALLOWED, entry("vm-1", "legacy"), entry("vm-2", "legacy")])
     machines.apply([entry("vm-1", None)])
@@ -102,7 +102,7 @@ async def renew(who, api):
 
 
 async def test_a_machine_gets_a_new_token_for_its_own_account():
-    """The new token has only the audience of the old one, so the API server does not accept it."""
+    """The new token has only the old token's audience, so it cannot be used to call the API server."""
     api = Api()
     assert await renew(caller(), api) == b"new"
     path = "POST /api/v1/namespaces/shop/serviceaccounts/legacy/token"

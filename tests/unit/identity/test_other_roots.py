@@ -48,7 +48,7 @@ def test_an_entry_without_trust_domains_counts_for_none():
 
 
 def test_the_revisions_own_configuration_wins():
-    """When it is deleted, the general configuration applies again (decision D6)."""
+    """When the revision's ConfigMap is deleted, the general configuration applies again (decision D6)."""
     roots = OtherRoots(Settings(revision="canary"))
     roots.apply(
         [change(mesh=entries((ONE, ["west"]))), change("istio-canary", mesh=entries((TWO, ["west"])))]

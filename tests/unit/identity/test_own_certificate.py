@@ -1,4 +1,4 @@
-"""peerd's own certificates stay until they must change. The next handshake then has the new one."""
+"""peerd keeps each of its own certificates until it must change. The next handshake uses the new one."""
 
 from pathlib import Path
 from types import SimpleNamespace
@@ -78,7 +78,7 @@ def test_roots_are_those_of_the_ca_and_of_other_trust_domains(ca):
     server = _own(ca, Turned())
 
     assert peers.current().roots_by_trust_domain == {"td": ca.bundle.roots_pem}
-    others["td"] = theirs  # only our own file counts for our own domain
+    others["td"] = theirs  # for our own trust domain, only our own CA's roots count
     assert peers.current().roots_by_trust_domain == {"td": ca.bundle.roots_pem}
     del others["td"]
     others["west"] = theirs
@@ -130,7 +130,10 @@ def _chain(own, bundle):
 
 
 def test_the_server_answers_to_the_names_tools_look_for():
-    """The certificate has istiod's names, configured names, and those of revision and machine (§5.2, D35)."""
+    """The certificate has the configured names, istiod's names, the revision's name, and the loopback names.
+
+    See wire-contract §5.2 and decision D35.
+    """
     names = own_certificate.server_names("istio-system", "canary", ("peerd.example.org", "10.0.0.7"))
 
     assert names == (
@@ -148,7 +151,7 @@ def test_the_server_answers_to_the_names_tools_look_for():
 
 
 def test_the_server_certificate_is_an_ordinary_leaf():
-    """It has DNS names and IP addresses, and openssl verifies it under the cluster's root."""
+    """The certificate has DNS names and IP addresses, and openssl verifies it under the cluster's root."""
     bundle = Ca().bundle
 
     own = own_certificate.server_certificate(bundle, ("istiod.istio-system.svc", "127.0.0.1", "::1"), NOW)

@@ -1,4 +1,4 @@
-"""Each common form of PEM gives the same certificates and keys. Other forms are named in the error."""
+"""Each common form of PEM gives the same certificates and keys. For other files, the error names the form."""
 
 import subprocess
 
@@ -62,6 +62,6 @@ def test_an_encrypted_key_is_reported(options):
     ],
 )
 def test_other_files_are_named(content, message):
-    """The message has the command that converts the file."""
+    """If the file can be converted, the message has the command for that."""
     with pytest.raises(pem.PemError, match=message):
         pem.read_certificates(content)

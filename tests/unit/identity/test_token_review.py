@@ -1,4 +1,4 @@
-"""TokenReview: what a token proves. Callers share the answers, in a cache with limited time and size."""
+"""TokenReview: what a token proves. The answers are cached for all callers, with limits on age and size."""
 
 import asyncio
 import base64
@@ -79,7 +79,7 @@ async def test_a_bad_token_is_refused_with_the_servers_reason():
     ],
 )
 def test_an_insufficient_answer_is_refused(status, reason):
-    """The API server may not support audiences, or the user may not be a service account."""
+    """An answer is refused if the API server ignores audiences, or the user is not a service account."""
     read = token_review._read(Response(201, json.dumps({"status": status}).encode()))
     with pytest.raises(TokenRefusedError, match=reason):
         token_review.read_status(read, ("istio-ca",))
@@ -107,7 +107,7 @@ async def test_the_answer_is_kept_for_a_while():
 
 @virtual
 async def test_no_answer_outlives_the_token():
-    """A cached answer expires at the token's `exp` claim at the latest."""
+    """A cached answer expires no later than the time in the token's `exp` claim."""
     clock = SimClock(asyncio.get_running_loop())
     claims = base64.urlsafe_b64encode(json.dumps({"exp": clock.time() + 20}).encode()).decode().rstrip("=")
     token = f"head.{claims}.signature"

@@ -154,7 +154,7 @@ async def test_a_replaced_key_file_is_taken_up_and_a_broken_one_is_not(jwks):
 
 
 def test_at_the_start_the_file_must_hold_keys(tmp_path):
-    """So a wrong flag is noticed at once."""
+    """The file is checked at the start, so that a wrong path in the flag is noticed at once."""
     (tmp_path / "empty.json").write_text('{"keys": []}')
 
     for name in ("missing.json", "empty.json"):

@@ -1,4 +1,4 @@
-"""The roots that a cluster reports to peers, and whether certificates from before a change are in use."""
+"""The roots that a cluster reports to peers, and whether certificates issued before a change are in use."""
 
 import msgspec
 import pytest
@@ -25,7 +25,10 @@ def look(history, now, chain=UNDER_OLD, *roots, changed=NOW - DAY):
 
 
 def test_each_change_counts_from_the_moment_when_this_process_saw_it():
-    """At startup, every root gets the time of the files' last change, because any root may be that new."""
+    """At startup, peerd assumes that every root was added at the last change of the CA's files.
+
+    It cannot know which roots are older.
+    """
     history = TrustHistory()
     first = look(history, NOW)
     assert [(each.key_sha256, each.since) for each in first.roots] == [(OLD_KEY, NOW - DAY)]

@@ -1,4 +1,4 @@
-"""Reads and writes single objects: paths, conflicts, and invalid answers."""
+"""The client reads and writes single objects: paths, conflicts, and invalid answers."""
 
 import pytest
 
@@ -43,7 +43,10 @@ async def test_a_missing_object_is_none():
 
 @virtual
 async def test_a_404_without_a_status_of_the_api_server_is_an_error():
-    """A proxy or a starting server may send it. If a Secret seemed missing, peerd would make a new root."""
+    """A proxy or a starting API server may send such a 404.
+
+    If peerd concluded from it that the CA's Secret is missing, peerd would create a new root.
+    """
     client = Client()
     for body in (b"404 page not found\n", b"<html>", b"{}", b""):
         client.faults.answer("/pods/web", Response(404, body), times=2)

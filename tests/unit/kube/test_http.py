@@ -1,4 +1,4 @@
-"""The real transport with sockets: certificates, replaced tokens, lines in any pieces, and limits."""
+"""The real transport with sockets: certificates, replaced tokens, lines that arrive in pieces, and limits."""
 
 import asyncio
 import json
@@ -71,7 +71,7 @@ async def all_lines(transport):
 
 
 def read_again(transport):
-    """Let the transport read its token again, as after a minute."""
+    """Make the transport read its token again, as if a minute had passed."""
     transport._credentials._loaded_at = -60.0
 
 
@@ -125,7 +125,7 @@ async def test_a_request_carries_method_query_body_and_token(rig):
     [
         [b"one\ntwo\nthree\n"],
         [b"o", b"ne", b"\n", b"two\nth", b"ree\n"],
-        [b"one\n\n\ntwo\nthree"],  # blank lines are ignored, and the last needs no newline
+        [b"one\n\n\ntwo\nthree"],  # blank lines are ignored, and the last line needs no newline
     ],
 )
 async def test_a_stream_is_split_into_lines_wherever_the_pieces_end(rig, pieces):
@@ -229,7 +229,7 @@ async def test_servers_that_do_not_answer_or_have_another_ca_are_unreachable(rig
 
 
 async def test_a_refused_token_is_read_again_at_once(rig, tmp_path):
-    """Callers of requests and streams do not notice the retry. A second refusal is returned as 401."""
+    """Requests and streams are repeated without the caller noticing. A second refusal is returned as 401."""
     valid = "second"
 
     async def handler(request):

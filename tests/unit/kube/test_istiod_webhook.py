@@ -1,4 +1,4 @@
-"""Istio's validating webhook without an istiod is found, and reported with the command that removes it."""
+"""peerd detects Istio's validating webhook if no istiod serves it, and names the command that removes it."""
 
 import pytest
 
@@ -10,7 +10,7 @@ COMMAND = "kubectl delete validatingwebhookconfiguration istiod-default-validato
 
 
 def webhook(policy="Fail"):
-    """Return the webhook as the chart makes it, and as istiod changes it."""
+    """Return Istio's webhook configuration. istiod changes the chart's failure policy to `Fail`."""
     client = {"service": {"name": "istiod", "namespace": "istio-system", "path": "/validate", "port": 443}}
     hook = {"name": "validation.istio.io", "clientConfig": client, "failurePolicy": policy}
     return {"metadata": {"name": CONFIGURATION}, "webhooks": [hook]}

@@ -15,7 +15,7 @@ def head(name, version, uid="u1"):
 
 @pytest.fixture
 def known():
-    """Return a `Known` with `a` in version 3, from a list with version 10."""
+    """Return a KnownObjects after a list with version 10. The list had one object, `a`, in version 3."""
     objects = KnownObjects()
     objects.begin_list()
     objects.add_listed(head("a", 3))

@@ -13,7 +13,7 @@ Event = tuple[str, ObjectVersion]
 
 @st.composite
 def histories(draw):
-    """Draw a real history: each event has the next version."""
+    """Draw the events as they really happened: the version grows by one with each event."""
     events = []
     alive = {}
     for version in range(1, draw(st.integers(1, 20)) + 1):
@@ -30,7 +30,7 @@ def histories(draw):
 
 @st.composite
 def disordered(draw):
-    """Draw a history, and the same one with swapped and repeated events."""
+    """Draw a history, and a copy of it in which some events are swapped or repeated."""
     truth = draw(histories())
     events = list(truth)
     for _ in range(draw(st.integers(0, 6))):

@@ -42,7 +42,7 @@ class Replicas:
         self.dead = set()
 
     async def run(self, seconds, check=lambda: None):
-        """Let time pass in steps of a tenth of a second. There is never more than one writer."""
+        """Let time pass in steps of 0.1 s, and check at each step that at most one replica writes."""
         for _ in range(round(seconds * 10)):
             for name, lease in self.leases.items():
                 if name not in self.dead and self.next[name] <= self.clock.monotonic():
@@ -60,7 +60,7 @@ class Replicas:
         return self.api.get("leases", "istio-system", "peerd")["spec"]
 
     def write(self, **spec):
-        """Write the Lease as another program."""
+        """Write the Lease, as another program would."""
         self.api.put("leases", {"metadata": {"namespace": "istio-system", "name": "peerd"}, "spec": spec})
 
 
@@ -92,7 +92,7 @@ async def test_a_killed_holder_is_replaced_within_20_seconds():
 
 @pytest.mark.parametrize("seed", range(6))
 async def test_two_replicas_never_write_at_once(seed):
-    """A replica without a connection stops before another one can start."""
+    """A replica that has lost its connection stops writing before another replica can start."""
     replicas = Replicas("a", "b", "c")
     chance = random.Random(seed)
     cut_off = {}
@@ -129,7 +129,7 @@ async def test_a_holder_that_is_cut_off_stops_before_its_lease_expires():
 
 
 async def test_a_stopped_holder_releases_the_lease_at_once():
-    """The next holder does not have to wait 9 s."""
+    """The next holder does not have to wait 9 s for the Lease to expire."""
     replicas = Replicas("a", "b")
     await replicas.run(30)
     replicas.dead.add("a")

@@ -1,4 +1,4 @@
-"""Reads the messages of an API server that are needed to follow objects."""
+"""Decoding of the API server's messages that peerd needs to follow objects."""
 
 import json
 
@@ -17,7 +17,7 @@ from peerd.model.kube.meta import ObjectKey
 
 POD = {
     "kind": "Pod",
-    "message": 7,  # other objects may have the fields of a Status, with any type
+    "message": 7,  # a Status has these fields too, but other objects may give them any type
     "code": "x",
     "metadata": {
         "name": "web",

@@ -1,4 +1,4 @@
-"""Limits for each object, and the loop of the writer."""
+"""The limit on writes of each object, and the writer's loop."""
 
 import asyncio
 
@@ -23,7 +23,7 @@ def test_only_objects_that_were_written_lately_are_remembered():
 
 
 async def test_the_loop_works_when_it_is_due_and_when_it_is_woken():
-    """The work returns the seconds until its next run. A wake-up starts it earlier."""
+    """`work` returns the seconds until its next run. A wake-up starts that run earlier."""
     wake, answers, done = asyncio.Event(), [0.0, 0.0, None, None], asyncio.Event()
     calls = 0
 

@@ -1,4 +1,7 @@
-"""Follows one kind through each fault, in virtual time. Tests check the handler's calls and the requests."""
+"""A reflector follows one kind through each fault, in virtual time.
+
+The tests check the calls that the handler receives and the requests that the API server receives.
+"""
 
 import asyncio
 import json
@@ -70,7 +73,7 @@ class Recorder:
 
 
 class Bench:
-    """A server with faults, a reflector, and its results."""
+    """A fake API server with scripted faults, a reflector, and a handler that records the results."""
 
     def __init__(self, *pods, streams_lists=True):
         self.server = kinds.cluster(streams_lists=streams_lists)
@@ -94,7 +97,7 @@ class Bench:
 
     @asynccontextmanager
     async def listed(self, target=PODS):
-        """Follow a kind whose first list is complete."""
+        """Start a reflector for *target*, and yield its handler once the first list is complete."""
         async with self.following(target) as handler:
             await handler.until(lambda: handler.lists == 1)
             yield handler
@@ -172,7 +175,7 @@ async def test_a_streamed_list_that_fails_again_and_again_is_paged():
 
 @virtual
 async def test_a_list_that_expires_between_pages_is_taken_in_one_piece():
-    """After 410 for a continuation, the whole list is read again in one piece."""
+    """If the request for the next page gets 410, the whole list is read again without paging."""
     bench = Bench(*(f"p{number}" for number in range(600)), streams_lists=False)
     bench.faults.answer("never", 0.0)
     async with bench.following() as handler:
@@ -218,7 +221,7 @@ async def test_a_page_that_never_arrives_is_requested_again():
 
 @pytest.mark.parametrize("as_event", [True, False])
 def test_after_410_a_new_list_reports_only_differences(as_event):
-    """The status or an ERROR event says 410. Known objects stay in the meantime."""
+    """The 410 comes as an HTTP status or in an ERROR event. Known objects stay until the new list arrives."""
 
     async def test():
         async with listed("kept", "changed", "gone") as (bench, handler):
@@ -262,14 +265,14 @@ async def test_the_objects_of_a_new_cluster_replace_the_old_ones():
         bench.server.stop()
         bench.server.lose_etcd()
         bench.server.start()
-        bench.server.storage.version += 10_000  # versions alone would not show this
+        bench.server.storage.version += 10_000  # versions alone would not show that the cluster is new
         bench.server.put(kinds.namespace("istio-system"))
         bench.put("b", address="10.0.0.7")
         await handler.until(lambda: handler.objects == {"b": "10.0.0.7"})
 
 
 class LostBeforeListing(Scripted):
-    """Once `armed` is set, this API server loses its etcd data between the check and the list."""
+    """Once `armed` is set, this API server loses its etcd data just before the next list of Pods."""
 
     def __init__(self, bench):
         super().__init__()
@@ -454,7 +457,7 @@ async def test_lasting_failures_are_reported_and_so_is_their_end():
 
 @virtual
 async def test_forbidden_kinds_are_reported_at_once_and_watched_once_allowed():
-    """The source is not synced, and the problem has the reason of the server."""
+    """Until then, the source is not synced, and the reported problem quotes the API server's reason."""
     bench = Bench("a")
     bench.server.forbidden = {("watch", "pods"), ("list", "pods")}
     async with bench.following() as handler:
@@ -475,7 +478,7 @@ async def test_a_watch_continues_without_the_right_to_list_namespaces():
         await handler.until(lambda: "c" in handler.objects)
         bench.server.delete("Pod", "shop", "a")
         await handler.until(lambda: "a" not in handler.objects)
-        await asyncio.sleep(2000)  # other watches, one after the other
+        await asyncio.sleep(2000)  # several watches end and start again in this time
         bench.put("d")
         await handler.until(lambda: "d" in handler.objects)
         bench.server.stop()
@@ -520,7 +523,7 @@ async def test_expired_credentials_remove_nothing_and_are_reported():
 
 
 def define_entries(bench):
-    """Install the definition of ServiceEntries, and create one."""
+    """Install the CRDs, and create one ServiceEntry."""
     for each in kinds.DEFINED:
         bench.server.define(each)
     bench.server.put(kinds.service_entry("e", "e.example"))

@@ -14,7 +14,7 @@ ENTRY = {"metadata": {"namespace": "shop", "name": "e"}, "spec": {"hosts": ["a.e
 
 
 class Rig:
-    """A cluster whose rights change, and requests to it."""
+    """A cluster in which peerd's rights can change, and a client that sends requests to it."""
 
     def __init__(self):
         self.server = kinds.cluster()
@@ -54,7 +54,7 @@ def rig():
     ],
 )
 def test_the_missing_right_is_read_from_the_refusal(resource, group, namespace, expected):
-    """The words are those of `kubectl auth can-i`."""
+    """The right is written as for `kubectl auth can-i`."""
     error = ApiError("list", Response(403, refused("list", resource, group, namespace)))
     refusal = refused_right(str(error))
     assert (str(refusal.right), refusal.namespace) == (expected, namespace)
@@ -81,7 +81,7 @@ async def test_a_right_is_missing_until_a_request_that_needs_it_succeeds(rig):
         MissingRight(Right("patch", "serviceentries.networking.istio.io"), "shop"),
     )
     rig.server.forbidden = {("create", "serviceentries")}
-    await rig.apply()  # this request is allowed now, but it needs another right that is missing
+    await rig.apply()  # `patch` is allowed now, but the request still fails because it also needs `create`
     assert rig.missing == [
         "create serviceentries.networking.istio.io shop",
         "patch serviceentries.networking.istio.io shop",
@@ -107,7 +107,7 @@ async def test_each_namespace_may_have_its_own_role(rig):
 
 
 async def test_any_other_answer_than_403_proves_the_right(rig):
-    """404 and 409 are answers to allowed requests. An overloaded server proves nothing."""
+    """Only an allowed request gets 404 or 409. The answer of an overloaded server proves nothing."""
     rig.server.forbidden = {("get", "leases"), ("create", "leases")}
     for act in (rig.objects.get(LEASE, "istio-system", "peerd"), rig.objects.create(LEASE, _lease())):
         with pytest.raises(ApiError):

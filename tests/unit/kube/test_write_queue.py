@@ -41,7 +41,7 @@ def test_writes_come_in_order_and_deletions_last_in_reverse_order(queue):
 
 
 def test_an_object_is_queued_once(queue):
-    """A second `add` replaces the first, even if that one was ready."""
+    """A second `add` replaces the first, even if the object was already ready to be written."""
     item = managed("a")
     queue.add(item, 0.0, 0.0)
     queue.add(item, 0.0, 5.0)
@@ -64,7 +64,7 @@ def test_a_removed_object_is_not_written(queue):
 
 
 def test_a_check_is_not_a_write(queue):
-    """`due` returns the object at the time of its last check, and it does not count as pending."""
+    """`due` returns the object at the time from the latest `check_at`. A check does not count as pending."""
     item = managed("a")
     queue.check_at(item, 3.0)
     queue.check_at(item, 5.0)

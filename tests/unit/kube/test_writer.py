@@ -1,4 +1,7 @@
-"""The writer brings objects to their desired state with few writes, and deletes only with proof."""
+"""The writer brings objects to their desired state with few writes.
+
+It deletes an object only on request, and only with proof that peerd created it.
+"""
 
 import pytest
 
@@ -10,7 +13,7 @@ from tests.support.writer_rig import ENTRIES, REF, WriterRig, entry
 
 class Rig(WriterRig):
     async def ensure(self, tree, seconds=0.0):
-        """Request the entry, and do everything that is due within *seconds*."""
+        """Ask the writer for this ServiceEntry, and do all work that is due within *seconds*."""
         self.writer.ensure(REF, tree)
         await self.work(seconds)
 
@@ -21,7 +24,7 @@ def rig():
 
 
 def of_a_user(*hosts):
-    """Return an object of a user with the same name."""
+    """Return a user's ServiceEntry that has the same name as the generated one."""
     return {"metadata": {"namespace": "shop", "name": REF.name}, "spec": {"hosts": list(hosts)}}
 
 
@@ -56,7 +59,7 @@ async def test_after_a_restart_only_differences_are_written(rig):
         again._watch(*key, tree)
     rig.api.requests.clear()
     again.writer.ensure(REF, entry())
-    assert again.writer.pending == 0  # also on a replica that does not write
+    assert again.writer.pending == 0  # this also holds on a replica that does not write
     await again.work(60)
     assert rig.api.requests == []
     await again.ensure(entry(hosts=("b",)))
@@ -184,7 +187,7 @@ async def test_a_late_watch_causes_no_writes(rig):
 
 
 async def test_an_older_version_that_stays_is_accepted_after_30_seconds(rig):
-    """An API server that was restored from a backup has older versions. After 30 s, this is accepted."""
+    """After a restore from a backup, an API server has older versions. The writer accepts them after 30 s."""
     await rig.ensure(entry(hosts=("a",)))
     rig.lagging = True
     await rig.ensure(entry(hosts=("b",)))

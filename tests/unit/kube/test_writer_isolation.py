@@ -1,4 +1,4 @@
-"""A failure for one object delays no others, and is reported to the object's owner."""
+"""A failed write of one object delays no other objects, and is reported to the object's owner."""
 
 import asyncio
 from random import Random
@@ -90,7 +90,7 @@ FAILURES = {
 
 
 CASES = [(name, count) for name in FAILURES for count in (1, 60)]
-CASES.remove(("webhook-says-429", 60))  # in this case, the API server asks all requests to wait
+CASES.remove(("webhook-says-429", 60))  # so many 429s mean that the API server wants all requests to wait
 
 
 @pytest.mark.parametrize(("name", "count"), CASES)

@@ -1,4 +1,4 @@
-"""After any history, all objects are as they should be, and objects of others never changed."""
+"""After any history, peerd's objects are in their desired state, and other objects were never changed."""
 
 import copy
 import random
@@ -43,7 +43,7 @@ class World:
         return 9.0 if self.permitted else 0.0
 
     def start(self):
-        """Start a process. It learns the present objects, then the desired ones."""
+        """Start a new writer. Tell it the existing objects first, and then the desired ones."""
         self.writer = Writer(
             KubeClient(self.api),
             clock=self.clock,
@@ -90,7 +90,7 @@ class World:
         await self.writer.work()
 
     def edit(self, name):
-        """Edit a field, add one, or delete the object. Objects of users stay."""
+        """Edit a field, add a field, or delete the object. The user's own object is never edited."""
         tree = copy.deepcopy(self.api.get("serviceentries", "shop", name))
         if tree is None or name == NAMES[5]:
             return

@@ -1,4 +1,4 @@
-"""The writer and conditions: peerd's own, those of others, and missing objects."""
+"""How the writer handles peerd's own conditions, conditions of other controllers, and missing objects."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.support.writer_rig import STATUS, WriterRig, condition, conditions
 
 class Rig(WriterRig):
     async def ensure(self, tree, seconds=0.0):
-        """Request the status, and do everything that is due within *seconds*."""
+        """Ask the writer for this status, and do all work that is due within *seconds*."""
         self.writer.ensure(STATUS, tree)
         await self.work(seconds)
 
@@ -50,7 +50,7 @@ async def test_conditions_keep_the_time_of_their_last_change(rig):
 
 
 async def test_transitions_are_reported_once_they_are_written(rig):
-    """A transition is a status or reason that differs from the stored one. A new message is not one."""
+    """A transition is a change of a condition's status or reason. A change of its message does not count."""
     rig.api.put("gateways", {**conditions(condition("True"), condition("False", "B")), "spec": {}})
     wanted = conditions(
         condition("True"), {**condition("False", "B"), "message": "new"}, condition("True", "C")

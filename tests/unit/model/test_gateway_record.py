@@ -9,7 +9,7 @@ def at(value, port=15008):
 
 
 def test_a_record_fits_into_the_status_and_comes_back():
-    """An API server accepts at most sixteen addresses of 253 characters each."""
+    """An API server accepts at most sixteen addresses in the status, each of up to 253 characters."""
     places = tuple((f"203.0.113.{number}", 15008) for number in range(20))
     current = (
         *at("fd00::7", 31508),

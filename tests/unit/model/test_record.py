@@ -1,4 +1,4 @@
-"""Equal values share one object, but only recent ones are kept."""
+"""Equal values share one object, but only recent values are kept for sharing."""
 
 from peerd.model.address import Locality
 from peerd.model.record import shared

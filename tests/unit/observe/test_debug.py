@@ -114,7 +114,10 @@ def test_a_peers_path_and_drift_are_shown_and_measured():
 
 
 def test_syncz_has_the_format_of_istiod():
-    """Each stream is one object, with types by URL and istiod's status (wire-contract §5.6, §5.8)."""
+    """Each stream is one object. It lists each type by URL, with a status in istiod's words.
+
+    See wire-contract §5.6 and §5.8.
+    """
     first, _ = debug.syncz(SNAPSHOT)
     assert (first["cluster_id"], first["proxy"], first["istio_version"]) == (
         "east",
@@ -161,7 +164,7 @@ def test_connections_diagnostics_and_overview():
 
 
 def test_overview_names_version_mode_and_certificates():
-    """A Gateway in another cluster can pin this hash (decision D14)."""
+    """The overview shows the hash of the issuer's key, so that other clusters can pin it (decision D14)."""
     certificates = CertificatesView(
         (CertificateView("CN=east", "ab12", 100.0, not_before=40.0),),
         (CertificateView("CN=root", "cd34", 200.0, "td"),),
@@ -185,7 +188,10 @@ def test_overview_names_version_mode_and_certificates():
 
 
 def test_metrics_show_the_snapshot():
-    """Metrics use istiod's names and labels. Counters also keep their name from peerd's first release."""
+    """Metrics use istiod's names and labels.
+
+    Each counter also has a name with `_total`, as in peerd's first release.
+    """
     before = limits.hits(limits.HTTP_CONNECTIONS)
     limits.hit(limits.HTTP_CONNECTIONS)
     convergence = HistogramView(((0.1, 3), (1.0, 3)), 4, 7.5)
@@ -216,7 +222,10 @@ def test_metrics_show_the_snapshot():
 
 
 def test_metrics_show_what_was_done():
-    """Kinds in istiod's registry use istiod's names. All other kinds count as configuration."""
+    """Events are counted as in istiod: `pilot_k8s_reg_events` has the kinds of istiod's service registry.
+
+    `pilot_k8s_cfg_events` has all other kinds.
+    """
     sizes, times = HistogramView(((1000.0, 2),), 3, 5000.0), HistogramView(((0.1, 3),), 3, 0.2)
     work = WorkView(
         {ADDRESS: sizes},
@@ -247,7 +256,10 @@ def test_metrics_show_withheld_names_and_their_peers():
 
 
 def test_metrics_count_writes_of_this_replica():
-    """Requests are counted by kind, verb and outcome, and Events by outcome. Both need an API server."""
+    """Requests are counted by kind, verb and outcome. Events are counted by outcome.
+
+    These metrics exist only if peerd uses an API server.
+    """
     requests = (("Service", "apply", "ok", 7), ("Service", "apply", "error", 1))
     view = PublishingView(True, "peerd-0_1", 3, requests, (("written", 4),), leftovers=("a", "b"))
     text = Metrics(lambda: msgspec.structs.replace(SNAPSHOT, publishing=view)).render().decode()

@@ -1,4 +1,4 @@
-"""The picture of the mesh: clusters, and the links that are known."""
+"""The picture of the mesh shows the clusters and all known links."""
 
 from itertools import combinations
 

@@ -67,7 +67,7 @@ def test_a_search_finds_parts_of_names_in_any_case():
 
 
 def test_names_can_be_filtered_by_link_and_searched_in_pages(monkeypatch):
-    """The cluster that is to be unlinked may serve only a few of very many names."""
+    """Unlinking needs the names that one cluster serves, and they may be only a few among very many."""
     names = Names()
     gateway = next(each.gateway for each in names.get(names.keys()[0]).clusters if each.gateway)
     assert len(names_page(names, {"gateway": gateway})["names"]) == 10

@@ -143,7 +143,7 @@ def many(count):
 
 
 def test_a_long_table_has_pages():
-    """A page has PAGE_ROWS rows, and links keep the search."""
+    """A page has PAGE_ROWS rows. Links to other pages keep the search text."""
     size = limits.PAGE_ROWS.value
     document = show(many(2 * size + 1), q="c")
     assert len(rows(document, "peers")) == size
@@ -208,7 +208,7 @@ HOSTILE = snapshot(
     ids=["fault", "pair"],
 )
 def test_all_text_is_escaped(traffic):
-    """Names of users and peers cannot become HTML. Their control characters are visible."""
+    """Names that come from users or peers cannot become HTML. Control characters in them are made visible."""
     names = Names(name(EVIL, (EVIL, 1, False), conflict=EVIL))
     text = page.page(HOSTILE, names, {"q": EVIL, "peers": EVIL, EVIL: EVIL}, traffic).decode()
     assert not re.search("[\x00-\x09\x0b-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]", text)
@@ -277,7 +277,7 @@ def colours(css):
 
 
 def contrast(one, other):
-    """Return the contrast of two colours by WCAG 2."""
+    """Return the contrast ratio of two colours, as WCAG 2 defines it."""
 
     def light(colour):
         parts = [int(colour[i : i + 2], 16) / 255 for i in (1, 3, 5)]

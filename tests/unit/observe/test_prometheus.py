@@ -1,4 +1,4 @@
-"""The Prometheus of `--prometheus-url`: answers, faults, and a page that does not wait for them."""
+"""Queries to the server of `--prometheus-url`: answers, faults, and a page that does not wait for either."""
 
 import asyncio
 import ssl

@@ -25,7 +25,7 @@ def member(cluster, trust, unknown_since=None, domain="cluster.local"):
 
 
 def since(trust, *, root=None, issuer=None):
-    """Return *trust*, changed an hour ago."""
+    """Return a copy of *trust* in which *root* was added, or the issuer was changed, an hour ago."""
     if issuer:
         return msgspec.structs.replace(trust, issuer_since=NOW - 3600)
     roots = tuple(
@@ -80,7 +80,7 @@ def test_a_root_is_removed_when_no_cluster_needs_it(other, urgency, text):
 
 
 def test_another_trust_domain_needs_the_root_in_its_mesh_configuration():
-    """The other domain's ztunnels do not call ours, so it is enough that the root was just added."""
+    """The other trust domain's ztunnels do not call our ztunnels, so the added root counts at once."""
     theirs = Root("c" * 64, "CN=theirs", NOW + DAY, "other.org", NOW)
     trust = Trust((theirs, OLD), theirs.key_sha256, NOW, DAY)
     (obstacle,) = before_signing([member("west", trust, domain="other.org")], NEW, NOW)
@@ -177,7 +177,7 @@ def test_a_metric_names_who_refuses_others():
 
 
 def test_what_a_cluster_says_itself_counts_more_than_what_others_heard():
-    """A second-hand report counts only if no peer is connected to the cluster itself."""
+    """A second-hand report about a cluster counts only if there is no current report from that cluster."""
     lost = says("west", ONLY_OLD, PeerState.STALE, last_heartbeat=NOW - 500)
     page_of_east = mesh_page(shown(BOTH, lost, says("north", None)))
     by_cluster = {each.cluster: each for each in members([page_of_east])}

@@ -37,7 +37,7 @@ def labels(count, reporter="source", source="east", destination="west", flags="-
 
 
 def test_the_callers_count_comes_first():
-    """Only the caller counts connections that never arrived."""
+    """Only the caller's ztunnel counts connections that never reached their destination."""
     body = answer((labels("opened", "destination"), "3"), (labels("opened"), "5"))
     assert read_answer(body, "east")[0] == (Pair("east", "west", "source", 5, 0),)
 
@@ -50,7 +50,7 @@ def test_a_missing_count_is_not_zero():
 
 
 def test_a_fractional_increase_counts_as_one_connection():
-    """Prometheus estimates growth: 0.2 is not zero."""
+    """Prometheus only estimates how much a counter grew, so it may report 0.2 for a real connection."""
     assert read_answer(answer((labels("opened"), "0.2")), "east")[0][0].opened == 1
 
 

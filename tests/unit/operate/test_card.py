@@ -1,4 +1,7 @@
-"""Cards are read as any editor saves them, and a faulty one is refused with the fix."""
+"""A card can be read in whatever form an editor saved it.
+
+If a card is faulty, the error says how to fix it.
+"""
 
 import pytest
 import yaml

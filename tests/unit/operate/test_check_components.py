@@ -1,4 +1,4 @@
-"""Checks of programs and their settings, on facts as an API server gives them."""
+"""Checks of the mesh's programs and their settings. The input has the form that an API server returns."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Checks of gateways and links: every valid set-up is fine, and each fault names object and fix."""
+"""Checks of gateways and links: every valid set-up passes, and each finding names the object and a fix."""
 
 import msgspec
 import pytest
@@ -59,7 +59,7 @@ def test_a_lost_peer_is_named_with_reason_age_and_what_stays():
 
 
 def test_a_peer_must_be_connected_on_every_replica():
-    """Otherwise ztunnels of one replica would miss changes."""
+    """Otherwise the ztunnels of the disconnected replica would miss the peer's changes."""
     rows = [peer_row("istio-system/west", "west", "connecting", reason="no route to host")]
     broken = replica("east", name="peerd-1", peers=rows)
     here = cluster("east", "west", replicas=(replica("east", "west"), broken))
@@ -68,7 +68,10 @@ def test_a_peer_must_be_connected_on_every_replica():
 
 
 def test_without_peerds_pages_the_conditions_count():
-    """Pages are missing with release 0.1.0, or without rights on Pods. Unknown dials are not errors."""
+    """The debug pages cannot be read from release 0.1.0, or without rights on Pods.
+
+    The results of dials are then unknown, which is not an error.
+    """
     here = msgspec.structs.replace(cluster("east", "west"), replicas=(), unknown={"peerd": "no right"})
     assert {each.level for each in problems(all_lines(here))} == {Level.UNKNOWN}
     lost = link("west", "west")

@@ -24,7 +24,7 @@ from tests.support.checked_facts import (
 
 
 def moved(tree, namespace):
-    """Return the object in another namespace."""
+    """Return a copy of the object, moved to *namespace*."""
     return {**tree, "metadata": {**tree["metadata"], "namespace": namespace}}
 
 
@@ -101,7 +101,7 @@ def trust_domains():
 
 
 def revision():
-    """The Lease of a revision has another name, and all names of Pods end differently."""
+    """With a revision, the Lease has a different name, and the names of Pods have a different suffix."""
     blue = msgspec.structs.replace(replica("east", "west", name="peerd-blue-0"), revision="blue")
     return mesh(cluster("east", "west", replicas=(blue,), leases=()), cluster("west", "east"))
 

@@ -14,7 +14,10 @@ def where(run=(), east_west=("istio-system", "istio-eastwest")):
 
 
 def test_gateway_is_made_where_peerd_runs_gateways():
-    """The default is istio-eastwest if allowed. For a forbidden namespace, the error names the setting."""
+    """The default namespace is istio-eastwest, if peerd may run gateways there.
+
+    If the user asks for a forbidden namespace, the error names the setting that allows it.
+    """
     assert choose_namespace(where(run=("istio-system",)), "", "c") == "istio-system"
     assert choose_namespace(where(run=("istio-system", "istio-eastwest")), "", "c") == "istio-eastwest"
     assert choose_namespace(where(run=("istio-system", "edge")), "edge", "c") == "edge"
@@ -59,7 +62,7 @@ def test_region_and_zone_are_those_of_all_nodes(all_nodes, place):
 
 
 def test_cluster_id_that_is_no_label_value_is_left_out():
-    """On EKS, the id of a cluster can be its ARN. peerd knows its own id."""
+    """On EKS, a cluster's id can be its ARN. The label is not needed, because peerd knows the id."""
     name = "arn:aws:eks:eu-west-1:123456789012:cluster/east"
     gateway = east_west_gateway(
         "g", "n", cluster=name, network="east-net", region="", zone="", service_type="loadbalancer"

@@ -55,7 +55,7 @@ def test_a_service_mesh_controller_is_read_as_it_is():
 
 
 def test_ignored_fields_are_reported():
-    """This includes unknown fields, and other objects in the file."""
+    """Unknown fields are reported too, and so are other objects in the file."""
     more = """
   image: {repository: us-docker.pkg.dev/gloo-mesh/istio-0123456789ab, secrets: [{name: pull}]}
   repository: {secrets: [charts], insecureSkipVerify: true}
@@ -188,7 +188,7 @@ sys.exit("secret" in sys.argv and "get" in sys.argv)
 
 
 def test_the_shell_gives_every_text_to_helm_as_it_is(tmp_path):
-    """A real shell runs the script with tools that record what they are given."""
+    """A real shell runs the script. Stand-ins for helm and kubectl record what they are given."""
     for name in ("helm", "kubectl"):
         (tmp_path / name).write_text(_TOOL.format(python=sys.executable))
         (tmp_path / name).chmod(0o755)

@@ -87,7 +87,10 @@ async def test_nothing_is_left_of_the_last_machine(operator):
 
 
 async def test_removing_a_machine_keeps_objects_that_others_need(operator):
-    """The shared account stays. The Namespace still allows machines, also for hand-written entries."""
+    """The shared ServiceAccount stays.
+
+    The Namespace keeps its label for machines, even if only a hand-written WorkloadEntry is left.
+    """
     await operator.add("one", account="vm")
     await operator.add("two", account="vm")
     await operator.remove("one")
@@ -107,7 +110,7 @@ async def test_removing_a_machine_keeps_objects_that_others_need(operator):
 
 
 async def test_the_clusters_own_network_may_be_named(operator):
-    """There must not be two workloads with one address."""
+    """This is the same as naming no network. Otherwise two workloads would have the same address."""
     await operator.add("legacy", network="east-net")
     assert "network" not in operator.server.objects("WorkloadEntry")["shop", "legacy-machine"]["spec"]
     assert "endpoints" not in operator.server.objects("ServiceEntry")["shop", "legacy"]["spec"]

@@ -40,7 +40,10 @@ def row(name, issuer=OLD, *, new="", changed=LONG_AGO, domain="cluster.local", h
 
 @pytest.fixture
 def ask(monkeypatch):
-    """Return a function that finds the clusters that block a step. A page of None means no peerd."""
+    """Return a function that finds the clusters that block a step.
+
+    If a cluster's page is None, the cluster has no peerd.
+    """
 
     async def asked(step, pages, changed=(), key=OLD):
         async def find(cluster):
@@ -61,7 +64,7 @@ def ask(monkeypatch):
 
 
 async def test_a_root_that_all_clusters_use_is_not_removed(ask):
-    """The files of step 2 are there, but nobody has put them into the Secrets."""
+    """The CA files for step 2 of the rotation exist, but nobody has put them into the Secrets."""
     pages = {name: [row(name, new=YESTERDAY)] for name in ("east", "west")}
     obstacles = await ask(before_removal, pages)
     assert [(each.cluster, each.urgency) for each in obstacles] == [
@@ -72,7 +75,7 @@ async def test_a_root_that_all_clusters_use_is_not_removed(ask):
 
 
 async def test_a_root_matters_only_in_the_trust_domains_of_clusters_that_change(ask):
-    """West is in another trust domain, with roots of its own, and trusts east's in its mesh configuration."""
+    """West has its own trust domain and its own roots. Its mesh configuration lists east's roots."""
     east, west = row("east", new=YESTERDAY), row("west", domain="west.local")
     west["trust"]["roots"] += [{**each, "trustDomain": "cluster.local"} for each in east["trust"]["roots"]]
     pages = {"east": [east], "west": [west]}
@@ -85,7 +88,7 @@ async def test_a_root_matters_only_in_the_trust_domains_of_clusters_that_change(
     "answer", [None, PageError("/debug/mesh: 404")], ids=["no peerd", "an older version"]
 )
 async def test_a_cluster_that_does_not_answer_blocks_the_step(ask, answer):
-    """The cluster does not abort the command, so `--force` can still take the step."""
+    """The command reports such a cluster and does not abort, so `--force` can still take the step."""
     (obstacle,) = await ask(before_signing, {"east": [row("east", new=YESTERDAY)], "west": answer}, key=NEW)
     assert (obstacle.cluster, obstacle.urgency) == ("west", Urgency.UNKNOWN)
 

@@ -64,7 +64,7 @@ def test_sentences_name_every_name_that_ends():
 
 
 async def test_an_automatic_link_is_left_to_peerd():
-    """peerd would recreate a deleted link and revert an edited one."""
+    """If the command deleted or edited such a link, peerd would restore it."""
     metadata = {
         "namespace": "istio-system",
         "name": "istio-remote-peer-west",

@@ -1,4 +1,4 @@
-"""Links follow Gateways, and no input ends a link for ever."""
+"""The dialler connects to the peers that Gateways name. No input makes it give up on a peer for ever."""
 
 import asyncio
 import random
@@ -32,7 +32,7 @@ def _no_waiting(monkeypatch):
 
 
 class Dialling:
-    """A dialler with the in-memory transport. `moved` is set whenever a row changes."""
+    """A dialler with the in-memory transport. `moved` is set whenever a row of the peer table changes."""
 
     def __init__(self, **parts):
         self.network = MemoryNetwork()

@@ -1,4 +1,4 @@
-"""Our exports to peers: when they are sent (D20), and in which of four views (D24)."""
+"""Our exports to peers: when they are sent (D20), and which of the four views contain them (D24)."""
 
 from itertools import product
 
@@ -44,11 +44,11 @@ async def exporter(monkeypatch):
         (8, [(10, 7), (11, 6)], [(11, 6)]),
         (8, [(10, 0)], [(10, 0)]),
         (0, [(10, 3)], [(10, 3)]),
-        # one Pod is replaced: the new one comes first
+        # One Pod is replaced, and the new Pod is ready before the old Pod stops.
         (3, [(10, 4), (14.9, 3)], []),
         (3, [(10, 4), (15.1, 3)], [(15, 4), (15.1, 3)]),
         (50, [(10, 51), (20, 50)], [(15, 51), (25, 50)]),
-        # or the old one goes first
+        # One Pod is replaced, and the old Pod stops first.
         (1, [(10, 0), (12, 1)], [(10, 0), (12, 1)]),
         (4, [(10, 3), (12, 4)], [(10, 3), (17, 4)]),
         (5, [(10, 4), (14.9, 5)], []),

@@ -1,4 +1,7 @@
-"""Heartbeats: one every 15 s, silence after 45 s, and an answer must match a heartbeat."""
+"""A heartbeat is sent every 15 s, and a peer counts as silent after 45 s.
+
+Each answer must match a heartbeat.
+"""
 
 import pytest
 
@@ -14,7 +17,7 @@ def test_the_first_goes_at_once_and_the_others_every_15_seconds():
 
 
 def test_a_late_heartbeat_does_not_move_the_next_one():
-    """So links that were delayed together do not keep sending at the same moment."""
+    """Otherwise links that were delayed together would send at the same moment from then on."""
     clients = [HeartbeatClient(start) for start in (0.0, 1.0, 2.0)]
     for now in (2.0, 20.0):
         assert all(client.due(now) for client in clients)

@@ -55,7 +55,7 @@ class Recorded(ImportStorage):
 
 
 class World:
-    """An importer with one peer. `changes` has the changes that derivation received since the last call."""
+    """An importer with one peer. `changes()` returns what derivation has received since its last call."""
 
     def __init__(self):
         self.seen = []
@@ -403,7 +403,7 @@ def test_saved_imports_are_checked_against_the_present_gateway(edit):
 
 
 def test_a_gateways_history_is_saved_and_deleted_with_its_imports():
-    """Another cluster's history must not count for this one (decision D46)."""
+    """If the Gateway now names another cluster, the saved history must not be used (decision D46)."""
     history = GatewayHistory(("192.0.2.1",), previous=(("192.0.2.1", 15008),))
     kept = msgspec.structs.replace(stored(NOW - 10, service("a")), history=history)
     for remote, expected in (

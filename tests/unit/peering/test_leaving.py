@@ -24,9 +24,9 @@ MANY = 3 * IMPORT_BATCH
 
 
 class Stage:
-    """A dialler without reachable peers, and an importer with many services of one peer.
+    """A dialler that can reach no peers, and an importer with many services of one peer.
 
-    `turns` has the number of removed services for each derivation.
+    `turns` lists how many services were removed in each run of derivation.
     """
 
     def __init__(self):

@@ -83,7 +83,7 @@ def test_an_automatic_link_follows_its_peer_while_the_written_one_is_broken():
 
 @pytest.mark.parametrize("field", ["network", "trust_domain", "namespace", "service_account", "issuer"])
 def test_a_link_follows_changes_that_peers_report(field):
-    """A cluster without a gateway needs this, because no peer can dial it to introduce itself."""
+    """A cluster without a gateway needs these reports, because a changed peer cannot dial it directly."""
     changed = member("east", **{field: "f" * 64})
     silent = link("east", connected=False)
     assert choose(silent, reported=[changed], allowed=[Allowed()]).links == {"east": changed}

@@ -49,7 +49,7 @@ async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch):
 
 
 class Mesh:
-    """Clusters 0 to *size* - 1, with their connections and the peers that each one asks for members."""
+    """Clusters numbered 0 to *size* - 1. Each has its connections, and the peers that it asks for members."""
 
     def __init__(self, size):
         self.links = [set() for _ in range(size)]
@@ -61,7 +61,7 @@ class Mesh:
             self.tellers[here].connected(ObjectKey("", str(there)))
 
     def settle(self):
-        """Add links until no cluster learns of a new one."""
+        """Add links until no cluster learns of any more clusters."""
         while new := [
             (here, there)
             for here, linked in enumerate(self.links)

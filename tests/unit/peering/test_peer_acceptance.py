@@ -24,7 +24,7 @@ def call(metadata, certificate=None):
 
 
 def asked(authorizer, *uris, issuer="ab", hello=None):
-    """Return the refusal; empty if the stream is accepted."""
+    """Return the text of the refusal, or "" if the stream is accepted."""
     metadata = (hello or Hello("west", "peerd-0")).metadata()
     try:
         authorizer.authorize(call(metadata, PeerCertificate(uris, issuer, 2e9)))
@@ -84,7 +84,10 @@ def test_a_gateway_adds_the_control_plane_it_names_until_it_is_deleted(authorize
 
 
 def test_an_automatic_link_adds_a_control_plane_only_once_that_one_has_answered_there():
-    """Until then, only another member has stated the identity, and that member could name any workload."""
+    """Until that control plane answers, only another member has stated its identity.
+
+    That member could name any workload.
+    """
     answered = set()
     authorizer = PeerAuthorizer(lambda: OWN, "east", answered=answered.__contains__)
     authorizer.configure("istio-system/west", msgspec.structs.replace(WEST, automatic=True))

@@ -1,4 +1,4 @@
-"""The dialling side of a connection: first only PeerInfo, then the rest."""
+"""The dialling side of a connection first asks only for PeerInfo, and then for the other types."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The table of dialled peers: one link at a time writes a row."""
+"""The table of dialled peers: only one link at a time may write to a row."""
 
 import pytest
 

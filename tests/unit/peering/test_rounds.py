@@ -10,7 +10,10 @@ ROUND = PEER_ROUND_MS.value
 
 
 async def history(*links):
-    """Run links and return the events. A link is (start, messages) or (start, messages, pause), in ms."""
+    """Run *links* and return the events.
+
+    A link is (start, messages) or (start, messages, pause). *start* and *pause* are in milliseconds.
+    """
     loop, events = asyncio.get_running_loop(), []
     began = loop.time()
 

@@ -33,7 +33,7 @@ class West:
         self.server = MemoryServer(self.network, "west", self.service.handlers(), certificate=CERTIFICATE)
 
     async def dial(self, instance):
-        """Open a stream of one of east's replicas, which asks for every service."""
+        """Open a stream as the replica *instance* of cluster east, and subscribe to all services."""
         channel = self.network.channel("west", certificate=CERTIFICATE)
         stream = await channel.open(DELTA_METHOD, Hello("east", instance).metadata())
         await stream.send(delta_request(FEDERATED_SERVICE, subscribe=("*",)))

@@ -100,7 +100,10 @@ async def test_linked_again_after_it_left_a_peer_begins_with_nothing(world):
 
 
 async def test_a_restart_while_a_peer_leaves_withdraws_the_rest(world, path):
-    """Without the Gateway, the remaining imports are removed. With it, they count as incomplete (D13)."""
+    """If the Gateway is gone after the restart, the remaining imports are removed.
+
+    If the Gateway is there, they count as incomplete (D13).
+    """
     world.importer.start_unlink(KEY)
     world.importer.withdraw(KEY, IMPORT_BATCH)
     left = world.held()
@@ -197,7 +200,7 @@ async def test_a_restart_completes_an_expiry(world, path):
 
 
 async def test_a_clock_that_is_set_back_ends_an_expiry(world):
-    """The peer's age is then unknown, and nothing is removed without proof (D21)."""
+    """peerd then cannot tell how long the peer has been silent, and removes nothing without proof (D21)."""
     world.importer.update_freshness(KEY, EXPIRED)
     world.importer.withdraw(KEY, IMPORT_BATCH)
     left = world.held()

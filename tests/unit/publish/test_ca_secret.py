@@ -1,4 +1,4 @@
-"""The CA in Secrets: it is found, made once, followed, and never lost."""
+"""The CA in a Secret: peerd finds it or creates it once, follows its changes, and never loses it."""
 
 import asyncio
 import base64
@@ -33,7 +33,7 @@ async def opened(server):
 
 
 class Watched:
-    """A CA that is followed, and its reported changes."""
+    """A watched CA, and the changes and faults that it has reported."""
 
     def __init__(self, ca):
         self.ca = ca
@@ -46,7 +46,7 @@ class Watched:
 
 @asynccontextmanager
 async def watched(server):
-    """Open the CA of this server, and follow it for a second."""
+    """Open the CA in the Secrets of *server*, start to watch it, and yield after one second."""
     watch = Watched(await opened(server))
     task = asyncio.ensure_future(watch.ca.watch(watch.changes.append, watch.faults.append))
     await asyncio.sleep(1)
@@ -84,7 +84,10 @@ def test_the_age_of_a_secret_is_that_of_its_last_write():
 
 @virtual
 async def test_without_a_secret_one_of_all_replicas_creates_a_root():
-    """The root is in istiod's own Secret, so that istiod can use it later. An uninstall keeps it."""
+    """The root is stored in the Secret that istiod would use, so that istiod can take it over later.
+
+    An uninstall keeps this Secret.
+    """
     server = kinds.cluster()
     cas = await asyncio.gather(*(opened(server) for _ in range(8)))
     assert len([path for method, path, _ in server.requests if method == "POST"]) == 8

@@ -1,4 +1,8 @@
-"""Addresses in ServiceEntries. Recorded ones win, one replica writes them, and all read them before use."""
+"""Addresses that are recorded in the status of ServiceEntries.
+
+A recorded address wins over a new one. One replica writes each address, and every replica reads it from the
+status before using it.
+"""
 
 import msgspec
 import pytest
@@ -19,7 +23,7 @@ OF_RATINGS = choose_allocation(RATINGS, GLOBAL_POOL, set())
 
 
 class Cluster:
-    """The statuses of one cluster's ServiceEntries, and its replicas."""
+    """The replicas of peerd in one cluster, and the statuses of that cluster's ServiceEntries."""
 
     def __init__(self, replicas=3):
         self.trees = {}
@@ -86,7 +90,7 @@ def cluster():
 
 
 def test_an_address_is_served_only_after_it_was_written_and_read(cluster):
-    """Without an object, no address is chosen or served (D28)."""
+    """Until the host has a ServiceEntry, no address is chosen or served (D28)."""
     cluster.want(REVIEWS)
     assert cluster.writes == []
     cluster.put("reviews", REVIEWS)
@@ -97,7 +101,7 @@ def test_an_address_is_served_only_after_it_was_written_and_read(cluster):
 
 
 def test_a_recorded_address_wins(cluster):
-    """It does not matter who recorded the address. It may come from istiod."""
+    """It does not matter which program recorded the address. For example, istiod may have recorded it."""
     cluster.put("reviews", REVIEWS, recorded=FIRST)
     cluster.want(REVIEWS)
     assert cluster.allocation(REVIEWS) == FIRST
@@ -198,7 +202,7 @@ def test_entries_of_users_get_addresses_of_istiods_pool(cluster):
 
 
 def test_an_exhausted_pool_is_reported():
-    """The problem names the host, which gets an address as soon as one is free."""
+    """The problem names the host. The host gets an address as soon as one is free."""
     cluster = Cluster(replicas=1)
     (replica,) = cluster.replicas
     replica._choose = lambda *_: None

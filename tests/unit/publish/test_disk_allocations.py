@@ -9,7 +9,7 @@ from tests.support.stepping import SteppedTime
 
 
 def first_free(host, pool, taken):
-    """Return three addresses in a fixed order."""
+    """Return the first free one of three fixed addresses, or None if all are taken."""
     for last in range(3):
         if bytes((240, 64, 0, last)) not in taken:
             return Allocation(bytes((240, 64, 0, last)), b"")
@@ -38,7 +38,7 @@ class Disk:
         return last_bytes(self.allocations.restore())
 
     def want(self, hosts="", unwanted=""):
-        """Ask for addresses, or give them back, and return what was recorded."""
+        """Ask for addresses for *hosts*, release those of *unwanted*, and return what was recorded."""
         wanted = [(host, "v4") for host in hosts] + [(host, None) for host in unwanted]
         self.allocations.want(wanted)
         return last_bytes(self.allocations.record())

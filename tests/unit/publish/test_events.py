@@ -136,7 +136,7 @@ async def test_a_repeated_event_has_a_higher_count(rig):
 
 
 async def test_an_object_that_changes_often_gets_only_a_few_events(rig):
-    """The limit is EVENTS_PER_OBJECT, then one a minute. Other objects are not delayed."""
+    """An object gets EVENTS_PER_OBJECT Events at once, then one a minute. Other objects are not delayed."""
     before = hits(EVENTS_PER_OBJECT)
     for number in range(50):
         rig.record(message=f"loss {number}")
@@ -160,7 +160,7 @@ async def test_events_per_second_are_limited(rig):
 
 
 async def test_a_full_queue_drops_the_oldest_events(rig):
-    """The limit is EVENTS_WAITING while the API server is away."""
+    """While the API server is unreachable, at most EVENTS_WAITING Events are queued."""
     rig.api.fail = [ApiUnreachableError("away")]
     before = hits(EVENTS_WAITING)
     rig.record_for_each(EVENTS_WAITING.value + 5)
@@ -266,7 +266,10 @@ def remote_secrets(rig):
 
 
 async def test_remote_secrets_are_reported_and_counted(rig, remote_secrets):
-    """They have a label and are in the system namespace. Deleted ones no longer count (decision D36)."""
+    """peerd finds these Secrets by their label in the system namespace.
+
+    Deleted Secrets no longer count (decision D36).
+    """
     for name, labels in (("remote-west", {"istio/multiCluster": "true"}), ("cacerts", {})):
         metadata = {"namespace": "istio-system", "name": name, "labels": labels}
         rig.api.put("secrets", {"metadata": metadata, "data": {"kubeconfig": "c2VjcmV0"}})

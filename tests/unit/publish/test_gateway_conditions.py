@@ -17,7 +17,7 @@ PAGE = (FilePath(__file__).parents[3] / "docs" / "status.md").read_text("utf-8")
 
 
 def rows(head):
-    """Return the cells of the table whose first column is *head*."""
+    """Return the cells of the table whose first column has the heading *head*."""
     lines = PAGE[PAGE.index(f"| {head} |") :].split("\n\n")[0].splitlines()
     return [[cell.strip() for cell in line.strip("| ").split(" | ")] for line in lines[2:]]
 
@@ -88,7 +88,7 @@ def test_a_drained_cluster_is_named_on_both_gateways(percent, text):
 
 
 def test_a_gateway_to_this_cluster_itself_is_only_accepted():
-    """The reason is Self (D15), because there is nothing to connect to."""
+    """`Accepted` has the reason `Self` (D15). No connection is made, so no condition describes one."""
     by_type = conditions(PeerFacts(PeerState.SELF))
     assert short(by_type[gw.ACCEPTED]) == "True, Self"
     assert not {gw.CONNECTED, gw.SUCCEEDED, gw.DATA_PLANE} & set(by_type)
@@ -148,7 +148,10 @@ def test_a_message_is_cut_where_it_is_too_long():
 
 
 def test_reasons_are_valid_in_the_api():
-    """`metav1.Condition` requires CamelCase. Some kinds have no generation."""
+    """`metav1.Condition` requires a reason in CamelCase.
+
+    `observedGeneration` is left out for kinds that have no generation.
+    """
     reasons = [reason for _, reason in gw.CONNECTION.values()] + [
         each for pair in gw.SYNC.values() for each in pair
     ]

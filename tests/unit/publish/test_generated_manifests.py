@@ -55,7 +55,7 @@ def test_written_entries_can_be_read_again():
 
 @pytest.mark.parametrize("takeover", [None, Takeover(), Takeover(by_rule=True)])
 def test_takeover_is_read_as_it_was_written(takeover):
-    """The record stays after the Service was deleted (D23)."""
+    """The record of the takeover stays after the Service was deleted (D23)."""
     assert recorded_takeover(manifest(ENTRY, takeover)) == ("shop/reviews", takeover)
 
 

@@ -1,4 +1,4 @@
-"""Generated objects follow all changes, and are deleted only with proof."""
+"""Generated objects follow all changes. They are deleted only with proof that they are no longer wanted."""
 
 from peerd.limits import GENERATED_BYTES, hits
 from peerd.model.federation import FederatedName
@@ -61,7 +61,10 @@ async def test_unneeded_objects_are_deleted_at_the_next_start():
 
 
 async def test_objects_of_peers_that_have_not_synced_stay():
-    """After a restart without state, entries of silent peers stay, and others can be deleted (D13)."""
+    """After a restart without state, the objects of peers that have not synced stay (D13).
+
+    Other objects can be deleted.
+    """
     theirs = "spiffe://cluster.local/ns/shop/sa/north"
     first = await started(
         entry(sans=("spiffe://cluster.local/ns/shop/sa/reviews", theirs)),
@@ -75,14 +78,17 @@ async def test_objects_of_peers_that_have_not_synced_stay():
         "autogen.north.shop.reviews.0123abcd", "autogen.shop.ratings", "autogen.shop.reviews"
     ]  # fmt: skip
     assert theirs in spec(second)["subjectAltNames"]
-    second.kept.start(NOBODY)  # it has synced, and exports nothing
+    second.kept.start(NOBODY)  # north has now synced, and exports nothing
     await second.settle()
     assert second.names() == ["autogen.shop.reviews"]
     assert theirs not in spec(second)["subjectAltNames"]
 
 
 async def test_objects_that_restored_imports_do_not_explain_stay_until_their_peer_has_synced():
-    """Another replica may have written them in the meantime. Our own objects are deleted as usual (D13)."""
+    """Another replica may have written these objects while this replica was down.
+
+    Objects that this process derived itself are deleted as usual (D13).
+    """
     first = await started(entry(), entry("ratings"), entry("details"), endpoints(NORTH))
     second = Process(first.api)
     second.kept.update(puts(entry(), entry("details")))  # derived from the restored imports
@@ -155,19 +161,19 @@ async def test_an_object_that_is_too_large_is_not_sent():
 
 
 def name(*clusters, own=False, others=None, host="reviews.shop.mesh.internal"):
-    """Return the clusters that serve the name of the entry."""
+    """Return an update which says that *clusters* serve the ServiceEntry's host."""
     federated = FederatedName("shop/reviews", host, own, tuple(clusters), others or len(clusters))
     return [(f"shop/{host}", federated)]
 
 
 def clusters(rig):
-    """Return the clusters that the entry names."""
+    """Return the clusters that the ServiceEntry's annotation lists."""
     entry = rig.api.get("serviceentries", "shop", "autogen.shop.reviews")
     return entry["metadata"]["annotations"].get(CLUSTERS)
 
 
 async def test_a_name_without_a_service_names_its_clusters():
-    """If there is a Service, its status names the clusters instead (D33)."""
+    """If the name has a Service in this cluster, the Service's status lists the clusters instead (D33)."""
     rig = await started(entry())
     assert clusters(rig) is None
     rig.kept.update_names(name("north", "west"))

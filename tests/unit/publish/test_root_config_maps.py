@@ -1,4 +1,4 @@
-"""The roots in every namespace: one replica writes them where they differ, at a limited rate."""
+"""The ConfigMap with the roots in every namespace. One replica updates outdated copies, at a limited rate."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -26,7 +26,7 @@ FIRST, SECOND = bundle_of(self_signed_files()), bundle_of(self_signed_files())
 
 
 class Permission:
-    """A Lease that is held or not."""
+    """A stand-in for the Lease. `held` says whether this replica holds it."""
 
     held = True
 
@@ -64,7 +64,7 @@ def named(*names, terminating=False):
 
 
 def roots(server, name=ROOTS_CONFIG_MAP):
-    """Return the data of these ConfigMaps by namespace."""
+    """Return the data of the ConfigMap *name* in each namespace."""
     config_maps = server.objects("ConfigMap").items()
     return {namespace: tree["data"] for (namespace, each), tree in config_maps if each == name}
 
@@ -74,7 +74,7 @@ def pem(bundle):
 
 
 def edit(server, text, manager="kubectl"):
-    """Write the ConfigMap of namespace shop as another program."""
+    """Write the ConfigMap in namespace shop, as another program would."""
     metadata = {"name": ROOTS_CONFIG_MAP, "namespace": "shop"}
     tree = server.objects("ConfigMap").get(("shop", ROOTS_CONFIG_MAP), {"metadata": metadata})
     data = {"root-cert.pem": text}
@@ -125,7 +125,7 @@ async def test_manual_edits_and_deletions_are_reverted():
 
 @virtual
 async def test_config_maps_of_an_earlier_istiod_are_taken_over():
-    """ztunnels read only this name."""
+    """peerd cannot use a ConfigMap with another name, because ztunnels read only this one."""
     server = kinds.cluster()
     edit(server, "istiod's", manager="istiod")
     async with running("shop", server=server):
@@ -159,7 +159,7 @@ async def test_only_the_lease_holder_writes():
 
 @virtual
 async def test_a_write_ends_when_the_lease_is_lost():
-    """The server takes 20 s, and by then another replica writes."""
+    """The API server needs 20 s for the write, and by then another replica holds the Lease."""
     faults, permit = Scripted(), Permission()
     faults.answer("/namespaces/shop/configmaps", 20.0)
     async with running("shop", faults=faults, permit=permit) as (server, _):
@@ -186,7 +186,7 @@ async def test_a_refused_write_delays_only_its_own_namespace():
 
 
 class Quota(Faults):
-    """Refuses the ConfigMaps of some namespaces, or delays them as long as a webhook can."""
+    """Refuses writes of ConfigMaps in some namespaces, or delays them as long as a webhook can."""
 
     def __init__(self, answer):
         self.answer = answer
@@ -254,7 +254,7 @@ async def test_writes_per_second_are_limited():
 
 @virtual
 async def test_the_writer_is_behind_while_a_namespace_has_other_roots():
-    """This is reported to peers, because workloads that start now may get the old roots."""
+    """peerd tells its peers that it is behind, because workloads that start now may get the old roots."""
     permit = Permission()
     async with running("istio-system", "shop", permit=permit) as (_, maps):
         assert not maps.behind

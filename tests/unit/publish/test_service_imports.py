@@ -1,4 +1,7 @@
-"""If the server has the kind, ServiceImports are written with a status and kept like other objects."""
+"""If the API server has the ServiceImport CRD, peerd writes ServiceImports with a status.
+
+It keeps them up to date like other generated objects.
+"""
 
 import pytest
 

@@ -58,7 +58,7 @@ class Rig:
         self.statuses.update_object(type_.__name__, ObjectKey(namespace, name), obj)
 
     def restarted(self):
-        """Return another process, which has read the present objects."""
+        """Return the Rig of a restarted process, which has read the existing objects."""
         again = Rig(self.api)
         for key, tree in list(self.api.objects.items()):
             again.seen(*key, tree)
@@ -306,7 +306,7 @@ async def test_a_peer_that_is_lost_and_found_fifty_times_causes_few_writes(rig):
     ],
 )
 async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(class_name, beside, condition):
-    """Beside istiod, the connection's condition names the setting, because istiod owns `Accepted`."""
+    """In beside mode, istiod owns a link's `Accepted` condition, so `PeerConnected` names the setting."""
     rig = Rig(beside=beside)
     rig.gateway("tenant", class_name)
     await rig.start()

@@ -14,7 +14,7 @@ def one(kind, body, api_version="v1", warnings=()):
 
 
 def test_ports_of_a_service_get_defaults():
-    """`targetPort` is the port itself, `protocol` is TCP."""
+    """The default of `targetPort` is the value of `port`. The default of `protocol` is TCP."""
     spec = one(
         "Service", "spec: {clusterIP: 10.1.0.1, ports: [{port: 80}, {port: 81, targetPort: http}]}"
     ).spec

@@ -44,12 +44,12 @@ class Sink:
 
     @property
     def labels(self):
-        """Return the label `is` of each Namespace."""
+        """Return the value of each Namespace's label named `is`."""
         return {each.metadata.name: each.metadata.labels["is"] for each in self.objects.values()}
 
 
 def namespaces(**labels):
-    """Return Namespaces, each with a label `is`."""
+    """Return YAML with one Namespace for each keyword. The keyword's value goes into a label named `is`."""
     text = "apiVersion: v1\nkind: Namespace\nmetadata: {{name: {}, labels: {{is: {}}}}}\n"
     return "---\n".join(text.format(name, label) for name, label in labels.items())
 
@@ -67,7 +67,7 @@ class Directory:
         target.write_text(text or namespaces(**labels))
 
     async def settle(self):
-        """Wait for longer than the 200 ms delay before a file is read, plus the time between two scans."""
+        """Wait for longer than the sum of the scan interval and the 200 ms delay before a file is read."""
         await self.time.advance(0.35)
 
 
@@ -80,7 +80,7 @@ def directory(tmp_path):
 
 @asynccontextmanager
 async def running(directory, *, age=3600.0):
-    """Run the source. All files are *age* seconds old; by default they count as finished."""
+    """Run the source. All files are *age* seconds old, which by default is old enough to be read at once."""
     for path in directory.root.rglob("*"):
         if path.is_file() and age:
             os.utime(path, (directory.time.time() - age,) * 2)
@@ -158,7 +158,7 @@ async def test_a_file_that_keeps_changing_is_read_after_a_second(directory):
 
 
 async def test_deleting_a_file_removes_its_objects(directory):
-    """Nothing is removed in between if an editor deletes a file and writes it again."""
+    """If an editor deletes a file and at once writes it again, its objects are not removed in between."""
     directory.write("a.yaml", one="before")
     async with running(directory) as sink:
         (directory.root / "a.yaml").unlink()
@@ -317,7 +317,7 @@ async def test_a_path_that_is_not_a_directory_is_refused(directory, tmp_path, na
 
 
 async def test_a_file_that_a_program_is_writing_is_not_read(directory):
-    """`(kubectl get …; kubectl get …) > a.yaml` writes in pieces. A program that never ends is reported."""
+    """`(kubectl get …; kubectl get …) > a.yaml` writes in pieces. A file that stays open is reported."""
     directory.write("a.yaml", one="a", two="a")
     async with running(directory) as sink:
         with (directory.root / "a.yaml").open("w") as writer:
@@ -340,7 +340,7 @@ async def test_a_file_that_stays_open_for_writing_is_read_after_half_a_minute(di
 
 
 async def test_objects_of_an_unreadable_folder_stay(directory, monkeypatch):
-    """The folder is reported. Its error is simulated, because root can list every folder."""
+    """The folder is reported. The test simulates the error, because the root user can list every folder."""
     directory.write("a.yaml", one="a")
     directory.write("team/b.yaml", two="a")
     real = os.scandir

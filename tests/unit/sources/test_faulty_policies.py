@@ -79,7 +79,7 @@ def test_a_policy_counts_whatever_its_fields_contain(policy, junk):
     ],
 )
 def test_rules_with_invalid_conditions_allow_no_more_callers(action, rule, field, left):
-    """A DENY rule loses the condition and denies more; an ALLOW rule is left out."""
+    """A DENY rule loses the invalid condition, and so denies more. An ALLOW rule is left out completely."""
     manifest, policy = read({**POLICY, "spec": {"action": action, "rules": [rule]}})
     assert f"spec.rules[0].{field}" in [problem.field for problem in manifest.diagnostics]
     assert policy.spec.rules == (() if left is None else (left,))

@@ -1,4 +1,7 @@
-"""A feed that fails, ends or becomes empty removes no objects. Of two sources, the earlier one wins."""
+"""A feed that fails, ends or becomes empty removes no objects.
+
+If two sources have the same object, the source that is listed first wins.
+"""
 
 import asyncio
 import copy

@@ -60,7 +60,7 @@ def test_each_change_is_reported_once(rig):
 
 
 def test_a_deleted_istiod_changes_nothing(rig):
-    """The flags of the next istiod count."""
+    """The last known flags stay in effect until a new istiod appears."""
     rig.put(manifest(RIGHT))
     rig.watch.listed()
     rig.watch.delete(KEY)

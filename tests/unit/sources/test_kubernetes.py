@@ -55,7 +55,7 @@ async def test_of_all_config_maps_only_the_mesh_configuration_is_read():
 
 @virtual
 async def test_pods_come_after_all_other_kinds():
-    """So 50,000 Pods are derived only once."""
+    """Pods are read last so that each of perhaps 50,000 Pods is derived only once."""
     server, faults = kinds.cluster(), Scripted()
     server.put(kinds.pod("web-1"))
     server.put(kinds.service("web"))
@@ -81,7 +81,10 @@ async def test_the_source_is_synced_only_after_every_kind():
 
 @virtual
 async def test_the_source_starts_without_the_right_to_read_an_optional_kind():
-    """This happens if only peerd is upgraded. The objects are read once the right is granted."""
+    """The right can be missing if peerd is upgraded without its roles.
+
+    The objects are read once the right is granted.
+    """
     server = kinds.cluster()
     optional = ("serviceexports", "serviceimports")
     server.forbidden = {(verb, kind) for verb in ("watch", "list") for kind in optional}
@@ -109,7 +112,10 @@ async def test_the_source_knows_which_kinds_the_server_has():
 
 @virtual
 async def test_generated_objects_are_sent_separately():
-    """peerd recognises them by label and field manager, and sends them as JSON without managed fields."""
+    """peerd recognises generated objects by their label and field manager.
+
+    The sink gets them as JSON without `managedFields`.
+    """
     server = kinds.cluster()
     server.put(kinds.service_entry("users", "a.example"))
     put_generated(server)
@@ -119,7 +125,8 @@ async def test_generated_objects_are_sent_separately():
         assert key == AUTOGEN
         assert tree["spec"]["hosts"] == ["b.mesh.internal"]
         assert "managedFields" not in tree["metadata"]
-        put_generated(server, labelled=False)  # as a user's object, it would claim its hosts a second time
+        # If this counted as a user's object, it would claim its hosts a second time.
+        put_generated(server, labelled=False)
         await sink.until(lambda: "generated" not in str(sink.owned[AUTOGEN]))
         assert sink.names("ServiceEntry") == {"users"}
         server.delete("ServiceEntry", "shop", "autogen")
@@ -129,7 +136,10 @@ async def test_generated_objects_are_sent_separately():
 
 @virtual
 async def test_copies_of_generated_objects_and_generated_services_are_ordinary_objects():
-    """`kubectl get -o yaml | kubectl apply` copies the label too. Derivation reads a gateway's Service."""
+    """`kubectl get -o yaml | kubectl apply` copies the label too, so the label alone proves nothing.
+
+    A gateway's generated Service is ordinary because derivation needs to read it.
+    """
     server = kinds.cluster()
     labels = {GENERATED_LABEL: GENERATED_VALUE}
     server.put(kinds.service_entry("copy", "b.mesh.internal", **labels), manager="kubectl")
@@ -142,7 +152,7 @@ async def test_copies_of_generated_objects_and_generated_services_are_ordinary_o
 
 @virtual
 async def test_an_object_can_become_generated_and_back():
-    """For derivation, the user's object is deleted and later created again."""
+    """Derivation sees this as a deletion of the user's object, and later as a new object."""
     server = kinds.cluster()
     server.put(kinds.service_entry("autogen", "a.example"))
     async with running(server) as sink:
@@ -156,7 +166,7 @@ async def test_an_object_can_become_generated_and_back():
 
 @virtual
 async def test_an_unreachable_server_is_one_problem():
-    """The problem is not reported for each kind. It disappears when the server returns."""
+    """The problem is reported once, not once for each kind. It disappears when the server returns."""
     server = kinds.cluster()
     server.put(kinds.pod("web-1"))
     async with running(server) as sink:
@@ -205,7 +215,10 @@ async def test_changes_of_one_turn_of_the_loop_are_one_batch():
 
 @virtual
 async def test_batches_are_larger_until_the_source_is_synced():
-    """Before the sync, a batch collects for milliseconds. Later, it waits only one turn of the loop."""
+    """Before the sync, a batch collects changes for some milliseconds.
+
+    After the sync, it collects them for only one turn of the event loop.
+    """
     sink = RecordedSink()
     batcher = Batcher(sink)
     task = asyncio.ensure_future(batcher.run())
@@ -216,7 +229,7 @@ async def test_batches_are_larger_until_the_source_is_synced():
     batcher.synced()
     assert len(sink.at_sync) == 100
 
-    await asyncio.sleep(1)  # for a batch that was already collecting
+    await asyncio.sleep(1)  # let a batch that was started before the sync finish
     began = asyncio.get_running_loop().time()
     for number in range(5):
         batcher.put("Namespace", ObjectKey("", f"n{number}"), None)

@@ -1,4 +1,4 @@
-"""A file of manifests becomes complete objects, and one clear problem for each mistake."""
+"""A file of manifests is parsed into complete objects. Each mistake is reported as one clear problem."""
 
 # ruff: noqa: E501 (a table of whole messages)
 
@@ -51,7 +51,10 @@ def test_a_missing_uid_comes_from_the_name_and_a_missing_creation_time_from_the_
 
 
 def test_scalars_are_parsed_as_kubernetes_does():
-    """Times and quoted versions stay text, and `12:30` is not a number. It is not a valid label either."""
+    """Times and quoted versions stay text.
+
+    `12:30` is not read as a number, but it is reported because it is not a valid label value.
+    """
     manifest = read(
         "apiVersion: v1\nkind: Namespace\n"
         'metadata: {name: a, labels: {at: 2024-01-01, t: 12:30, v: "1.0", o: "true", e: 1e}}\n'

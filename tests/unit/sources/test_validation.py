@@ -49,7 +49,7 @@ def example(word, deep=4):
 
 
 def objects(value, path=()):
-    """Return every object with named fields, and its path."""
+    """Yield the path and the value of every nested object that has named fields."""
     if isinstance(value, dict):
         if "free" not in value and value != PLAIN["any"]:
             yield path, value

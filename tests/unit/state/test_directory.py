@@ -1,4 +1,4 @@
-"""The state directory is private, or refused with one sentence."""
+"""The state directory is private. If it cannot be used, one sentence says why."""
 
 import stat
 from pathlib import Path
@@ -10,7 +10,7 @@ from peerd.state.journal import StateError
 
 
 def test_the_directory_is_private_and_created_with_its_parents(tmp_path):
-    """It has mode 0700, and the check leaves nothing behind."""
+    """The directory has mode 0700, and the check of the directory leaves no file in it."""
     path = tmp_path / "a" / "b"
     prepare(path)
     assert stat.S_IMODE(path.stat().st_mode) == 0o700

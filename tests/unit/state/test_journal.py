@@ -1,4 +1,7 @@
-"""The journal returns all appended records. A crash loses only a half-written one. Damage stops the start."""
+"""The journal returns all appended records.
+
+A crash loses only a half-written record. Other damage to the file prevents peerd from starting.
+"""
 
 import errno
 import os

@@ -1,4 +1,4 @@
-"""A lineage is made once, also by two processes, and is never replaced silently."""
+"""A lineage is created only once, even if two processes try. It is never replaced silently."""
 
 import stat
 import uuid
@@ -39,7 +39,7 @@ def test_a_damaged_lineage_stops_the_start(tmp_path):
 
 
 def test_each_replica_has_its_own_uuid(tmp_path):
-    """Replicas share the lineage, but must not displace each other (decision D16)."""
+    """Replicas share the lineage. Without their own uuids, they would displace each other (decision D16)."""
     first = replica(tmp_path)
     assert replica(tmp_path) == first == str(uuid.UUID(first))
     assert first != lineage(tmp_path)

@@ -14,7 +14,7 @@ CASES = [
     "service-entry-selector", "service-kinds", "traffic-distribution", "waypoint-canary", "waypoints",
     "workload-entries",
 ]  # fmt: skip
-# The fields that global services need. Owners, policies and waypoints of workloads are not in the model.
+# The fields that global services need. The model leaves out a workload's owner, policies and waypoint.
 SERVICE_FIELDS = (
     "hostname", "addresses", "subject_alt_names", "load_balancing", "waypoint", "weighted_waypoints",
     "canonical",
@@ -42,7 +42,8 @@ def _part(tree):
     return part
 
 
-# This Gateway has no status, so it has no address yet (D7). This Pod belongs to a Service by a slice.
+# Two resources are not compared. The Gateway has no status, so it has no address yet (D7). The Pod belongs to
+# a Service only through an EndpointSlice.
 NOT_COMPARED = {"NetworkGateway/net5/198.51.100.5/15008", "Kubernetes//Pod/svc-kinds/a3"}
 
 

@@ -1,4 +1,4 @@
-"""The model of ztunnel's choice agrees with the wire contract (§3.2 to §3.4)."""
+"""The model of how ztunnel chooses an endpoint agrees with the wire contract (§3.2 to §3.4)."""
 
 from fractions import Fraction
 

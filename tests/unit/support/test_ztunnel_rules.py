@@ -133,7 +133,7 @@ def test_a_record_that_breaks_a_rule_is_named_with_the_rule(record, reason):
     assert reason in problems[0]
 
 
-# mistakes that only bytes can have, not records
+# Mistakes that can occur only in encoded payloads, not in records.
 BROKEN_PAYLOADS = [
     (ADDRESS, b"\xff", "not an Address"),
     (ADDRESS, b"\x0a\x03\x0a\x01\xff", "not an Address"),
@@ -246,7 +246,10 @@ def test_violations_across_resources_are_found(records, reason):
 
 
 def test_a_listed_policy_of_another_scope_is_found():
-    """ztunnel applies namespace and mesh policies by itself. If one is listed, its selector was lost."""
+    """ztunnel applies namespace-wide and mesh-wide policies by itself.
+
+    So if a workload lists such a policy, the policy must have lost its selector.
+    """
     problems = world_violations(WORLD, (change(POLICY, scope=PolicyScope.NAMESPACE),), network="net1")
     assert problems == ["c//Pod/ns/a: lists ns/p, whose scope is NAMESPACE (item 34)"]
 

@@ -1,4 +1,4 @@
-"""A dial of a real TLS server: the step that fails, and its message."""
+"""Dials of a real TLS server: which step fails, and with which message."""
 
 import asyncio
 import contextlib

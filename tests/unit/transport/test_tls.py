@@ -1,4 +1,4 @@
-"""TLS contexts that follow their source, over real handshakes."""
+"""TLS contexts use the current certificates of their source. The tests make real handshakes."""
 
 import asyncio
 import ssl
@@ -67,7 +67,7 @@ async def listener(east):
 
 
 async def _dial(listener, shown, name=""):
-    """Return the server's certificate and its greeting, which is empty if it refused us."""
+    """Return the server's certificate and greeting. The greeting is empty if the server refused us."""
     reader, writer = await asyncio.open_connection(
         "127.0.0.1", listener.port, ssl=client_context(shown), server_hostname=name
     )
@@ -113,7 +113,7 @@ async def test_a_client_without_a_certificate_is_refused(listener, east):
 
 
 async def test_tls_1_2_is_refused(listener, west):
-    """TLS 1.3 on both ends (wire-contract §6 item 1)."""
+    """Both ends require TLS 1.3 (wire-contract §6 item 1)."""
     context = client_context(material(west))
     assert context.minimum_version is ssl.TLSVersion.TLSv1_3
     context.minimum_version = ssl.TLSVersion.TLSv1_2

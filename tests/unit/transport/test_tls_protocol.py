@@ -1,4 +1,4 @@
-"""TLS with small buffers: the data that it keeps, and handshakes that never end."""
+"""TLS with small buffers: how much data a connection keeps, and handshakes that never end."""
 
 import asyncio
 import contextlib
@@ -111,7 +111,10 @@ def connected(tls, client, server):
 
 
 async def test_an_end_in_the_middle_of_received_data_drops_nothing_that_was_sent(tls):
-    """The far end has not seen the close and keeps sending. An error would drop data queued for it."""
+    """The client has not seen that the server closed, and keeps sending.
+
+    If the server treated this as an error, it would drop the data that is queued for the client.
+    """
     client, server = End(), End(answer=b"bye")
     near, far = connected(tls, client, server)
     for text in (b"one", b"two", b"three"):
@@ -218,7 +221,7 @@ async def test_openssl_gets_at_most_4_kib_at_once(tls):
 
 
 async def test_many_connections_without_a_handshake_keep_no_peer_out(tls, monkeypatch):
-    """The oldest of these connections is closed to make room."""
+    """The oldest connection without a handshake is closed to make room."""
     monkeypatch.setattr("peerd.transport.http2.PEER_HANDSHAKES", limits.PEER_HANDSHAKES._replace(value=2))
     async with serving(tls) as (_, address):
         silent = [await asyncio.open_connection(*address) for _ in range(3)]
@@ -235,11 +238,11 @@ async def test_many_connections_without_a_handshake_keep_no_peer_out(tls, monkey
 
 
 async def test_an_end_is_answered_at_once(tls):
-    """The far end waits for the answer before it closes its connection."""
+    """The far end waits for our close_notify before it closes its connection."""
     async with serving(tls) as (_, address):
         context = client_context(tls.current())
         reader, writer = await asyncio.open_connection(*address, ssl=context, server_hostname="")
-        await reader.read(1)  # the server has ended its handshake
+        await reader.read(1)  # the server has completed its handshake
         writer.close()
         async with asyncio.timeout(20):  # without an answer, asyncio gives up after 30 s
             await writer.wait_closed()
@@ -321,7 +324,7 @@ async def test_a_server_without_tls_is_unauthenticated(tls):
 
 @on_both_loops
 async def test_a_client_that_drops_its_connection_does_not_affect_others(tls):
-    """It sends no close_notify and no FIN."""
+    """The client sends neither close_notify nor FIN."""
     async with serving(tls) as (_, address), channel_to(address, tls) as channel:
         stream = await channel.open(ECHO)
         context = client_context(tls.current())

@@ -1,4 +1,4 @@
-"""Encoded addresses have the bytes of Istio, the versions of istiod, and the names that ztunnel uses."""
+"""Encoded addresses have the same bytes and versions as istiod's, and the names that ztunnel uses."""
 
 import json
 from pathlib import Path
@@ -68,7 +68,7 @@ def test_gateway_addresses_are_written_port_first_and_between_their_neighbours_f
 
 
 def test_gateways_beyond_the_cache_are_encoded_correctly():
-    """GATEWAY_FIELDS only limits the memory."""
+    """GATEWAY_FIELDS limits only the size of a cache, not the number of gateways."""
 
     def payload(number):
         waypoint = GatewayAddress(NamespacedHostname("infra", f"w{number}.infra"), 15008)
@@ -95,7 +95,7 @@ def test_a_weighted_waypoint_of_weight_zero_keeps_its_destination():
             Workload("u", "a", "ns", addresses=(b"\x0a\0\0\1", bytes(15) + b"\1"), network="net1"),
             ("net1/10.0.0.1", "net1/::1"),
         ),
-        # ztunnel never looks it up by the address that it shares with its node (wire-contract §3.2)
+        # ztunnel never looks up a host-network Pod by the address of its node (wire-contract §3.2)
         (Workload("u", "a", "ns", addresses=(b"\x0a\0\0\1",), network_mode=NetworkMode.HOST_NETWORK), ()),
         (
             Service(

@@ -1,4 +1,4 @@
-"""Which streams may start, and how many bytes of first answers are on their way."""
+"""Which streams may start, and how many bytes of first answers may be in transit at once."""
 
 import asyncio
 
@@ -128,6 +128,6 @@ async def test_a_stream_that_ends_while_it_waits_leaves_no_bytes_behind():
     early.cancel()
     await asyncio.gather(early, return_exceptions=True)
     answers.give(10)
-    late.cancel()  # exactly when its turn has come
+    late.cancel()  # cancelled at the moment when its turn comes
     await asyncio.gather(late, return_exceptions=True)
     assert answers.used == 0

@@ -39,7 +39,7 @@ LOOPBACK = Caller(CallerKind.LOOPBACK)
 
 
 class Service:
-    """A running service and a network that leads to it."""
+    """A running discovery service, and an in-memory network through which clients reach it."""
 
     def __init__(self, caller=LOOPBACK, **options):
         self.clock = FakeClock()
@@ -67,7 +67,7 @@ class Service:
         return stream
 
     async def ztunnel(self):
-        """A ztunnel that has taken both first answers."""
+        """Connect a ztunnel, and let it accept the first answer for each of its two types."""
         client = DeltaClient((ADDRESS, AUTHORIZATION), NODE)
         stream = await self.open(*client.start())
         for _ in range(2):
@@ -160,7 +160,7 @@ async def test_an_unauthenticated_caller_gets_that_status_and_leaves_no_trace():
 
 @pytest.mark.parametrize("namespace", ["", "shop"], ids=["no credential", "a workload"])
 async def test_an_unauthorized_caller_takes_no_place_from_others(namespace):
-    """The caller counts neither as an open stream nor against the rate of new streams."""
+    """The caller does not count towards the limit on open streams or the limit on new streams per second."""
     nobody = StreamClosed(StatusCode.UNAUTHENTICATED, "authentication failure")
     workload = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", namespace or "x", "web"))
     bounds = AdmissionLimits(streams_per_second=1, streams=2)
@@ -297,7 +297,10 @@ async def test_the_registry_shows_how_far_each_stream_has_got():
 
 
 async def test_an_older_ztunnel_gets_services_in_its_own_format():
-    """It would reject PASSTHROUGH and never be ready (wire-contract §6 no. 9, 18). Newer ones accept it."""
+    """An older ztunnel would reject PASSTHROUGH and never become ready (wire-contract §6 no. 9, 18).
+
+    Newer ztunnels accept PASSTHROUGH.
+    """
     through = encode_address(services.Service("p", "ns", "p.ns", load_balancing=PASSTHROUGH))
     async with running() as service:
         service.publish(ResourceChange(ADDRESS, through.name, through))
@@ -348,7 +351,7 @@ async def test_a_client_that_stops_reading_gets_merged_updates_later():
             pushed = await response(other)
             assert names(pushed) == ["a"]
             await other.send(other_client.accept(pushed))
-        # The memory transport takes one message; the machine is waiting for its ACK and queues nothing.
+        # The in-memory transport holds one response. The server waits for its ACK and queues nothing.
         stream = next(iter(service.ads._streams))
         assert all(not each.queue for each in stream.machine._ordered)
         pushed = await response(slow)
@@ -388,7 +391,7 @@ async def test_a_large_resume_does_not_delay_other_streams():
 
 
 async def test_draining_refuses_new_streams_and_ends_the_open_ones_unavailable():
-    """After status OK, ztunnel would reconnect without a pause (wire-contract §1.4)."""
+    """If the stream ended with status OK, ztunnel would reconnect without a pause (wire-contract §1.4)."""
     async with running() as service:
         streams = [(await service.ztunnel())[0] for _ in range(3)]
         draining = asyncio.ensure_future(service.ads.drain(0.03))

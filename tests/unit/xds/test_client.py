@@ -1,4 +1,4 @@
-"""The client's side of the protocol: the resources that it reports to have."""
+"""The client's side of the protocol: which resources the client says that it has."""
 
 import pytest
 
@@ -51,7 +51,7 @@ def test_accepted_resources_are_held_and_their_ack_says_nothing_else():
 
 
 def test_a_rejection_is_partial_and_its_names_are_not_held():
-    """As in ztunnel, the rest of the response counts (wire-contract §1.4)."""
+    """Like ztunnel, the client still applies the rest of the response (wire-contract §1.4)."""
     client = DeltaClient((ADDRESS,), NODE, {ADDRESS: {"bad": "0", "gone": "0"}})
     client.start()
     nack = parse_delta_request(client.reject(response("good", "bad", removed=("gone",)), {"bad": "why"}))

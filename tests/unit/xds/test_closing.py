@@ -22,7 +22,7 @@ def many(count, value):
 
 
 def test_nothing_is_visible_before_the_last_slice():
-    """Clients never see half a batch, however long it takes (D3)."""
+    """Clients never see half a batch, however long the window takes to close (D3)."""
     store = ResourceStore([ADDRESS], "i")
     store.commit(many(3_000, "1"))
     during = [(len(store.collection(ADDRESS)), store.revision) for _ in store.closing()]
@@ -83,7 +83,7 @@ _STEPS = st.lists(
 @given(_STEPS)
 @settings(max_examples=150)
 def test_changes_and_slices_in_any_order_give_the_right_state(steps):
-    size, collections._SLICE = collections._SLICE, 1  # every name is a slice, and the end is another one
+    size, collections._SLICE = collections._SLICE, 1  # one slice for each name, and one more slice to finish
     try:
         store, model = ResourceStore([ADDRESS], "i"), {}
         closing = None

@@ -99,12 +99,12 @@ def test_a_resuming_client_gets_only_what_changed():
 
 
 class Place:
-    """The place of a client, which determines its payloads."""
+    """A client's location, which determines the payloads that the client gets."""
 
     view = None
 
     def move(self, payload):
-        """Move the gateway to another place, which changes all its payloads."""
+        """Move the gateway to another location, so that all its resources have this *payload*."""
         self.view = lambda original: resource(original.name, payload, type_url=ENDPOINT)
 
     def of(self, _node):
@@ -117,7 +117,7 @@ def seen(machine):
 
 
 def placed(*changes):
-    """Return a driver with a client at a place."""
+    """Return a driver whose client has a location, and the Place that can move the client."""
     place = Place()
     place.move(b"near")
     rules = {ENDPOINT: TypeRules(view=place.of)}
@@ -137,7 +137,7 @@ def test_a_client_gets_the_payload_for_its_place():
 
 
 def test_a_client_that_moved_gets_its_new_payload_at_the_next_review():
-    """It only gets resources that it asked for."""
+    """The client still gets only the resources that it asked for."""
     machine, place = placed(endpoints("x"), endpoints("y"))
     machine.request(delta_request(ENDPOINT, subscribe=("x",)))
     assert seen(machine) == {"x": b"near"}

@@ -22,7 +22,7 @@ OTHER = "ztunnel~10.0.0.7~zt-1.shop~shop.svc.cluster.local"
     ],
 )
 def test_a_node_that_matches_the_identity_is_accepted(node, namespace, account):
-    """Metadata counts first, then the DNS part of the node id."""
+    """The namespace comes from the node's metadata or, if that has none, from the node id."""
     check_node_identity(ZTUNNEL, node, namespace, account)
 
 

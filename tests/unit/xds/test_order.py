@@ -1,4 +1,4 @@
-"""The order of types on a stream: policies before workloads, and removed policies after them (D8)."""
+"""The order on a stream: policies come before workloads, but removals of policies come after them (D8)."""
 
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.xds.core.rules import TypeRules
@@ -23,7 +23,7 @@ def test_a_policy_is_removed_after_the_ack_of_workloads_that_named_it():
 
 
 def test_a_removed_policy_stays_while_a_workload_is_refused():
-    """ztunnel may still have the workload with this policy."""
+    """ztunnel may still have the workload's previous version, which names this policy."""
     driver = connected(put("w", b"1"), policy("ns/p"))
     driver.publish(put("w", b"2"), drop("ns/p", AUTHORIZATION))
     driver.request(driver.client.reject(driver.send(), {"w": "bad"}))

@@ -14,7 +14,7 @@ from tests.support.delta import Driver, Missing, connected, drop, names, policy,
 
 
 class Digests:
-    """A hook for resumes with the map `{"#": digest}`."""
+    """A hook for clients that resume by sending `{"#": digest}` instead of their versions."""
 
     def __init__(self, ours):
         self.ours = ours
@@ -101,7 +101,10 @@ def test_a_resuming_client_ends_with_the_present_resources(published, held, wind
 
 
 def test_clients_with_empty_versions_share_one_first_answer():
-    """ztunnel up to 1.30 sends empty versions. It gets the common first answer, and then its removals."""
+    """ztunnel up to 1.30 sends empty versions.
+
+    Such a client gets the shared first answer, and then the names that it must remove.
+    """
     store = ztunnel_store()
     held = {ADDRESS: {**{f"n{index}": "" for index in range(1500)}, "gone": ""}}
     clients = [Driver(store, held=held), Driver(store, held=held)]
@@ -173,7 +176,7 @@ def test_on_demand_resumes_what_it_holds():
 @pytest.mark.parametrize("others", [{}, {"w3": resource("w3").version}], ids=["alone", "beside a version"])
 @pytest.mark.parametrize("key", ["n/10.0.0.1", "n/10.0.0.9", "ns/svc", "w2"])
 def test_a_look_up_without_an_answer_is_repeated_after_a_reconnect(key, others):
-    """ztunnel lists the name without a version, and does not ask for it again."""
+    """After the reconnect, ztunnel lists the name without a version, but does not subscribe to it again."""
     there = (
         put("ns/svc", aliases=("n/10.0.0.1",)),
         put("w1", groups=("service/ns/svc",)),

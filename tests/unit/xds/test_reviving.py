@@ -1,7 +1,9 @@
 """When a service accepts unhealthy endpoints, its workloads are sent again (wire-contract §3.2, §6 no. 26).
 
-ztunnel does not keep unhealthy endpoints of other services, and a new policy does not bring them back. The
-test's client does the same. A payload is either a policy, or a status with services.
+ztunnel drops an unhealthy endpoint unless the service accepts it. If the service's health policy changes
+later, ztunnel does not restore the endpoint. The test's client does the same.
+
+In these tests, a service's payload is its health policy. A Pod's payload is its status and its services.
 """
 
 import pytest
@@ -26,7 +28,7 @@ def pod(name, *, status="unhealthy", services=(SERVICE,)):
 
 
 class Ztunnel:
-    """The endpoints of a ztunnel after some responses."""
+    """A model of the endpoints that a ztunnel has after it applies responses."""
 
     def __init__(self):
         self._policies = {}
@@ -93,7 +95,7 @@ def test_other_changes_of_a_service_do_not_resend_its_endpoints():
 
 
 def test_endpoints_come_after_their_service():
-    """This holds for one window or several, even while an ACK is missing. Removed Pods stay removed."""
+    """This holds for one merge window or several, even while an ACK is missing. Removed Pods stay removed."""
     driver, ztunnel = begun()
     driver.publish(pod("z", services=()))
     held = driver.send()

@@ -180,7 +180,7 @@ def test_a_changed_definition_is_sent_at_the_next_review():
 
 
 def test_a_removal_is_withheld_while_a_missing_peer_may_have_the_name():
-    """Our own Service was deleted, but a missing peer may have one of that name (decision D13)."""
+    """Our own Service was deleted, but a peer that has not synced may export the same name (decision D13)."""
     missing = Missing()
     driver = connected(put("s", b"1"), put("w", b"1"), rules=ztunnel_rules(missing))
     missing.names.add("s")
@@ -208,7 +208,7 @@ def resumed(missing, *there, **options):
 
 
 def test_a_resource_stays_withheld_until_all_its_peers_have_synced():
-    """Endpoints and identities of the other peer are still missing (decision D13)."""
+    """Until the last peer has synced, the resource may lack that peer's endpoints and identities (D13)."""
     missing = Missing("s")
     driver = resumed(missing, "s", "w")
     driver.publish(put("s", b"3"), put("w", b"3"))
@@ -254,7 +254,7 @@ def test_a_resuming_client_on_demand_gets_new_members_of_its_services():
 
 
 def test_resources_are_withheld_from_clients_on_demand_too():
-    """These clients resume with their resources, and ask for them again by name (decisions D12, D13)."""
+    """On-demand clients list their resources when they resume, and ask for them again by name (D12, D13)."""
     missing = Missing("s", "gone")
     driver = Driver(
         ztunnel_store(),
@@ -336,7 +336,7 @@ def test_a_request_without_a_type_is_malformed():
 
 
 def test_an_unknown_type_gets_one_empty_answer():
-    """A newer ztunnel may wait for it."""
+    """A newer ztunnel may subscribe to a type that peerd does not know, and wait for the answer."""
     driver = Driver(ztunnel_store(), types=("type.googleapis.com/new.Type",))
     driver.open()
     response = driver.send()
@@ -409,7 +409,7 @@ def test_a_client_on_demand_gets_only_changes_of_what_it_follows():
     driver.step()
     driver.publish(put("w", groups=("service/ns/svc",)), put("stranger", b"2"))
     assert names(driver.step()) == ["w"]
-    driver.publish(put("w", b"2"))  # it left the service, which the client must learn
+    driver.publish(put("w", b"2"))  # `w` has left the service, and the client must be told
     assert names(driver.step()) == ["w"]
     driver.publish(drop("w"), drop("ns/svc"))
     assert sorted(driver.step().removed) == ["ns/svc", "w"]

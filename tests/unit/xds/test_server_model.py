@@ -43,7 +43,7 @@ class DeltaModel(RuleBasedStateMachine):
         self.rejected = set()
         self.failures = []
         self.server = None
-        self.steps_left = 0  # the stream is not lost during this many steps
+        self.steps_left = 0  # the stream cannot be lost during this number of steps
 
     def new_store(self):
         self.interest = Interest()
@@ -75,14 +75,14 @@ class DeltaModel(RuleBasedStateMachine):
 
     @rule(name=st.sampled_from(POLICIES), user=st.sampled_from(WORKLOADS))
     def add_policy_and_name_it(self, name, user):
-        """Commit a new policy together with the workload that names it."""
+        """Commit a new policy together with a workload that names the policy."""
         self.policies[name] = str(self.next_serial()).encode()
         self.world[user] = (f"{self.next_serial()} {name}".encode(), "net/0")
         self.store.commit([self.workload(user), policy(name, self.policies[name])])
 
     @rule(name=st.sampled_from(POLICIES))
     def delete_policy(self, name):
-        """Commit the deletion of a policy, which no workload names any longer."""
+        """Commit the deletion of a policy, and remove the policy from all workloads that name it."""
         if self.policies.pop(name, None) is None:
             return
         changes = [drop(name, AUTHORIZATION)]
@@ -155,7 +155,7 @@ class DeltaModel(RuleBasedStateMachine):
         if versions == "partial":
             known = self.held[AUTHORIZATION].keys()
             for name, (_, payload) in list(self.held[ADDRESS].items()):
-                if not policies_of(payload) <= known:  # the client lost this policy, not the server
+                if not policies_of(payload) <= known:  # the client's own fault, not the server's
                     del self.held[ADDRESS][name]
                     self.server = None
 
@@ -195,7 +195,7 @@ class DeltaModel(RuleBasedStateMachine):
     @precondition(lambda self: self.server is not None and self.pending)
     @rule(which=st.integers(0, 3))
     def refuse(self, which):
-        """NACK one resource of the oldest response, but never a policy."""
+        """Answer the oldest response with a NACK for one workload, or with an ACK if it has no workloads."""
         response = self.pending[0]
         if response.type_url == ADDRESS and response.resources:
             self.answer({response.resources[which % len(response.resources)].name})
@@ -278,7 +278,7 @@ class DeltaModel(RuleBasedStateMachine):
             self.connect("true", self.on_demand, False)
             return True
         if outgoing is None:
-            self.now += 1.1  # time for anything that still waits
+            self.now += 1.1  # let anything that is delayed become due
             outgoing = self.server.next(self.now)
             if outgoing is None:
                 return False
@@ -297,7 +297,7 @@ class DeltaModel(RuleBasedStateMachine):
         return True
 
     def answer(self, refused):
-        """Answer the oldest response, accepting all except *refused*."""
+        """Answer the oldest response. Accept all its resources except those named in *refused*."""
         response = self.pending.popleft()
         held = self.held[response.type_url]
         for each in response.resources:

@@ -22,7 +22,7 @@ def compare(collection, held):
 
 
 def entries(collection):
-    """Return the entries of a client that has everything."""
+    """Return the (name, version) entries that a client sends if it has every resource."""
     return [map_entry(name, collection.get(name).version) for name in collection.names()]
 
 
@@ -46,7 +46,7 @@ def test_a_comparison_finds_missing_different_and_removed_resources():
         map_entry("same", resource("same", b"1").version),
         map_entry("other", "feed"),
         map_entry("gone", "feed"),
-        map_entry("empty", ""),  # as ztunnel up to 1.30 does for everything
+        map_entry("empty", ""),  # ztunnel up to 1.30 sends an empty version for every name
     )
     difference = compare(store.collection(ADDRESS), held)
     assert difference == Difference(("missing",), ("other", "empty"), ("gone",), whole=False)
