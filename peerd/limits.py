@@ -32,11 +32,11 @@ class Limit(NamedTuple):
 # -- derivation -------------------------------------------------------------------------------------------
 
 MERGE_WINDOW_MS = Limit("merge_window", 10, "ms",
-    "All changes since the first one go to ztunnels in one message.",
+    "All changes that arrived during the window go to ztunnels in one message.",
     "A replaced Pod needs one message, not two. Later changes never extend the window (D10).")
 SLICE_MS = Limit("slice", 4, "ms",
     "Derivation and encoding pause, and go on after other work.",
-    "Streams and heartbeats do not wait for a large batch (D3).")
+    "Streams and heartbeats must not wait for a large batch (D3).")
 GRADUAL_READERS = Limit("reweighted_services", 128, "services",
     "Further services get their new weight or gateway in the next batches.",
     "A large peer that becomes stale, is drained or moves must not delay other changes (D3).")
@@ -48,7 +48,8 @@ POD_SHAPES = Limit("pod_shapes", 65_536, "shapes",
     "Pods with the same labels and ports share one copy of them.")
 ENTRY_PORTS = Limit("entry_ports", 1_000_000, "ports",
     "Only the first endpoints of the ServiceEntry are served. A problem names the entry.",
-    "Counts hosts times ports times endpoints of one ServiceEntry: 10 MB for ztunnels. Istio allows 2 GB.")
+    "Counts hosts times ports times endpoints of one ServiceEntry. At the limit, ztunnels receive 10 MB."
+    " Istio allows 2 GB.")
 MACHINE_NETWORKS = Limit("machine_networks", 16, "networks",
     "Machines in further networks cannot resolve global names.",
     "Each global name has an address for each network in which there are machines outside Kubernetes.")
@@ -57,7 +58,7 @@ GATEWAY_FIELDS = Limit("gateway_fields", 4_096, "gateways",
     "Thousands of workloads name the same few waypoints and gateways; each is encoded once.")
 WORKLOAD_FIELDS = Limit("workload_fields", 4_096, "groups of fields",
     "The least used group is encoded again for its next workload.",
-    "Workloads of a Deployment have most fields in common; each group of them is encoded once.")
+    "Workloads of a Deployment have most fields in common; each group of common fields is encoded once.")
 
 # -- objects ----------------------------------------------------------------------------------------------
 
@@ -66,16 +67,19 @@ SOURCE_FILE_BYTES = Limit("source_file_bytes", 64 * _MIB, "bytes",
     "A manifest is parsed in memory. Larger files are a mistake, or belong in an API server (D7).")
 SOURCE_ALIASES = Limit("source_aliases", 10, "values per byte",
     "The file is refused; its last good objects stay.",
-    "A few hundred bytes of YAML aliases can become billions of values. Normal files stay below one (D7).")
+    "A few hundred bytes of YAML aliases can become billions of values. Normal files have less than one"
+    " value per byte (D7).")
 LIST_PAGE_OBJECTS = Limit("list_page_objects", 500, "objects",
     "The list continues with another page.",
     "One page is held in memory: 500 Pods are about 3 MB. kubectl uses the same size.")
 API_LINE_BYTES = Limit("api_line_bytes", 16 * _MIB, "bytes",
     "The watch ends and starts again.",
-    "One event of a watch. etcd stores objects up to 1.5 MiB, and JSON is at most a few times longer.")
+    "Applies to one event of a watch. etcd stores objects up to 1.5 MiB, and JSON is at most a few times"
+    " longer.")
 API_ANSWER_BYTES = Limit("api_answer_bytes", 256 * _MIB, "bytes",
     "The request fails and is tried again.",
-    "One response of the API server is held in memory. A page of a list is 100 times smaller.")
+    "One response of the API server is held in memory. A page of a list is 100 times smaller than this"
+    " limit.")
 
 # -- objects that peerd writes ----------------------------------------------------------------------------
 
@@ -85,7 +89,7 @@ GENERATED_BYTES = Limit("generated_bytes", 1_000_000, "bytes",
     " to reach the limit.")
 KUBE_WRITES = Limit("kube_writes", 50, "writes/s",
     "Further writes wait.",
-    "Protects the API server from objects that change all the time. A burst may have twice as many.")
+    "Protects the API server from objects that change all the time. A burst may have twice as many writes.")
 OBJECT_WRITES = Limit("object_writes", 5, "writes",
     "The object is written once every 10 s.",
     "An object that changes fifty times in a row needs only a few writes.")
@@ -93,17 +97,17 @@ KUBE_WRITE_S = Limit("kube_write_seconds", 35, "s",
     "The write fails and is tried again.",
     "A webhook may take 30 s. A write ends earlier if this replica loses the Lease.")
 STATUS_NAMES = Limit("status_names", 20, "names",
-    "The status of the Service shows only the number of the other names.",
+    "The status of the Service counts further names, but does not list them.",
     "The status of a Service lists its clusters and its workloads outside the mesh.")
 STATUS_MESSAGE_CHARACTERS = Limit("status_message_characters", 1_024, "characters",
     "The message is cut.",
     "Applies to one condition or Event. An API server refuses an Event with a longer message.")
 EVENTS = Limit("events", 5, "Events/s",
     "Further Events wait.",
-    "etcd keeps each Event for an hour. A burst may have ten times as many.")
+    "etcd keeps each Event for an hour. A burst may have ten times as many Events.")
 EVENTS_PER_OBJECT = Limit("events_per_object", 10, "Events",
     "Further Events of the object are dropped, except one a minute.",
-    "An object that changes all the time must not hide the Events of others.")
+    "An object that changes all the time must not hide the Events of other objects.")
 EVENTS_WAITING = Limit("events_waiting", 1_000, "Events",
     "The oldest Event is dropped.",
     "Events wait in memory while the API server does not accept them.")
@@ -121,19 +125,21 @@ CSR_BYTES = Limit("csr_bytes", 64 * _KIB, "bytes",
     "The largest real request, with an RSA key of 8192 bits, has less than 4 KiB of PEM.")
 CSR_RSA_BITS = Limit("csr_rsa_bits", 8_192, "bits",
     "The certificate request is refused.",
-    "The largest RSA key in use. The cost of a signature grows at least with the square of the length.")
+    "Larger RSA keys are not in use. The cost of a signature grows at least with the square of the key"
+    " length.")
 CERTIFICATES_NOTED = Limit("certificates_noted", 200_000, "certificates",
-    "In a rotation, peerd does not name all programs that still use an old certificate.",
+    "In a rotation, peerd lists only some of the programs that still use an old certificate.",
     "peerd keeps a record of about 200 bytes for each identity on each node.")
 CSRS_WAITING = Limit("csrs_waiting", 4_096, "requests",
     "peerd refuses one request of the caller with the longest queue. The caller retries.",
-    "Requests wait in memory for their signature. A ztunnel has at most 8 at a time.")
+    "Requests wait in memory for their signature. A ztunnel has at most 8 open requests.")
 TOKEN_BYTES = Limit("token_bytes", 16 * _KIB, "bytes",
     "The token is refused.",
-    "A token of a service account has about 1 KiB. Larger ones are an attack.")
+    "A token of a service account has about 1 KiB. A token above this limit indicates an attack.")
 TOKEN_REVIEWS_KEPT = Limit("token_reviews_kept", 20_000, "tokens",
     "The oldest result is forgotten; its token is checked again at the next use.",
-    "peerd caches the results of token checks by digest. Each node has one ztunnel with one token.")
+    "peerd caches the result of each token check under the token's digest. Each node has one ztunnel with"
+    " one token.")
 TOKEN_REVIEWS_AT_ONCE = Limit("token_reviews_at_once", 64, "reviews",
     "Further tokens wait for their review.",
     "Protects the API server when many ztunnels reconnect at the same time.")
@@ -142,7 +148,8 @@ TOKEN_REVIEWS_WAITING = Limit("token_reviews_waiting", 20_000, "tokens",
     "Each waiting token keeps a call in memory. Each node has one ztunnel with one token.")
 MACHINE_TOKENS_WAITING = Limit("machine_tokens_waiting", 10_000, "tokens",
     "The machine with the most waiting requests is refused, and tries again.",
-    "Machines renew their tokens every hour. The API server gets eight requests at once.")
+    "Machines renew their tokens every hour. peerd sends at most eight token requests to the API server at"
+    " once.")
 
 # -- peers ------------------------------------------------------------------------------------------------
 
@@ -154,7 +161,7 @@ PEER_DIALS = Limit("peer_dials", 100, "connections",
     "Two thousand TLS handshakes at the same time would all time out and start again.")
 PEER_SYNCS = Limit("peer_syncs", 50, "messages",
     "Further large messages of peers wait; small ones do not.",
-    "Two thousand first syncs at once would make batches of derivation that take many seconds.")
+    "Two thousand first syncs at once would give derivation so much work that one batch takes many seconds.")
 PEER_HANDSHAKES = Limit("peer_handshakes", 2_000, "connections",
     "The oldest connection without a finished TLS handshake is closed.",
     "Applies to each TLS port. Anyone can connect, and a handshake holds 60 KiB until it ends or times out.")
@@ -172,7 +179,8 @@ PEER_METADATA_CHARACTERS = Limit("peer_metadata_characters", 253, "characters",
     "Applies to each name at the start of a stream, such as cluster or segment. No DNS name is longer.")
 PEER_VERSION_MAP_BYTES = Limit("peer_version_map_bytes", 3 * _MIB, "bytes",
     "A full sync replaces the resume.",
-    "The versions of all imports must fit into one message of 4 MiB. Beyond that a full sync is cheaper.")
+    "The versions of all imports must fit into one message of 4 MiB. With more versions, a full sync is"
+    " cheaper.")
 PEER_MESSAGE_BYTES = Limit("peer_message_bytes", 4 * _MIB, "bytes",
     "The stream ends.",
     "A message is held in memory before peerd can check it.")
@@ -181,19 +189,20 @@ PEER_UNREAD_BYTES = Limit("peer_unread_bytes", 8 * _MIB, "bytes",
     "Replies to pings and settings have no flow control, and pile up if they are not read (CVE-2019-9512).")
 PEER_FRAME_BYTES = Limit("peer_frame_bytes", _MIB, "bytes",
     "The response continues in another message.",
-    "No message to a peer fills the flow-control window for long.")
+    "A message to a peer must not fill the flow-control window for long.")
 PEER_CHANGES = Limit("peer_changes", 2_000, "changes a second",
     "Further changes wait in the stream of that peer.",
     "Applies to each peer, after its first sync.")
 PEER_ROUND_MS = Limit("peer_round", 25, "ms",
     "After a change of one peer, changes of other peers wait for the next round.",
-    "Importing them together saves processor time and messages to ztunnels (D54).")
+    "Importing the changes of several peers together saves processor time and messages to ztunnels (D54).")
 PEER_RESOURCES = Limit("peer_resources", 20_000, "resources",
     "Further resources are refused.",
-    "Applies to each peer and type. The largest known cluster has a tenth of this.")
+    "Applies to each peer and type. The largest known cluster has a tenth as many resources.")
 PEER_WORKLOADS = Limit("peer_workloads", 50_000, "resources",
     "Further workloads are refused.",
-    "Counts the Pods of global services of one peer on the same network. Kubernetes supports 150,000 Pods.")
+    "Applies to each peer on this cluster's network, and counts the Pods of its global services. Kubernetes"
+    " supports 150,000 Pods.")
 PEER_RESOURCE_BYTES = Limit("peer_resource_bytes", 64 * _KIB, "bytes",
     "The resource is refused.",
     "A summary with 500 identities has less than 32 KiB.")
@@ -202,13 +211,15 @@ PEER_BYTES = Limit("peer_bytes", 64 * _MIB, "bytes",
     "The total size of all resources of one peer.")
 PEER_PARTS = Limit("peer_parts", 1_000_000, "parts",
     "Further services are refused.",
-    "The derived size of a peer's services. Each place counts 10, plus one for each port of each name.")
+    "Measures how much peerd derives from a peer's services. Each locality of a service counts as 10 parts,"
+    " plus one part for each combination of port and host name.")
 PEER_CAPACITY = Limit("peer_capacity", 1_000_000, "endpoints",
     "The resource is refused.",
-    "Per service, network and locality. No cluster has more, and a false number would attract all traffic.")
+    "Per service, network and locality. No cluster has more endpoints, and a false number would attract all"
+    " traffic.")
 PEER_ALIASES = Limit("peer_aliases", 64, "names",
     "The service is refused.",
-    "Aliases of one service. The templates of a Segment make only a few.")
+    "Aliases of one service. The templates of a Segment make only a few aliases.")
 PEER_NAME_CHARACTERS = Limit("peer_name_characters", 317, "characters",
     "The service is refused.",
     "In NAMESPACE/NAME, the namespace has up to 63 characters and the name up to 253.")
@@ -220,7 +231,8 @@ PEER_REFUSALS = Limit("peer_refusals", 1_000, "resources",
     "peerd keeps each peer's refused resources and the reasons, for `/debug/peers`.")
 PEER_REFUSED_BYTES = Limit("peer_refused_bytes", 16 * _MIB, "bytes",
     "The stream ends.",
-    "The digest of a sync needs the names and versions of refused resources. 50,000 fit for each type.")
+    "The digest of a sync needs the names and versions of refused resources. For each type, 50,000 refused"
+    " resources fit.")
 PEER_REASON_CHARACTERS = Limit("peer_reason_characters", 4_096, "characters",
     "The text is cut.",
     "Applies to a NACK to a peer, and to each stored reason. The length is enough to find the mistake.")
@@ -236,25 +248,26 @@ MEMBER_BYTES = Limit("member_bytes", 4 * _KIB, "bytes",
     "The description of one cluster has its identity and up to eight addresses.")
 VIEW_NEIGHBOURS = Limit("view_neighbours", 200, "clusters",
     "Neighbours with problems are listed first. The rest are only counted.",
-    "A cluster shows its links to the operators of other clusters. That takes 10 KB for each cluster.")
+    "A cluster shows its links to the operators of other clusters. The list of links takes 10 KB for each"
+    " cluster.")
 VIEW_CHARACTERS = Limit("view_characters", 200, "characters",
     "The text is cut.",
     "Applies to the reason that another cluster gives for a broken link.")
 TOLD_ROOTS = Limit("told_roots", 100, "certificates",
-    "Peers do not learn of the other roots, and report them as missing.",
+    "Further roots are not announced, so peers report them as missing.",
     "Counts the roots that a cluster trusts, in all trust domains. Each takes about 200 bytes.")
 DESCRIBED_ROOTS = Limit("described_roots", 10, "certificates",
-    "The page and the check show the progress of only the most common roots.",
+    "The page at `/` and `peerd multicluster check` show the progress of only the most common roots.",
     "Each root is compared with every cluster. A rotation has two roots for each trust domain.")
 PLACES = Limit("places", 64, "places",
     "Counts of endpoints are added up by zone, then by region.",
-    "Networks and localities of one service of a peer.")
+    "A place is a combination of network and locality. The limit applies to each service of a peer.")
 TOLD_GATEWAYS = Limit("told_gateways", 8, "addresses",
     "Only some addresses of the gateway are used.",
     "A peer with a NodePort gateway announces its nodes. Each service gets one endpoint for each address.")
 TOLD_NODES = Limit("told_nodes", 64, "addresses",
     "Only some nodes are announced to peers.",
-    "Nodes of this cluster, if its gateway has a NodePort. Each peer uses a few of them.")
+    "Counts the nodes of this cluster, if its gateway has a NodePort. Each peer uses only a few nodes.")
 
 # -- ztunnels and other clients ---------------------------------------------------------------------------
 
@@ -265,26 +278,29 @@ UNENTITLED_STREAMS = Limit("unentitled_streams", 200, "streams",
     "The client is refused.",
     "Counts callers with a valid token but no rights. Their first request gets an error that says so.")
 NEW_STREAMS_PER_S = Limit("new_streams_per_second", 200, "streams/s",
-    "New streams wait for up to a second, then they are refused with RESOURCE_EXHAUSTED and try again.",
+    "New streams wait for up to a second, and are then refused with RESOURCE_EXHAUSTED. The clients try"
+    " again.",
     "A TLS handshake and a resume cost about 2 ms.")
 FIRST_ANSWER_BYTES = Limit("first_answer_bytes", 192 * _MIB, "bytes",
     "The first responses of further streams wait.",
     "Each response stays in memory until its client has read it (D9).")
 FIRST_ANSWERS_WAITING = Limit("first_answers_waiting", 2_000, "streams",
     "The client is refused and tries again.",
-    "Streams that wait for their first response (D9).")
+    "Counts the streams that wait for their first response (D9).")
 TYPES_PER_STREAM = Limit("types_per_stream", 16, "types",
     "The stream ends.",
-    "A client uses at most four types. Each costs one subscription record.")
+    "A client uses at most four types. Each type costs one subscription record.")
 NAMES_PER_STREAM = Limit("names_per_stream", 50_000, "names",
     "The stream ends.",
-    "Names of an on-demand subscription. A client with more uses the wildcard subscription (D4).")
+    "Counts the names of an on-demand subscription. A client that needs more names uses the wildcard"
+    " subscription (D4).")
 REQUEST_BYTES = Limit("request_bytes", 64 * _MIB, "bytes",
     "The stream ends.",
-    "After a reconnect a client sends the names of all its resources, 80 bytes each: 800,000 fit.")
+    "After a reconnect a client sends the names of all its resources. At 80 bytes each, 800,000 names fit.")
 COMPRESSED_BYTES = Limit("compressed_request_bytes", 4 * _MIB, "bytes",
     "The stream ends.",
-    "The size after decompression, which blocks other work. Istio's programs do not compress requests.")
+    "Applies to the size after decompression, because decompression blocks other work. Istio's programs do"
+    " not compress requests.")
 CONTROL_FRAMES = Limit("control_frames", 5_000, "frames",
     "The connection is closed.",
     "Counts pings, resets and refused calls of one connection in 15 s (peers: 30 s)."
@@ -294,19 +310,22 @@ RESPONSE_BYTES = Limit("response_bytes", 190 * _MIB, "bytes",
     "ztunnel accepts messages of at most 200 MiB (D9).")
 NODE_METADATA_BYTES = Limit("node_metadata_bytes", 64 * _KIB, "bytes",
     "The stream is refused.",
-    "The description of the client is kept as long as its stream. ztunnel needs 1 KiB.")
+    "The description of the client is kept as long as its stream is open. The description of a ztunnel has"
+    " 1 KiB.")
 CHANGE_LOG_NAMES = Limit("change_log_names", 200_000, "names",
     "A stream that is further behind ends; the client reconnects and resumes by versions.",
     "Applies to each type. With more changes, a resume is cheaper (D4).")
 ACK_OVERDUE_S = Limit("ack_overdue", 30, "s",
     "The stream ends; the client reconnects.",
-    "The time to an ACK, from the end of the write. A working client needs milliseconds (D8).")
+    "The time from sending the last byte of a response until its ACK arrives. A working client needs"
+    " milliseconds (D8).")
 WRITE_DEADLINE_S = Limit("write_deadline", 60, "s",
     "The stream ends; the client reconnects.",
-    "A client that does not read keeps one message in memory, and delays the first responses of others.")
+    "A client that does not read keeps one message in memory, and delays the first responses to other"
+    " clients.")
 REJECTIONS_PER_STREAM = Limit("rejections_per_stream", 1_000, "names",
-    "The reasons for further resources are not kept.",
-    "A resource with a NACK is kept with its reason until it changes.")
+    "If the client rejects further resources, their reasons are not kept.",
+    "peerd keeps the reason for a NACK until the rejected resource changes.")
 REFUSAL_TEXT = Limit("refusal_text", 256 * _KIB, "characters",
     "The text is cut.",
     "Applies to one NACK. The length is enough for all reasons that peerd keeps.")
@@ -314,8 +333,9 @@ REFUSAL_TEXT = Limit("refusal_text", 256 * _KIB, "characters",
 # -- the HTTP port ----------------------------------------------------------------------------------------
 
 HTTP_CONNECTIONS = Limit("http_connections", 64, "connections",
-    "The oldest connection without a request is closed. If there is none, the new one is closed.",
-    "Only a few probes, scrapes and debug views run at the same time. More indicate an attack.")
+    "The oldest connection without a request is closed. If every connection has a request, the new"
+    " connection is closed.",
+    "Only a few probes, scrapes and debug views run at the same time. More connections indicate an attack.")
 HTTP_HEADER_BYTES = Limit("http_header_bytes", 16 * _KIB, "bytes",
     "The request is refused with status 431.",
     "Enough for a token of 8 KiB. The whole cluster can reach this port.")
@@ -324,53 +344,61 @@ NAMES_PAGE = Limit("names_page", 10_000, "entries",
     "Counts names and the clusters that serve them. A page has about 2 MB and takes a tenth of a second.")
 PAGE_ROWS = Limit("page_rows", 50, "rows",
     "The other rows of the table are on further pages.",
-    "One table of the page at `/`. The worst rows come first.")
+    "Applies to each table of the page at `/`. The worst rows come first.")
 PAGE_NAMES = Limit("page_names", 100_000, "entries",
     "The page at `/` shows only the first names. A search finds the others.",
-    "The page scans names and their clusters to find the worst ones. This many take half a second.")
+    "The page scans names and their clusters to find the worst names. A scan of this many entries takes"
+    " half a second.")
 HTTP_SECONDS = Limit("http_seconds", 10, "s",
     "The connection is closed.",
-    "The time for the head of a request, and for reading the response.")
+    "A client has this time to send its request headers, and the same time to read the response.")
 PROMETHEUS_SECONDS = Limit("prometheus_seconds", 10, "s",
     "The page shows that the traffic is unknown.",
-    "The time for an answer of `--prometheus-url`. The page itself waits for one second.")
+    "The time that Prometheus (`--prometheus-url`) has to answer. The page itself waits for only one second.")
 PROMETHEUS_BYTES = Limit("prometheus_bytes", 16 * _MIB, "bytes",
     "The page shows that the traffic is unknown.",
-    "An answer of `--prometheus-url`. With 2,000 peers it has 5 MB.")
+    "Applies to one answer of Prometheus (`--prometheus-url`). With 2,000 peers, an answer has 5 MB.")
 
 # -- east-west gateways -----------------------------------------------------------------------------------
 
 GATEWAY_PARAMETER_BYTES = Limit("gateway_parameter_bytes", 64 * _KIB, "bytes",
     "The ConfigMap is refused; the gateway stays as it is. A condition of the Gateway says so.",
-    "Real parameters of a gateway are 100 times smaller. Parsing this size takes a tenth of a second.")
+    "Real parameters of a gateway are 100 times smaller than this limit. Parsing a ConfigMap of this size"
+    " takes a tenth of a second.")
 GATEWAY_TRUST_BYTES = Limit("gateway_trust_bytes", 100_000, "bytes",
     "The gateway stays as it is. A condition of the Gateway says so.",
-    "At least 50 roots of other trust domains fit. They go into an environment variable (Linux: 128 KiB).")
+    "At least 50 roots of other trust domains fit. The roots go into an environment variable, which Linux"
+    " limits to 128 KiB.")
 
 GATEWAY_REVOKED = Limit("gateway_revoked", 10_000, "certificates",
     "Gateways refuse only the most recently revoked certificates. The log says so.",
-    "Serial numbers in revocation lists. A gateway compares all of them with each caller, which takes 5 ms.")
+    "Counts the serial numbers in revocation lists. A gateway compares all of them with each caller's"
+    " certificate, which takes 5 ms.")
 
 # A gateway's Envoy enforces the following limits (peerd/gateway/envoy_*.py). Each names its metric.
 GATEWAY_CONNECTIONS = Limit("gateway_connections", 20_000, "connections",
     "New connections are closed.",
-    "Counts all ports of one replica. The ztunnels of 10,000 nodes open one or two connections each.",
+    "Counts the connections to all ports of one replica. The ztunnels of 10,000 nodes open one or two"
+    " connections each.",
     "`envoy_listener_downstream_global_cx_overflow`")
 GATEWAY_STREAMS = Limit("gateway_streams", 1_000, "tunnels",
     "The caller opens another connection.",
-    "Tunnels in one connection. ztunnel opens another connection after 100; all callers must obey the limit.",
+    "Counts the tunnels in one connection. ztunnel opens another connection after 100 tunnels. All callers"
+    " must obey the limit.",
     "none: callers know the limit and obey it")
 GATEWAY_TUNNELS = Limit("gateway_tunnels", 50_000, "tunnels",
     "New tunnels are refused.",
-    "Tunnels of one replica to one name. Each is a TCP connection; an address has 28,000 ports for each Pod.",
+    "Counts the tunnels of one replica to one name. Each tunnel is a TCP connection, and the replica's"
+    " address has 28,000 source ports for each destination Pod.",
     "`envoy_cluster_upstream_rq_pending_overflow`")
 GATEWAY_RESETS = Limit("gateway_resets", 500, "streams",
     "The connection is closed if most streams were reset within a second.",
-    "Streams that ended in one connection. That many early resets indicate an attack (CVE-2023-44487).",
+    "Counts the streams of one connection that have ended. That many early resets indicate an attack"
+    " (CVE-2023-44487).",
     "`envoy_http_downstream_rq_too_many_premature_resets`")
 GATEWAY_HEADERS = Limit("gateway_headers", 32, "headers",
     "The tunnel is refused.",
-    "A CONNECT of ztunnel has eight headers. More of them only cost work.",
+    "A CONNECT of ztunnel has eight headers. Further headers only cost processor time.",
     "`envoy_http2_header_overflow`")
 GATEWAY_HEADER_KIB = Limit("gateway_header_kib", 8, "KiB",
     "The tunnel is refused.",
@@ -382,19 +410,20 @@ GATEWAY_EMPTY_FRAMES = Limit("gateway_empty_frames", 1, "frames",
     "`envoy_http2_inbound_empty_frames_flood`")
 GATEWAY_PRIORITY_FRAMES = Limit("gateway_priority_frames", 10, "frames",
     "The connection is closed.",
-    "For each stream. No client in the mesh sends priority frames (CVE-2019-9513).",
+    "Applies to each stream. No client in the mesh sends priority frames (CVE-2019-9513).",
     "`envoy_http2_inbound_priority_frames_flood`")
 GATEWAY_CONTROL_FRAMES = Limit("gateway_control_frames", 1_000, "frames",
     "The connection is closed.",
-    "Responses to pings and settings that the other side does not read (CVE-2019-9512).",
+    "Counts the unread responses to PING and SETTINGS frames (CVE-2019-9512).",
     "`envoy_http_downstream_cx_destroy_local`")
 GATEWAY_HANDSHAKE_S = Limit("gateway_handshake", 10, "s",
     "The connection is closed.",
-    "The outer TLS handshake. It is enough for the slowest network.",
+    "Applies to the outer TLS handshake. The time is enough for the slowest network.",
     "`envoy_listener_downstream_cx_transport_socket_connect_timeout`")
 GATEWAY_HEAD_S = Limit("gateway_head", 10, "s",
     "The tunnel is refused.",
-    "The headers of a CONNECT fit in one frame. A slower client is an attack (slow loris).",
+    "The headers of a CONNECT fit in one frame. A client that takes longer to send them is an attacker"
+    " (slow loris).",
     "`envoy_http_downstream_rq_header_timeout`")
 GATEWAY_IDLE_TUNNEL_S = Limit("gateway_idle_tunnel", 3_600, "s",
     "The tunnel is closed.",
@@ -402,11 +431,13 @@ GATEWAY_IDLE_TUNNEL_S = Limit("gateway_idle_tunnel", 3_600, "s",
     "`envoy_http_downstream_rq_idle_timeout`")
 GATEWAY_IDLE_CONNECTION_S = Limit("gateway_idle_connection", 900, "s",
     "The connection is closed.",
-    "The time without a tunnel. An idle connection holds buffers, but a new one needs a handshake.",
+    "The time without a tunnel. An idle connection holds buffers, but closing it too early costs a new"
+    " handshake.",
     "`envoy_http_downstream_cx_idle_timeout`")
 GATEWAY_WINDOW_BYTES = Limit("gateway_window_bytes", 4 * _MIB, "bytes",
     "The sender waits.",
-    "Unread data of one tunnel; a connection has four times as much. It allows 40 MB/s at 100 ms latency.",
+    "Applies to the unread data of one tunnel; a connection may have four times as much. This window allows"
+    " 40 MB/s at 100 ms latency.",
     "none: flow control")
 GATEWAY_BUFFER_BYTES = Limit("gateway_buffer_bytes", _MIB, "bytes",
     "The sender waits.",

@@ -64,7 +64,7 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "DIR",
-            "The directory for data that survives a restart. Each process needs its own.",
+            "The directory for data that survives a restart. Each process needs its own directory.",
             "./state",
             form=forms.PATH,
         ),
@@ -73,10 +73,11 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "",
-            "How peerd runs with an istiod. standalone: peerd serves ztunnels; there is no istiod. beside: an"
-            " istiod serves everything; peerd writes the services of other clusters into this cluster. split:"
-            " peerd serves ztunnels; istiod serves waypoints, ingress gateways and sidecars. both: like"
-            " beside, and peerd serves ztunnels too, while they migrate between the two.",
+            "How peerd runs with an istiod. standalone: peerd serves ztunnels; there is no istiod. beside:"
+            " an istiod serves everything; peerd writes the services of other clusters into this cluster."
+            " split: peerd serves ztunnels; istiod serves waypoints, ingress gateways and sidecars. both:"
+            " like beside, but peerd also serves ztunnels; use it while ztunnels migrate between istiod and"
+            " peerd.",
             choices=("standalone", "split", "beside", "both"),
         ),
     ] = "standalone"
@@ -84,8 +85,8 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "",
-            "Whether istiod's own flags let it read the objects that peerd writes. auto: read the flags from"
-            " istiod's Deployment (decision D41).",
+            "Whether istiod's own flags allow istiod to read the objects that peerd writes. auto: read the"
+            " flags from istiod's Deployment (decision D41).",
             choices=("auto", "right", "wrong"),
         ),
     ] = "auto"
@@ -154,8 +155,8 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "REV",
-            "The revision of this control plane. It reads the mesh configuration in ConfigMap istio-REV, and"
-            " objects with the label istio.io/rev=REV or without that label.",
+            "The revision of this control plane. peerd reads the mesh configuration from ConfigMap"
+            " istio-REV. It ignores objects whose label istio.io/rev names another revision.",
             "1-28",
             default="none: ConfigMap istio, and all objects",
             form=forms.REVISION,
@@ -204,8 +205,8 @@ class ServeConfig(Record, frozen=True):
         tuple[str, ...],
         Setting(
             "NS,…",
-            "More namespaces where peerd runs gateways, besides the system namespace. Its service account"
-            " needs the same rights there.",
+            "More namespaces where peerd runs gateways, besides the system namespace. peerd's service"
+            " account needs the same rights there as in the system namespace.",
             "edge,istio-eastwest",
             kind="list",
             form=forms.NAMESPACE,
@@ -227,8 +228,9 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "",
-            "What the ConfigMap of a gateway may set. checked: resources, placement, its Service and similar"
-            " fields. any: every field; then every user who can write that ConfigMap can run any Pod there.",
+            "What the ConfigMap of a gateway may set. checked: resources, placement, the gateway's Service"
+            " and similar fields. any: every field; then every user who can write that ConfigMap can run any"
+            " Pod there.",
             choices=("checked", "any"),
         ),
     ] = "checked"
@@ -260,8 +262,8 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "",
-            "Which callers may see / and /debug over loopback, as through a port-forward. open: all. token:"
-            " those with a token, as over the network.",
+            "Which callers may see / and /debug over loopback, as through a port-forward. open: all"
+            " callers. token: only callers with a token, as for requests over the network.",
             choices=("open", "token"),
         ),
     ] = "open"
@@ -269,8 +271,8 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "URL",
-            "The Prometheus that reads the metrics of ztunnels. With it, the page at / shows the traffic"
-            " between this cluster and others.",
+            "The Prometheus that reads the metrics of ztunnels. If this is set, the page at / shows the"
+            " traffic between this cluster and others.",
             "http://prometheus.monitoring:9090",
             default="the page shows no traffic",
             form=forms.URL,
@@ -279,13 +281,15 @@ class ServeConfig(Record, frozen=True):
     ] = ""
     prometheus_token_file: Annotated[
         str,
-        Setting("FILE", "A bearer token for that Prometheus.", default="no token", form=forms.PATH),
+        Setting(
+            "FILE", "A bearer token for the server at prometheus-url.", default="no token", form=forms.PATH
+        ),
     ] = ""
     prometheus_ca_file: Annotated[
         str,
         Setting(
             "FILE",
-            "The CA certificates for the TLS connection to that Prometheus.",
+            "The CA certificates for the TLS connection to the server at prometheus-url.",
             default="those of the system",
             form=forms.PATH,
         ),
@@ -306,8 +310,8 @@ class ServeConfig(Record, frozen=True):
             "DIR",
             "The CA of this cluster: root, intermediate and key, as `peerd certs` writes them.",
             "./certs/east",
-            default="in Kubernetes Secret cacerts or istio-ca-secret; elsewhere a new self-signed root in the"
-            " state directory, which no other cluster trusts",
+            default="in Kubernetes, the Secret cacerts or istio-ca-secret; elsewhere, a new self-signed"
+            " root that is kept in the state directory and that no other cluster trusts",
             form=forms.PATH,
         ),
     ] = ""
@@ -333,8 +337,8 @@ class ServeConfig(Record, frozen=True):
         tuple[str, ...],
         Setting(
             "CLUSTER[=TD[=ISSUER]],…",
-            "The clusters that may be linked automatically: id, trust domain, and the SHA-256 of the public"
-            " key of the CA. * means any.",
+            "The clusters that may be linked automatically. An entry has a cluster id, and optionally a"
+            " trust domain and the SHA-256 of the public key of the CA. * means any.",
             "west,*=prod.example.com",
             default="every cluster of this trust domain",
             kind="list",
@@ -345,7 +349,7 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "DURATION",
-            "An automatic link is removed when its cluster was silent for this time.",
+            "An automatic link is removed when its cluster has been silent for this long.",
             "7d",
             form=forms.DURATION,
         ),
@@ -363,8 +367,8 @@ class ServeConfig(Record, frozen=True):
         bool,
         Setting(
             "",
-            "off: peerd ignores ServiceExports and writes no ServiceImports, because another program of this"
-            " cluster does that.",
+            "off: peerd ignores ServiceExports and writes no ServiceImports, because another program of"
+            " this cluster handles them.",
             kind="switch",
             choices=("on", "off"),
         ),
@@ -375,7 +379,7 @@ class ServeConfig(Record, frozen=True):
             "FILE",
             "The keys (JWKS) that verify the tokens of ztunnels.",
             "./tokens/jwks.json",
-            default="in Kubernetes the API server verifies them",
+            default="in Kubernetes, the API server verifies the tokens",
             form=forms.PATH,
         ),
     ] = ""
@@ -408,7 +412,8 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "SA",
-            "The service account of all peers, and of this peerd. A Gateway may name another for its peer.",
+            "The service account of all peers, and of this peerd. A Gateway may name a different account"
+            " for its peer.",
             form=forms.OBJECT,
         ),
     ] = "peerd"
@@ -416,8 +421,8 @@ class ServeConfig(Record, frozen=True):
         tuple[str, ...],
         Setting(
             "TD,…",
-            "More trust domains of peers that may connect, besides this cluster's own and those of its"
-            " istio-remote Gateways.",
+            "More trust domains of peers that may connect, besides this cluster's trust domain and the"
+            " trust domains in its istio-remote Gateways.",
             "west.example.com",
             kind="list",
             form=forms.TRUST_DOMAIN,
@@ -428,8 +433,8 @@ class ServeConfig(Record, frozen=True):
         int,
         Setting(
             "SECONDS",
-            "The time between two heartbeats to a peer, 1 to 300. A peer that misses three is stale. Use the"
-            " same value in all clusters.",
+            "The time between two heartbeats to a peer, from 1 to 300 seconds. A peer is stale if three of"
+            " its heartbeats in a row do not arrive. Use the same value in all clusters.",
             kind="seconds",
         ),
     ] = 15
