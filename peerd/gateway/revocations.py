@@ -1,7 +1,8 @@
-"""Certificate revocation for gateways. Like ztunnels, they use the lists in ConfigMap `istio-ca-crl`.
+"""Certificate revocation for gateways, which use the same lists as ztunnels (ConfigMap `istio-ca-crl`).
 
 Envoy's own check refuses a caller if any issuer in its chain has no revocation list. But Istio has lists only
-for the root and the local CA. So the gateways compare serial numbers instead.
+for the root and the local CA. So gateways do not use that check. They compare serial numbers with those in
+the lists.
 """
 
 import heapq
@@ -27,13 +28,15 @@ _DECODER = msgspec.msgpack.Decoder(tuple[str, ...])
 
 
 class Revocations:
-    """Follows the ConfigMap in the system namespace.
+    """Follows the ConfigMap `istio-ca-crl` in the system namespace.
 
-    If the text is damaged, its readable lists are used, plus the serial numbers of the last good text.
+    If the ConfigMap's text is damaged, the lists that are still readable are used. The serial numbers from
+    the last undamaged text also stay revoked.
 
     Args:
-        system_namespace: has the ConfigMap.
-        table: keeps the serial numbers of the last good text across restarts; with None they are not kept.
+        system_namespace: the namespace of the ConfigMap.
+        table: keeps the serial numbers from the last undamaged text across restarts. If it is None, a restart
+            loses these numbers.
         report: called with the current problem, or with an empty tuple if there is none.
     """
 
@@ -50,10 +53,10 @@ class Revocations:
         self._good = _DECODER.decode(recorded[CRL]) if CRL in recorded else ()
         self._is_recorded = CRL in recorded
         self.serials: tuple[str, ...] = ()
-        """The serial numbers as Envoy writes them, sorted."""
+        """The serial numbers of revoked certificates, sorted and in Envoy's format."""
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply changes of the ConfigMap, and ignore all others."""
+        """Apply changes of the ConfigMap, and ignore all other changes."""
         for change in changes:
             if isinstance(change, ObjectChange) and (change.kind, change.key) == ("ConfigMap", self._key):
                 config_map = change.object
@@ -71,7 +74,7 @@ class Revocations:
         return Diagnostic(
             f"ConfigMap/{self._key}",
             f"data[{CRL}]",
-            f"{damage}. Gateways refuse {refused}: those in readable lists and in the last good text",
+            f"{damage}. Gateways refuse {refused}: they use the readable lists and the last undamaged text",
             "correct it",
         )
 
@@ -90,7 +93,7 @@ class Revocations:
 def revoked(text: str) -> tuple[tuple[str, ...], str]:
     """Return the serial numbers in all lists of *text*, and the errors of unreadable lists.
 
-    Like ztunnel, also use lists that have expired.
+    Expired lists are used too, as in ztunnel.
     """
     lists, damage = readable_revocation_lists(text.encode())
     entries = [entry for each in lists for entry in each]

@@ -1,4 +1,4 @@
-"""Authenticate callers (wire-contract §5.3). Each kind of listener has one authenticator, or a chain of them.
+"""Authenticate callers (wire-contract §5.3). Each kind of listener has an authenticator or a chain of them.
 
 Every refused caller gets the same text, which ztunnel recognises. The real reason is only logged.
 """
@@ -18,14 +18,18 @@ Authenticate = Callable[[Call], Awaitable[Caller]]
 """Returns the caller, or raises StreamClosed(UNAUTHENTICATED) if the caller does not prove an identity."""
 
 Step = Callable[[Call], Awaitable[Caller | None]]
-"""Returns None without a credential of this kind, and raises NotAuthenticatedError for a bad one."""
+"""One way to authenticate a caller, such as by token.
+
+A step returns None if the call has no credential for it. It raises NotAuthenticatedError if the credential is
+bad.
+"""
 
 # istiod uses the same text. When ztunnel sees it, ztunnel logs a hint for its operator.
 REFUSAL = "authentication failure"
 
 _BEARER = "bearer "
-_LINES = 10  # logged refusals for each host and second
-_HOSTS = 1_000  # the most hosts whose refusals are counted at once
+_LINES = 10  # the most refusals of one host that are logged per second
+_HOSTS = 1_000  # refusals are counted for at most this many hosts at a time
 
 
 class NotAuthenticatedError(Exception):
@@ -33,7 +37,7 @@ class NotAuthenticatedError(Exception):
 
 
 def chain(*steps: Step) -> Authenticate:
-    """Return an authenticator that tries the steps in order, until one step finds a credential."""
+    """Return an authenticator that tries the steps in order, until one step accepts the caller."""
     refusals = Refusals()
 
     async def authenticate(call: Call) -> Caller:
@@ -53,13 +57,16 @@ def chain(*steps: Step) -> Authenticate:
 
 
 class Refusals:
-    """Logs why callers are refused. Beyond a few lines per host and second, refusals are only counted."""
+    """Logs why callers are refused.
+
+    For each host, only a few refusals per second are logged. The rest are only counted.
+    """
 
     def __init__(self) -> None:
-        self._hosts: dict[str, tuple[float, int]] = {}  # start of the count, and refusals since then
+        self._hosts: dict[str, tuple[float, int]] = {}  # by host: when counting began, and the refusals since
 
     def log(self, call: Call, reason: str) -> None:
-        """Log that *call* is refused for *reason*, unless its host has many refusals."""
+        """Log that *call* is refused for *reason*, unless its host was refused too often in this second."""
         now, host = asyncio.get_running_loop().time(), host_of(call.remote)
         since, count = self._hosts.pop(host, (now, 0))
         unlogged = {}
@@ -103,8 +110,9 @@ def by_token(
 ) -> Step:
     """Authenticate by the bearer token of a Kubernetes service account.
 
-    Metadata `clusterid` may be missing or one of *clusters*, because tokens of other
-    clusters cannot be verified here. The identity is the account in *trust_domain*.
+    If the call has the metadata `clusterid`, its value must be one of *clusters*, because tokens of other
+    clusters cannot be verified here. The caller's identity consists of *trust_domain* and the token's
+    account.
     """
 
     async def step(call: Call) -> Caller | None:
@@ -130,5 +138,5 @@ def by_token(
 
 
 async def loopback(_call: Call) -> Caller:
-    """Accept everyone, for the plaintext loopback port, which is off by default (decision D42)."""
+    """Accept every caller. The plaintext loopback port uses this, and is off by default (decision D42)."""
     return Caller(CallerKind.LOOPBACK)

@@ -1,4 +1,4 @@
-"""One table says which caller may request which type (decision D37). Everything else is refused."""
+"""A table of the resource types that each caller may request (decision D37). Everything else is refused."""
 
 from collections.abc import Callable, Collection
 from enum import Enum, auto
@@ -13,7 +13,7 @@ class Role(Enum):
     ZTUNNEL = auto()  # an account on the list of trusted ztunnel accounts
     OPERATOR = auto()  # any other account of the system namespace, such as istioctl's
     MACHINE = auto()  # the account of a machine outside Kubernetes (identity/machines.py)
-    WORKLOAD = auto()  # any other account: only CreateCertificate, for itself
+    WORKLOAD = auto()  # any other account; it may only request its own certificate
     GATEWAY = auto()
     PEER = auto()
     LOOPBACK = auto()
@@ -36,14 +36,18 @@ TABLE: dict[Role, frozenset[str]] = {
     Role.LOOPBACK: _MESH | _DEBUG,
 }
 GOVERNED = frozenset[str]({resource.SECRET}).union(*TABLE.values())
-"""All types in the table, plus secrets. No role may request secrets, because they are files (D37)."""
+"""All types in the table, plus secrets.
+
+No role may request secrets, because gateways read their secrets from files (decision D37).
+"""
 
 
 class Authorisation:
-    """Decides by the table which types a caller may ask for.
+    """Uses `TABLE` to decide which resource types a caller may ask for.
 
-    *ztunnels* are accounts as `namespace/account` (setting `trusted_ztunnel_accounts`). They count as
-    ztunnels even in *system_namespace*. *is_machine* says whether a caller is a machine outside Kubernetes.
+    *ztunnels* lists accounts in the form `namespace/account` (setting `trusted_ztunnel_accounts`). These
+    accounts have the role ZTUNNEL even if they are in *system_namespace*. *is_machine* says whether a caller
+    is a machine outside Kubernetes.
     """
 
     def __init__(
@@ -58,7 +62,7 @@ class Authorisation:
 
     def role(self, caller: Caller) -> Role:
         if caller.kind is not CallerKind.WORKLOAD:
-            return Role[caller.kind.name]  # their roles have the same names
+            return Role[caller.kind.name]  # every other kind of caller has a role of the same name
         identity = caller.identity
         if identity is None:
             return Role.WORKLOAD

@@ -1,6 +1,6 @@
 """The CA's files: a signing certificate and its key, the chain above it, and the roots that clients trust.
 
-Two layouts are read (wire-contract §5.2). One is Istio's `cacerts` (`ca-cert.pem`, `ca-key.pem`,
+peerd reads two file layouts (wire-contract §5.2). One is Istio's `cacerts` (`ca-cert.pem`, `ca-key.pem`,
 `root-cert.pem`, `cert-chain.pem`, optionally `ca-crl.pem`). The other is that of a kubernetes.io/tls Secret
 (`tls.crt`, `tls.key`, `ca.crt`), as cert-manager writes it. If the files do not match each other, all of them
 are refused.
@@ -24,17 +24,17 @@ TLS_SECRET = ("tls.crt", "tls.key", "ca.crt")
 
 
 class BundleError(ValueError):
-    """The files cannot serve as a CA; the text names the file, what is wrong, and the fix."""
+    """The files cannot serve as a CA. The message gives the file's name, the problem and the fix."""
 
 
 @dataclass(frozen=True, slots=True)
 class CaBundle:
     """A CA that can sign.
 
-    `certificate` signs with `key`. `intermediates` are the CAs between `certificate` and its root; there are
-    none if `certificate` is itself a root. `roots` are those of the root file, in its order (decision D42).
-    `crl` is the unchanged content of `ca-crl.pem`, or empty. `changed` is the earliest possible
-    time of the last change of any file, in Unix seconds; 0 if that is unknown.
+    `certificate` signs with `key`. `intermediates` holds `certificate` and the CAs above it, without the
+    root. It is empty if `certificate` is itself a root. `roots` are the certificates in the root file, in the
+    same order (decision D42). `crl` is the unchanged content of `ca-crl.pem`, or empty. `changed` is the time
+    of the last known change to any of the files, in Unix seconds. It is 0 if no change time is known.
     """
 
     certificate: x509.Certificate
@@ -44,7 +44,8 @@ class CaBundle:
     crl: bytes = b""
     source: str = ""
     changed: float = field(default=0.0, compare=False)
-    # `intermediates` and `roots` as PEM. They are encoded once, because every signature needs them.
+    # `intermediates` and `roots` as PEM. They are encoded only once, because they are sent with every issued
+    # certificate.
     intermediates_text: tuple[str, ...] = field(init=False, repr=False, compare=False)
     roots_text: str = field(init=False, repr=False, compare=False)
 
@@ -78,7 +79,7 @@ class CaBundle:
 
     @property
     def not_after(self) -> float:
-        """Return when the first certificate of the signing path expires, in Unix seconds."""
+        """Return the earliest expiry time of `certificate` and `intermediates`, in Unix seconds."""
         path = self.intermediates or (self.certificate,)
         return min(each.not_valid_after_utc.timestamp() for each in path)
 
@@ -91,7 +92,7 @@ def present_files(directory: Path) -> tuple[str, ...]:
 def read_files(directory: Path) -> dict[str, bytes]:
     """Return the content of every CA file in *directory*, by name.
 
-    Raises BundleError: no CA, a missing file, or a file that cannot be read or is too large.
+    Raises BundleError if the directory has no CA, or if a file is missing, unreadable or too large.
     """
     files = {name: _read(directory / name) for name in present_files(directory)}
     if not files:
@@ -103,7 +104,7 @@ def read_files(directory: Path) -> dict[str, bytes]:
 
 
 def one_layout(files: Mapping[str, bytes], where: str) -> dict[str, bytes]:
-    """Return the files of one complete layout. If both are there, `tls.crt` is used, as by istiod.
+    """Return the files of one complete layout. If both layouts exist, prefer `tls.crt`, as istiod does.
 
     Raises BundleError: a file is missing, or the two layouts hold different CAs.
     """
@@ -111,7 +112,7 @@ def one_layout(files: Mapping[str, bytes], where: str) -> dict[str, bytes]:
     if len({_first_block(files[name]) for name in (TLS_SECRET[0], CACERTS[0]) if name in files}) > 1:
         raise BundleError(
             f"{where}: ca-cert.pem and tls.crt hold different certificates, and only one CA can sign;"
-            " remove the files of the other"
+            " remove the files of the CA that should not sign"
         )
     missing = [name for name in layout if name not in files]
     if missing:
@@ -124,13 +125,16 @@ def load_bundle(directory: Path, now: float, *, at_start: bool = False) -> CaBun
 
     With *at_start*, a damaged revocation list is ignored, because there is no earlier CA to fall back on.
 
-    Raises BundleError: the message has the file and the problem.
+    Raises BundleError: the CA is unusable; the message names the file and the problem.
     """
     return parse_bundle(read_files(directory), directory, now, _changed(directory), at_start=at_start)
 
 
 def _changed(directory: Path) -> float:
-    """Return the latest ctime of the CA's files. A copied file may keep the old mtime of its original."""
+    """Return the latest ctime of the CA's files.
+
+    The mtime is not used, because a copied file may keep the mtime of its original.
+    """
     try:
         return max(((directory / name).stat().st_ctime for name in present_files(directory)), default=0.0)
     except OSError:
@@ -176,7 +180,7 @@ def parse_bundle(
     if CRL in files and (problem := pem.readable_revocation_lists(crl)[1]):
         if not at_start:
             raise BundleError(f"{directory / CRL}: is not a PEM certificate revocation list: {problem}")
-        crl = b""  # so ConfigMap istio-ca-crl keeps the last good one
+        crl = b""  # so that ConfigMap istio-ca-crl keeps the last good revocation list
     return CaBundle(
         certificate=certificate,
         key=key,
@@ -222,7 +226,8 @@ def _path_to_root(
 ) -> tuple[x509.Certificate, ...]:
     """Return the signing certificate and the CAs above it. Omit the root unless it is the signer.
 
-    Other certificates of the chain file are left out, such as a copy of the root, which clients have anyway.
+    All other certificates in the chain file are left out. An example is a copy of the root, which clients
+    already have.
     """
     path = [certificate]
     while not anchored(path[-1], roots):
@@ -239,7 +244,7 @@ def anchored(certificate: x509.Certificate, roots: tuple[x509.Certificate, ...])
 
 
 def issued(issuer: x509.Certificate, below: x509.Certificate) -> bool:
-    """Whether *issuer* has issued *below*, by name and key. This does not check the time."""
+    """Whether *issuer* has issued *below*. This checks the name and the key, but not the validity period."""
     try:
         below.verify_directly_issued_by(issuer)
     except (ValueError, TypeError, InvalidSignature):
@@ -285,10 +290,12 @@ def bundle_of(
 ) -> CaBundle:
     """Return the CA in *data*, in either layout. *where* names the Secret in messages.
 
-    *now* and *changed*, the last change of the Secret, are in Unix seconds. *at_start*: as in `load_bundle`.
+    *changed* is when the Secret last changed. *now* and *changed* are in Unix seconds. *at_start* has the
+    same meaning as in `load_bundle`.
 
-    *self_made* means that a control plane made the Secret for itself. Then istiod leaves some keys empty,
-    such as the chain. Old versions wrote no root either: the certificate is then the root.
+    *self_made* means that a control plane made the Secret for itself. In such a Secret, istiod leaves some
+    entries empty, such as the chain. Old versions of istiod also left out the root, so the signing
+    certificate is used as the root if there is none.
 
     Raises BundleError: the Secret has no CA, an incomplete one, two CAs, or one that cannot sign.
     """

@@ -1,8 +1,8 @@
-"""The requirements of a mesh's TLS verifiers for the CAs above a certificate.
+"""Checks that the CAs in a certificate chain meet the requirements of the mesh's TLS libraries.
 
 ztunnel verifies with rustls, peerd with OpenSSL, and Envoy with BoringSSL. These checks detect a CA that any
-of the three would refuse, before the CA issues certificates to workloads. Each function returns the fault, or
-an empty text.
+of the three would refuse, before the CA issues certificates to workloads. Each check returns a description of
+the fault, or an empty result if there is no fault.
 """
 
 import ipaddress
@@ -22,7 +22,7 @@ _WEAK = (hashes.MD5, hashes.SHA1)
 
 
 def validity_fault(certificate: x509.Certificate, now: float) -> str:
-    """Return why *certificate* is not valid at *now*, in Unix seconds."""
+    """Return why *certificate* is not valid at the time *now* (Unix seconds)."""
     name = pem.name_of(certificate)
     if now > certificate.not_valid_after_utc.timestamp():
         return f"{name!r} expired on {certificate.not_valid_after_utc:%Y-%m-%d %H:%M} UTC; renew it"
@@ -60,13 +60,14 @@ def _constraints_fault(certificate: x509.Certificate, below: int) -> str:
 def _usage_fault(certificate: x509.Certificate) -> str:
     usage = extension(certificate, x509.KeyUsage)
     if usage is not None and not usage.key_cert_sign:
-        return "may not sign certificates (keyUsage keyCertSign is missing); issue it with that"
+        return "may not sign certificates (keyUsage keyCertSign is missing); issue it with that key usage"
     purposes = extension(certificate, x509.ExtendedKeyUsage)
     missing = [text for each, text in _MUTUAL_TLS.items() if purposes is not None and each not in purposes]
     if missing:
         return (
-            f"limits what certificates below it are for (extendedKeyUsage) and leaves out"
-            f" {' and '.join(missing)}; mutual TLS needs both: issue it without that extension"
+            f"limits the uses of the certificates below it (extendedKeyUsage) and leaves out"
+            f" {' and '.join(missing)}; mutual TLS needs serverAuth and clientAuth, so issue the CA without"
+            " that extension"
         )
     names = extension(certificate, x509.NameConstraints)
     subtrees = [*(names.permitted_subtrees or ()), *(names.excluded_subtrees or ())] if names else []
@@ -87,7 +88,7 @@ def signature_fault(certificate: x509.Certificate) -> str:
 
 
 def name_faults(path: Iterable[x509.Certificate], names: Iterable[x509.GeneralName]) -> tuple[str, ...]:
-    """Return which of *names* violate the name constraints of the CAs in *path*."""
+    """Return a message for each of *names* that violates the name constraints of a CA in *path*."""
     wanted = tuple(names)
     faults = []
     for certificate in path:
@@ -124,13 +125,13 @@ DAY = 86_400.0
 
 
 def ends_soon(left: float, lifetime: float) -> bool:
-    """Whether to warn of expiry: the seconds *left* are less than both 30 days and a fifth of *lifetime*.
+    """Whether to warn of expiry: *left* (in seconds) is under 30 days and under a fifth of *lifetime*.
 
-    Some tools issue CAs for a few days only, and renew them in time.
+    The lifetime matters because some tools issue CAs for only a few days and renew them in time.
     """
     return left < min(30 * DAY, lifetime / 5)
 
 
 def ends_very_soon(left: float, lifetime: float) -> bool:
-    """Whether expiry is urgent: the seconds *left* are less than both 7 days and a tenth of *lifetime*."""
+    """Whether expiry is urgent: *left* (in seconds) is under 7 days and under a tenth of *lifetime*."""
     return left < min(7 * DAY, lifetime / 10)

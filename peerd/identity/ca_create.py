@@ -1,4 +1,7 @@
-"""Make CAs: roots, and one intermediate for each cluster as `cacerts` (`peerd certs`, the demo)."""
+"""Make root CAs, and one intermediate CA per cluster in the `cacerts` layout.
+
+`peerd certs` and the demo use this module.
+"""
 
 import os
 import shutil
@@ -45,7 +48,7 @@ def make_cluster_ca(
 ) -> dict[str, bytes]:
     """Make an intermediate CA for one cluster. Return the four files of `cacerts`, by name.
 
-    It allows no CA below itself, and expires no later than *root*.
+    The new CA allows no CA below itself, and expires no later than *root*.
     """
     key = pem.new_key(use_rsa=use_rsa)
     end = min(now + days * _DAY, root.certificate.not_valid_after_utc.timestamp())
@@ -108,7 +111,10 @@ def load_root_certificate(directory: Path) -> x509.Certificate:
 
 
 def read_key_file(path: Path, fix: str) -> CaKey:
-    """Read a private key from a file. Raises BundleError with the file's name, and *fix* if it is missing."""
+    """Read a private key from a file.
+
+    Raises BundleError with the file's name. If the file cannot be read, the message also contains *fix*.
+    """
     try:
         return pem.read_key(_read(path, fix))
     except PemError as error:
@@ -123,7 +129,7 @@ def _read(path: Path, fix: str) -> bytes:
 
 
 def write_new(directory: Path, files: dict[str, bytes]) -> None:
-    """Write *files* into *directory*, which is made if necessary. Only the owner can read them.
+    """Write *files* into *directory*, which is made if necessary. Only the owner can read the files.
 
     Raises:
         AlreadyThereError: one of the files exists; none is written.
@@ -132,7 +138,7 @@ def write_new(directory: Path, files: dict[str, bytes]) -> None:
     present = [name for name in files if (directory / name).exists()]
     if present:
         raise AlreadyThereError(
-            f"{directory}: {', '.join(present)} already there; choose another directory, or move it away"
+            f"{directory}: {', '.join(present)} already there; choose another directory, or move the files"
         )
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     written: list[Path] = []
@@ -165,7 +171,8 @@ def _write(path: Path, content: bytes) -> None:
             file.flush()
             os.fsync(file.fileno())
     except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from error  # a full disk's error has no path
+        # Add the path, because the error for a full disk has none.
+        raise OSError(error.errno, error.strerror, str(path)) from error
 
 
 def _subject(organization: str, role: str, locality: str = "") -> x509.Name:
@@ -181,11 +188,12 @@ def _subject(organization: str, role: str, locality: str = "") -> x509.Name:
 def ensure_self_signed(directory: Path, organization: str, now: float) -> Path:
     """Make *directory* hold a self-signed CA in the `cacerts` layout, unless it holds a CA already.
 
-    The files are made in another directory, which is then renamed. So a reader sees all files or none, and if
-    two processes do this at once, both use the CA of the first. Only the owner can read the keys (0600 in
-    0700). *now* is in Unix seconds. Returns *directory*.
+    The files are made in another directory, which is then renamed. So a reader sees all files or none. If two
+    processes do this at the same time, both use the CA of the faster process. Only the owner can read the
+    keys: the files have mode 0600, and the directory has mode 0700. *now* is in Unix seconds. Returns
+    *directory*.
 
-    Raises BundleError: the directory cannot be made or written, or it has other content.
+    Raises BundleError: the directory cannot be created, is not writable, or contains other files.
     """
     try:
         if not present_files(directory):
@@ -211,10 +219,10 @@ def _rename(temporary: Path, directory: Path) -> None:
         temporary.rename(directory)  # atomic; it fails if the directory exists and is not empty
     except OSError as error:
         if present_files(directory):
-            return  # the other creator was first
+            return  # another process created the CA first
         raise BundleError(
             f"{directory}: a self-signed CA cannot be put there: {error.strerror};"
-            " it must not exist yet, or be an empty directory that is not a mount point"
+            " use a new path, or an empty directory that is not a mount point"
         ) from error
     parent = os.open(directory.parent, os.O_RDONLY)
     try:

@@ -1,4 +1,4 @@
-"""Rotate the CA of a cluster on disk: `peerd certs rotate`."""
+"""Rotate a cluster's CA by changing its files on disk (`peerd certs rotate`)."""
 
 from pathlib import Path
 
@@ -14,7 +14,7 @@ _CERTIFICATE, _KEY, _ROOTS, _CHAIN = CACERTS
 
 
 def new_issuer(directory: Path, root: Issuer, now: float, *, days: int, use_rsa: bool) -> None:
-    """Give the cluster in *directory* a new signing certificate and key under *root*.
+    """Replace the signing certificate and key in *directory*. *root* issues the new certificate.
 
     Raises BundleError: *root* is not one of the cluster's roots, so workloads would not trust it.
     """
@@ -25,7 +25,8 @@ def new_issuer(directory: Path, root: Issuer, now: float, *, days: int, use_rsa:
             " `peerd certs rotate --add-root`, and wait until workloads have it"
         )
     files = make_cluster_ca(root, cluster_of(bundle.certificate), now, days=days, use_rsa=use_rsa)
-    # The roots stay as they are. Between these writes the files do not match, and a running peerd waits.
+    # The roots stay as they are. Between these writes the files do not match each other, so a running peerd
+    # keeps its old CA until the last file is written.
     for name in (_CHAIN, _CERTIFICATE, _KEY):
         replace(directory / name, files[name])
 
@@ -41,7 +42,8 @@ def add_root(directory: Path, certificate: x509.Certificate, now: float) -> None
 def remove_root(directory: Path, certificate: x509.Certificate, now: float) -> None:
     """Remove one of the cluster's trusted roots.
 
-    Raises BundleError: it is not one of the cluster's roots, or the signing certificate was issued under it.
+    Raises BundleError: *certificate* is not one of the cluster's roots, or the signing certificate still
+    depends on this root.
     """
     bundle = _load(directory, now)
     left = tuple(each for each in bundle.roots if each != certificate)
@@ -67,10 +69,12 @@ def is_renewed(bundle: CaBundle, root: x509.Certificate) -> bool:
 def _load(directory: Path, now: float) -> CaBundle:
     bundle = load_bundle(directory, now)
     if not (directory / _CERTIFICATE).exists():
-        raise BundleError(f"{directory}: holds tls.crt, which another tool owns and renews; rotate it there")
+        raise BundleError(
+            f"{directory}: holds tls.crt, which another tool owns; rotate the CA with that tool"
+        )
     return bundle
 
 
 def cluster_of(certificate: x509.Certificate) -> str:
-    """Return the cluster that `peerd certs cluster` wrote into a CA's certificate; empty without one."""
+    """Return the cluster name that `peerd certs cluster` wrote into a CA certificate, or an empty string."""
     return pem.subject_part(certificate, NameOID.LOCALITY_NAME)

@@ -77,7 +77,7 @@ class CaDirectory:
 
 
 def expiry_warnings(bundle: CaBundle, now: float) -> tuple[str, ...]:
-    """Return one line for each certificate of the CA that expires soon."""
+    """Return a warning for each certificate in *bundle* that expires soon."""
     warnings = []
     for certificate in dict.fromkeys((bundle.certificate, *bundle.intermediates, *bundle.roots)):
         end = certificate.not_valid_after_utc
@@ -94,17 +94,20 @@ def expiry_warnings(bundle: CaBundle, now: float) -> tuple[str, ...]:
 
 
 def root_expiry(bundle: CaBundle) -> float:
-    """Return when the first root expires, in Unix seconds (citadel_server_root_cert_expiry_timestamp)."""
+    """Return the earliest expiry time of the roots, in Unix seconds.
+
+    This is the value of the metric `citadel_server_root_cert_expiry_timestamp`.
+    """
     return min(each.not_valid_after_utc.timestamp() for each in bundle.roots)
 
 
 def _signature(directory: Path) -> _Signature:
-    """Return a value that changes with the files.
+    """Return a value that changes whenever a file of the CA changes.
 
     An update of a Secret volume changes the inodes. An editor changes the times and sizes.
     """
     files = []
-    within = f"{directory}/"  # faster than a Path for each file: this runs every second
+    within = f"{directory}/"  # this runs every second, and strings are faster than Path objects
     for name in (*CACERTS, CRL, *TLS_SECRET):
         try:
             status = os.stat(within + name)  # noqa: PTH116
@@ -118,17 +121,20 @@ log = structlog.get_logger("peerd")
 
 
 class WatchedCa(Protocol):
-    """A CA that is kept up to date. `bundle` signs now; `problem` says why newer files are not used."""
+    """A CA that is kept up to date.
+
+    `bundle` is the CA in use. `problem` says why newer files are not used.
+    """
 
     bundle: CaBundle
     problem: str
 
     async def watch(self, changed: Callable[[CaBundle], None], faulty: Callable[[str], None]) -> None:
-        """Follow the CA until cancelled. *changed* gets each new one, and *faulty* each new problem."""
+        """Follow the CA until cancelled. *changed* gets each new CA, and *faulty* each new problem."""
 
 
 def from_files(config: ServeConfig, clock: Clock) -> WatchedCa:
-    """Return the CA of `--ca-dir`, else a self-signed one in the state directory.
+    """Return the CA in `--ca-dir`. Without that flag, return a self-signed CA in the state directory.
 
     Raises ConfigError: there is no CA that can sign.
     """
@@ -150,7 +156,7 @@ def from_files(config: ServeConfig, clock: Clock) -> WatchedCa:
 async def follow(authority: WatchedCa, clock: Clock, changed: Callable[[CaBundle], None]) -> None:
     """Watch *authority* until cancelled, and call *changed* now and after each change.
 
-    Log certificates that expire soon, at the start and once a day. Also log files that cannot be used.
+    At the start and once a day, log the certificates that expire soon. Also log files that cannot be used.
     """
 
     def tell(bundle: CaBundle) -> None:

@@ -1,4 +1,4 @@
-"""Get a gateway's certificate: the key is made here, and a CA certifies it by CSR (wire-contract §5.4)."""
+"""Get a gateway's certificate: make a key locally, and send a CSR to a CA (wire-contract §5.4)."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -19,7 +19,7 @@ _VALIDITY_SECONDS = 86_400
 
 
 class CertificateError(Exception):
-    """The CA gave no certificate, or a wrong one. The text has the reason and the fix."""
+    """The CA gave no certificate, or a wrong one. The message gives the reason and the fix."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,24 +43,24 @@ class Applicant(Record, frozen=True):
 
     identity: SpiffeId
     ca: str
-    """`host:port` of the authority."""
+    """`host:port` of the CA."""
     roots_file: str
-    """Roots that verify the authority's own certificate."""
+    """The file with the roots that verify the CA's server certificate."""
     token_file: str
     cluster_id: str
     ca_server_name: str = ""
-    """The name in the CA's own certificate, if it differs from the host of `ca`."""
+    """The host name in the CA's server certificate, if it differs from the host in `ca`."""
 
 
 Ask = Callable[[Applicant], Channel]
-"""Opens a connection to the CA, verified by the roots file."""
+"""Opens a connection to the CA, and verifies the CA's server certificate against `roots_file`."""
 
 
 async def request(applicant: Applicant, ask: Ask) -> Identity:
     """Make a key, and get a certificate for the gateway's account.
 
-    Raises CertificateError: a file cannot be read, or the CA refuses, does not answer, or certifies another
-    identity.
+    Raises CertificateError if a file cannot be read. It is also raised if the CA refuses, does not answer, or
+    issues a certificate for the wrong identity.
     """
     key = pem.new_key()
     csr = (
@@ -80,14 +80,14 @@ async def request(applicant: Applicant, ask: Ask) -> Identity:
     except DecodeError as error:
         raise CertificateError(f"{applicant.ca} answers without a certificate: {error}") from error
     if len(chain) < 2:
-        raise CertificateError(f"{applicant.ca} answers {len(chain)} texts, not a certificate and its roots")
+        raise CertificateError(f"{applicant.ca} sent {len(chain)} PEM texts, not a certificate and its roots")
     return read_identity("".join(chain[:-1]), pem.write_key(key).decode(), chain[-1], applicant)
 
 
 def read_identity(chain: str, key: str, roots: str, applicant: Applicant) -> Identity:
     """Return the certificate as an Identity, after checking that it is the gateway's.
 
-    Raises CertificateError: it cannot be read, or it is for another identity or key.
+    Raises CertificateError: the certificate is unreadable, or has the wrong identity or key.
     """
     try:
         certificate = pem.read_certificates(chain.encode())[0]
@@ -141,7 +141,7 @@ async def _call(applicant: Applicant, ask: Ask, message: bytes) -> bytes:
 
 
 def ask_over_grpc(applicant: Applicant) -> Channel:
-    """Open a connection to the CA over gRPC, for `Ask`. Raises OSError: the roots file cannot be read."""
+    """Implement `Ask` with a gRPC connection. Raises OSError if the roots file cannot be read."""
     from peerd.transport.grpcaio import GrpcChannel  # slow to import, and only needed here
 
     return GrpcChannel(

@@ -42,7 +42,7 @@ def encode_certificate_response(chain: Sequence[str]) -> bytes:
 
 
 def decode_certificate_response(message: bytes) -> tuple[str, ...]:
-    """Return the chain of an IstioCertificateResponse. Raises DecodeError if the bytes are not one."""
+    """Return the chain of an IstioCertificateResponse. Raises DecodeError if *message* is invalid."""
     try:
         return tuple(pb.IstioCertificateResponse.FromString(message).cert_chain)
     except ProtobufDecodeError as error:

@@ -1,4 +1,4 @@
-"""Who may have a certificate for which identity (wire-contract §5.4)."""
+"""The rules that decide which caller may get a certificate for which identity (wire-contract §5.4)."""
 
 from collections.abc import Collection, Iterable
 
@@ -19,7 +19,7 @@ class PodAccount(Record, frozen=True):
 
 
 class PodIndex:
-    """The Pods of this cluster: `apply` takes the same changes as derivation.
+    """An index of this cluster's Pods. Pass `apply` the same object changes that derivation receives.
 
     `synced` is true once all Pods that existed at the start are known.
     """
@@ -30,7 +30,7 @@ class PodIndex:
         self._running: dict[tuple[str, str, str], int] = {}
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply changes of Pods, and ignore all others."""
+        """Apply changes of Pods, and ignore all other changes."""
         for change in changes:
             if isinstance(change, ObjectChange) and change.kind == "Pod":
                 pod = change.object
@@ -40,7 +40,7 @@ class PodIndex:
         return self._pods.get(ObjectKey(namespace, name))
 
     def runs(self, node: str, namespace: str, service_account: str) -> bool:
-        """Whether a Pod of that account, not Failed, is on *node*."""
+        """Whether *node* has a Pod that uses *service_account* and is not in phase Failed."""
         return (node, namespace, service_account) in self._running
 
     def _put(self, key: ObjectKey, facts: PodAccount | None) -> None:
@@ -67,7 +67,10 @@ def _facts(pod: Pod) -> PodAccount:
 
 
 class ImpersonationRefusedError(Exception):
-    """The caller may not have this identity. The text is for our log; the caller gets a generic one."""
+    """The caller may not have this identity.
+
+    The message is only logged. The caller gets a generic message.
+    """
 
 
 def check_impersonation(caller: Caller, wanted: str, trusted: Collection[str], pods: PodIndex) -> str:
@@ -75,12 +78,12 @@ def check_impersonation(caller: Caller, wanted: str, trusted: Collection[str], p
 
     All of these must be true:
     - The caller's account is one of *trusted* (`namespace/account`).
-    - The caller's token is bound to an existing Pod with that uid and account.
-    - A Pod of the wanted account runs on the same node, and is not Failed.
+    - The caller's token is bound to a Pod that exists. The Pod's uid and account match those in the token.
+    - A Pod of the wanted account runs on the caller's node, and is not in phase Failed.
     - The wanted trust domain is the caller's own. istiod does not check this, so with istiod a node could get
       identities of a trust domain that the CA is not responsible for.
 
-    Raises ImpersonationRefusedError: one of these is not true; the text says which.
+    Raises ImpersonationRefusedError: one of these conditions is not met; the message says which.
     """
     identity = caller.identity
     if caller.kind is not CallerKind.WORKLOAD or identity is None:

@@ -1,4 +1,7 @@
-"""`CreateCertificate` (wire-contract §5.4): authenticate, authorise, sign off the event loop."""
+"""The `CreateCertificate` call (wire-contract §5.4).
+
+It authenticates and authorises the caller, and then signs the certificate outside the event loop.
+"""
 
 import asyncio
 from collections import Counter
@@ -32,7 +35,8 @@ log = structlog.get_logger(__name__)
 AUTHENTICATION_REFUSAL = "request authenticate failure"
 IMPERSONATION_REFUSAL = "request impersonation authentication failure"
 
-# Requests answered at the same time: one is signed while the next one is read. More would not be faster.
+# The number of requests that are handled at the same time: one is signed while the next is decoded. A higher
+# number would not be faster.
 _TURNS = 2
 _TIME_TO_ASK = 30.0  # seconds; a client sends its request right after it opens the call
 
@@ -46,11 +50,12 @@ _STATUS = {
 class CertificateService:
     """Answers certificate requests of ztunnels, gateways and workloads.
 
-    *trusted* are accounts that may ask for the workloads of their own node, as `namespace/account`. One
-    separate thread signs, so that the event loop can continue. More threads would slow the loop down, because
-    `cryptography` holds the interpreter lock while it signs.
+    *trusted* lists the accounts (`namespace/account`) that may request certificates for the workloads on
+    their own node. Signing runs in one separate thread, so that the event loop can continue. More threads
+    would slow the loop down, because `cryptography` holds the interpreter lock while it signs.
 
-    `counts` are for metrics (wire-contract §5.9): requests, issued, authentication_failures, errors by kind.
+    `counts` holds the counters for metrics (wire-contract §5.9): `requests`, `issued`,
+    `authentication_failures`, and one counter for each kind of signing error.
     """
 
     def __init__(
@@ -96,7 +101,7 @@ class CertificateService:
         await stream.send(encode_certificate_response(chain))
 
     def close(self) -> None:
-        """Stop the signing thread. Requests that wait for it fail."""
+        """Stop the signing thread. Requests that are still waiting for the thread will fail."""
         self._pool.shutdown(wait=False, cancel_futures=True)
 
     async def _answer(self, stream: Stream, caller: Caller, message: bytes) -> tuple[str, ...]:
@@ -142,7 +147,7 @@ class CertificateService:
 
     async def _sign(self, request: CertificateRequest, caller: Caller, identity: str) -> tuple[str, ...]:
         ttl = request.validity_seconds
-        if request.impersonated and ttl <= MAX_TTL:  # a longer lifetime is refused for every caller
+        if request.impersonated and ttl <= MAX_TTL:  # above MAX_TTL, signing fails for every caller
             ttl = min(ttl, MAX_TTL_FOR_OTHERS)
         bundle, now = self._bundle(), self._clock.time()
         try:

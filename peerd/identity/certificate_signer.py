@@ -15,11 +15,14 @@ from peerd.limits import CSR_RSA_BITS, hit
 DEFAULT_TTL = 24 * 3600
 MAX_TTL = 90 * 24 * 3600
 MAX_TTL_FOR_OTHERS = 24 * 3600
-"""The maximum lifetime of a workload certificate for a ztunnel. It is not much longer than a token's."""
+"""The maximum lifetime of a certificate that a ztunnel requests for a workload.
+
+It is not much longer than the lifetime of the ztunnel's token.
+"""
 
 
 class SigningFault(Enum):
-    """The reason why signing failed. identity/certificate_service.py maps each to a gRPC status."""
+    """The reason why signing failed. identity/certificate_service.py maps each reason to a gRPC status."""
 
     REQUEST = "csr"
     TTL = "ttl"
@@ -27,7 +30,7 @@ class SigningFault(Enum):
 
 
 class SigningError(Exception):
-    """Nothing was signed. The text has the reason, and is safe to send to the caller."""
+    """Nothing was signed. The message gives the reason, and is safe to send to the caller."""
 
     def __init__(self, fault: SigningFault, message: str) -> None:
         super().__init__(message)
@@ -42,7 +45,7 @@ def sign_request(bundle: CaBundle, csr: str, identity: str, ttl: int, now: float
     and more than 90 days is refused. The certificate never outlives the CA. *now* is in Unix seconds.
 
     Returns:
-        PEM texts: the leaf, each intermediate, and last one text with all roots.
+        PEM texts: the leaf, each intermediate, and finally one text with all roots.
 
     Raises SigningError: the request, the lifetime or the CA is not acceptable.
     """
@@ -52,7 +55,7 @@ def sign_request(bundle: CaBundle, csr: str, identity: str, ttl: int, now: float
 
 
 def lifetime(ttl: int) -> int:
-    """Return the lifetime for a requested *ttl* in seconds. Raises SigningError above the maximum."""
+    """Return the lifetime for a requested *ttl* in seconds. Raises SigningError if *ttl* is too long."""
     if ttl <= 0:
         return DEFAULT_TTL
     if ttl > MAX_TTL:
@@ -79,7 +82,7 @@ def issue(
 
 
 def response_chain(bundle: CaBundle, certificate: x509.Certificate) -> tuple[str, ...]:
-    """Return the texts of the response: at least two, as ztunnel requires."""
+    """Return the PEM texts of the response. There are always at least two, as ztunnel requires."""
     return (
         pem.write_certificates(certificate).decode("ascii"),
         *bundle.intermediates_text,

@@ -1,8 +1,10 @@
-"""Access to `/` and `/debug` of `--http-addr` (decision D42): for operators with a token, and over loopback.
+"""Controls access to `/` and `/debug` on `--http-addr` (decision D42).
 
-A browser has no token, so requests over loopback need none. That is how port-forwards work. But a browser
-also runs untrusted pages, whose requests come from loopback too. peerd recognises these by their headers and
-refuses them.
+Operators with a token have access, and so do requests over loopback.
+
+A browser has no token, so requests over loopback need none. A port-forward delivers its requests over
+loopback. But a browser also runs untrusted pages, whose requests come from loopback too. peerd recognises the
+requests of such pages by their headers and refuses them.
 """
 
 import re
@@ -34,7 +36,7 @@ class Refusal(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Request:
-    """An HTTP request, in the form of a call for the authenticators."""
+    """An HTTP request with the attributes of a `Call`, so that the authenticators can check it."""
 
     metadata: Mapping[str, str]
     remote: str
@@ -53,9 +55,12 @@ class DebugAccess:
         self._loopback = loopback
 
     async def __call__(self, headers: Mapping[str, str], address: str) -> Refusal | None:
-        """Return why the caller is refused; None if it is allowed. If there is a token, it alone decides."""
+        """Return why the caller is refused, or None if the caller is allowed.
+
+        If the request has a token, the result depends only on that token.
+        """
         with_token = bool(headers.get("authorization"))
-        is_forwarded = any(name in headers for name in _FORWARDED)  # by a proxy in our Pod
+        is_forwarded = any(name in headers for name in _FORWARDED)  # a proxy in our Pod forwarded it
         if self._loopback and not with_token and is_loopback(address) and not is_forwarded:
             return refuse_strangers(headers)
         try:
@@ -89,7 +94,7 @@ def refuse_strangers(headers: Mapping[str, str]) -> Refusal | None:
     match = _HOST.fullmatch(host)
     name, port = (match[1].strip("[]"), match[2] or "") if match else ("", "")
     if name != "localhost" and not name.endswith(".localhost") and not is_loopback(name):
-        problem = f"without a token, this address answers as localhost and 127.0.0.1 only, not as {host!r}"
+        problem = f"without a token, the host name must be localhost or 127.0.0.1, not {host!r}"
         fix = f"open http://localhost{port}/"
     elif headers.get("sec-fetch-site", "") not in _OWN_PAGES or _is_foreign(headers.get("origin", ""), host):
         problem = "a page of another site made this request"

@@ -28,8 +28,8 @@ class FairQueue:
     async def take(self, caller: str, places: int) -> AsyncIterator[None]:
         """Wait for a turn, and keep it until the end of the block. At most *places* requests run or wait.
 
-        Raises QueueFullError: the queue is full, or it became full and this caller has the most waiting
-        requests.
+        Raises QueueFullError: the queue is full. This can also happen during the wait, if this caller has the
+        most waiting requests.
         """
         if self._at_once - self._free + self._waiting >= places:
             self._make_room(caller)
@@ -50,7 +50,7 @@ class FairQueue:
             await turn
         except asyncio.CancelledError:
             if turn.done() and not turn.cancelled() and turn.exception() is None:
-                self._pass_on()  # it got the turn just before it was cancelled
+                self._pass_on()  # the request got its turn just before it was cancelled
             elif turn in self._queues.get(caller, ()):
                 self._leave(caller, turn)
             raise
@@ -64,7 +64,7 @@ class FairQueue:
             if turn.cancelled():
                 continue
             if caller in self._queues:
-                self._queues[caller] = self._queues.pop(caller)  # this caller moves to the end
+                self._queues[caller] = self._queues.pop(caller)  # this caller moves to the end of the line
             turn.set_result(None)
             return
         self._free += 1

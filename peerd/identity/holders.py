@@ -11,10 +11,10 @@ _HOUR = 3600
 
 
 class Outdated(Record, frozen=True):
-    """A program with certificates from before a change: how many, and when the last one expires.
+    """A program that holds certificates from before a rotation, with their number and latest expiry time.
 
-    `holder` is `<namespace>/<Pod>`, or `<namespace>/<account>` without a Pod. It is a ztunnel, a gateway or a
-    program that requests its own certificate.
+    `holder` is `<namespace>/<Pod>`, or `<namespace>/<account>` without a Pod. The holder is a ztunnel, a
+    gateway or a program that requests its own certificate.
     """
 
     holder: str
@@ -24,7 +24,7 @@ class Outdated(Record, frozen=True):
 
 
 class Longest(Record, frozen=True):
-    """Certificates that last longer than a day: the longest lifetime, and when the last one has expired."""
+    """The longest lifetime and the latest expiry time of the certificates that last longer than a day."""
 
     seconds: int = 0
     until: int = 0  # Unix seconds
@@ -33,12 +33,13 @@ class Longest(Record, frozen=True):
 class Holders:
     """The last certificate that this replica issued for each holder and identity.
 
-    `longest` survives restarts (long_lived.py). `extended` is set when this replica changes `longest`.
-    `complete` is false until the `longest` of earlier processes is known.
+    `longest` survives restarts (long_lived.py). The event `extended` is set when this replica changes
+    `longest`. `complete` is false until the value that earlier processes stored for `longest` has been read.
     """
 
     def __init__(self) -> None:
-        # Issue and expiry times, by holder (its name, and whether it is a Pod) and identity.
+        # When each certificate was issued and when it expires. The outer key is the holder: its name, and
+        # whether it is a Pod. The inner key is a hash of the identity.
         self._ends: dict[tuple[str, bool], dict[int, tuple[float, float]]] = {}
         self._count = 0
         self.longest = Longest()
@@ -61,12 +62,15 @@ class Holders:
         name = caller.pod_name or ("" if own is None else own.service_account)
         holder = f"{'' if own is None else own.namespace}/{name}", bool(caller.pod_name)
         held = self._ends.setdefault(holder, {})
-        key = hash(identity)  # the strings would need several times as much memory
+        key = hash(identity)  # the identity itself would need several times as much memory as its hash
         self._count += key not in held
         held[key] = now, now + seconds
 
     def extend(self, longest: Longest) -> None:
-        """Merge in *longest*. Ignore the earlier record if it had expired when the later one was made."""
+        """Merge the record *longest* with our own record.
+
+        Of the two records, the earlier one is ignored if it expired before the later one was made.
+        """
         earlier, later = sorted((self.longest, longest), key=lambda each: each.until)
         began = later.until - later.seconds - _HOUR
         seconds = max(earlier.seconds, later.seconds) if earlier.until > began else later.seconds
@@ -79,7 +83,10 @@ class Holders:
         return float(self.longest.seconds if self.longest.until > now else MAX_TTL_FOR_OTHERS)
 
     def older(self, than: float, now: float) -> tuple[Outdated, ...]:
-        """Return the holders of valid certificates issued before *than*, the highest count first."""
+        """Return the holders of valid certificates that were issued before the time *than*.
+
+        The holder with the most such certificates comes first.
+        """
         outdated = []
         for (holder, is_pod), held in self._ends.items():
             ends = [end for issued, end in held.values() if issued < than and end > now]

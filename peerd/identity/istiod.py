@@ -1,4 +1,4 @@
-"""In mode beside, peerd gets its certificate from istiod by CSR (decision D34), and reads its flags (D41)."""
+"""In mode `beside`, peerd gets its certificate from istiod (decision D34) and reads istiod's flags (D41)."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -28,7 +28,7 @@ from peerd.transport.tls import TlsMaterial, TlsSource
 
 log = structlog.get_logger("peerd.istiod")
 
-_ROOTS_SECONDS = 10.0  # how often the mounted roots are read again
+_ROOTS_SECONDS = 10.0  # how often the mounted file with the roots is read again
 _EXPLICIT = {
     "right": IstiodFlags(True),
     "wrong": IstiodFlags(False, "--istiod-flags says that istiod's flags are wrong", "--istiod-flags"),
@@ -43,8 +43,9 @@ def explicit_flags(config: ServeConfig) -> IstiodFlags | None:
 class IstiodIdentity:
     """peerd's own certificate from istiod, requested with a token and renewed at half its lifetime.
 
-    peerd never sees istiod's CA key. It trusts the roots that istiod distributes (`istiod_root_file` of
-    *config*, a mounted ConfigMap) and those that came with the certificate.
+    peerd sends a CSR and never sees istiod's CA key. peerd trusts the roots that came with the certificate,
+    and the roots that istiod distributes in a ConfigMap. That ConfigMap is mounted at `istiod_root_file` of
+    *config*.
     """
 
     def __init__(self, config: ServeConfig, clock: Clock, random: Random, ask: Ask = ask_over_grpc) -> None:
@@ -53,13 +54,16 @@ class IstiodIdentity:
         self._backoff = Backoff(random, first=0.25, longest=30.0)
         self._ask = ask
         self._identity: Identity | None = None
-        self._own: SpiffeId | None = None  # the identity in that certificate
+        self._own: SpiffeId | None = None  # the SPIFFE id in the certificate of `_identity`
         self._roots = b""
         self._there = asyncio.Event()
         self.problem = "no certificate has been asked for yet"
 
     async def run(self, own: Callable[[], SpiffeId]) -> None:
-        """Keep a certificate for *own* until cancelled; get a new one in time, and when *own* changes."""
+        """Keep a valid certificate for the identity *own*, until cancelled.
+
+        Request a new certificate at half of the old one's lifetime, and whenever *own* changes.
+        """
         while True:
             try:
                 self._roots = await asyncio.to_thread(Path(self._config.istiod_root_file).read_bytes)
@@ -107,14 +111,14 @@ class IstiodIdentity:
         )
 
     def chain(self) -> tuple[x509.Certificate, ...]:
-        """Return the CAs above our certificate, the issuing one first; none before the first certificate."""
+        """Return the CAs above our certificate, the issuing CA first; empty until we have a certificate."""
         if self._identity is None:
             return ()
         leaf, *above = pem.read_certificates(self._identity.chain.encode())
         return tuple(above) or tuple(root for root in self.roots() if issued(root, leaf))
 
     def roots(self) -> tuple[x509.Certificate, ...]:
-        """Return the trusted roots; none while the file cannot be read as PEM."""
+        """Return the trusted roots; empty while the mounted file is not valid PEM."""
         try:
             return tuple(dict.fromkeys(pem.read_certificates(self._all_roots())))
         except pem.PemError:
@@ -138,7 +142,7 @@ class IstiodIdentity:
 
 
 class _SteadyTls:
-    """A `TlsSource` that returns the same material until *make* returns another one."""
+    """A `TlsSource` that returns the same object until *make* returns different TLS material."""
 
     def __init__(self, make: Callable[[], TlsMaterial]) -> None:
         self._make = make

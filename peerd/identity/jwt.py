@@ -1,7 +1,9 @@
-"""JSON Web Tokens of service accounts: RS256 and ES256, with keys as JWKS (RFC 7515, 7517, 7518).
+"""JSON Web Tokens of service accounts (RFC 7515, 7517, 7518).
 
-This module checks signatures only; identity/tokens.py reads the claims. The type of the key decides which
-algorithms are allowed, not the token alone, and `none` is never allowed.
+Tokens are signed with RS256 or ES256. The public keys come from a JSON Web Key Set (JWKS).
+
+This module checks signatures only; identity/tokens.py reads the claims. The algorithm that a token names must
+match the type of the key. The algorithm `none` is never allowed.
 """
 
 import base64
@@ -70,9 +72,11 @@ def sign(claims: dict[str, Any], key: ec.EllipticCurvePrivateKey) -> str:
 
 
 def read_jwks(content: bytes) -> Keys:
-    """Return the usable keys of a JWKS document, by key id. Keys of other types and uses are ignored.
+    """Return the usable keys of a JWKS document, by key id.
 
-    Raises JwtError: not a JWKS, or none of its keys can verify RS256 or ES256.
+    Only RSA and P-256 keys for signatures are usable. Other keys are ignored.
+
+    Raises JwtError: *content* is not a JWKS, or none of its keys can verify RS256 or ES256.
     """
     try:
         document = json.loads(content)
@@ -153,7 +157,7 @@ def _decode(text: str) -> bytes:
     try:
         return base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     except (binascii.Error, ValueError) as error:
-        raise JwtError("is not base64url where it should be") from error
+        raise JwtError("has a part that is not base64url") from error
 
 
 def _encode(content: bytes) -> str:

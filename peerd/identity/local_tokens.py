@@ -1,4 +1,4 @@
-"""Issue service account tokens where there is no API server (`peerd certs token`, the demo)."""
+"""Issue service account tokens without an API server, for `peerd certs token` and the demo."""
 
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -53,7 +53,7 @@ def service_account_token(
     ttl: int = TTL,
     audience: str = "istio-ca",
 ) -> str:
-    """Return an account's token, bound to a Pod if one is named. *now* is in Unix seconds."""
+    """Return a token for an account, bound to a Pod if *pod_name* is given. *now* is in Unix seconds."""
     kubernetes: dict[str, object] = {
         "namespace": namespace,
         "serviceaccount": {"name": service_account, "uid": ""},

@@ -1,6 +1,7 @@
 """Store the expiry time of long-lived certificates (over a day), so that it survives restarts (decision D52).
 
-A program may ask for up to 90 days. A root rotation must wait for these certificates, too.
+A program may request a certificate that lasts up to 90 days. A root rotation must also wait until such
+certificates expire.
 """
 
 import datetime as dt
@@ -48,7 +49,7 @@ class OnDisk:
 
 
 class InCluster:
-    """Stores `Holders.longest` in a Lease, which outlives the Pods and which all replicas read.
+    """Stores `Holders.longest` in a Lease, because a Lease outlives the Pods and all replicas can read it.
 
     Until it has read the Lease, peerd assumes that a certificate with the longest possible lifetime exists.
     """

@@ -1,4 +1,4 @@
-"""Machines outside Kubernetes: which callers are machines, and new tokens for them (docs/machines.md)."""
+"""Recognise callers that are machines outside Kubernetes, and renew their tokens (docs/machines.md)."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -20,17 +20,17 @@ from peerd.transport.base import StatusCode, Stream, StreamClosed
 log = structlog.get_logger(__name__)
 
 TOKEN_SECONDS = 24 * 3600
-"""How long a machine's token is valid. The machine renews it every hour."""
+"""How long a machine's token is valid. The machine renews the token every hour."""
 
 _AT_ONCE = 8
 
 
 class Machines:
-    """The accounts of machines: `apply` takes the same changes as derivation.
+    """The service accounts of machines. Pass `apply` the same object changes that derivation receives.
 
     A WorkloadEntry names a machine's account. The entry counts only if its Namespace has the label
-    `peerd.io/machines=true`. Otherwise anyone who may write into a namespace could read the addresses of the
-    whole mesh.
+    `peerd.io/machines=true`. Without this rule, anyone who may write into a namespace could read the
+    addresses of the whole mesh.
     """
 
     def __init__(self) -> None:
@@ -39,7 +39,7 @@ class Machines:
         self._accounts: Counter[tuple[str, str]] = Counter()
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply changes of WorkloadEntries and Namespaces, and ignore all others."""
+        """Apply changes of WorkloadEntries and Namespaces, and ignore all other changes."""
         for change in changes:
             if not isinstance(change, ObjectChange):
                 continue
@@ -52,7 +52,7 @@ class Machines:
                 self._put(change.key, entry.spec.service_account if isinstance(entry, WorkloadEntry) else "")
 
     def has(self, caller: Caller) -> bool:
-        """Return whether *caller* is a machine. A token that belongs to a Pod is not a machine's."""
+        """Return whether *caller* is a machine. A caller whose token is bound to a Pod is not a machine."""
         identity = caller.identity
         return (
             caller.kind is CallerKind.WORKLOAD
@@ -76,10 +76,11 @@ class Machines:
 class MachineTokens:
     """Gives a machine a new token for its own account, if its present token is still valid.
 
-    The API server issues the token. `peerd machine add` gives peerd the right to request it for the account.
+    The API server issues the token. `peerd machine add` gives peerd the right to request tokens for the
+    machine's account.
 
     Args:
-        transport: the API server; None if the objects do not come from one.
+        transport: the API server; None if peerd runs without an API server.
         audiences: the token audiences that peerd accepts.
     """
 

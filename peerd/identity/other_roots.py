@@ -14,10 +14,11 @@ log = structlog.get_logger(__name__)
 
 
 class OtherRoots:
-    """Follows the mesh configuration: `apply` takes the same changes as derivation.
+    """Follows the mesh configuration. Pass `apply` the same object changes that derivation receives.
 
-    The ConfigMap of our revision wins over the plain one. If it cannot be read, nothing changes. An entry
-    that is not PEM is logged and left out. An entry that lists no trust domains is ignored.
+    The ConfigMap `istio-<revision>` has priority over the ConfigMap `istio`. If a ConfigMap cannot be parsed,
+    the roots stay as they are. An entry of `caCertificates` that is not PEM is logged and left out. An entry
+    that lists no trust domains is ignored.
     """
 
     def __init__(self, settings: Settings) -> None:
@@ -30,7 +31,7 @@ class OtherRoots:
         return self._roots
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply changes of the mesh configuration, and ignore all others."""
+        """Apply changes of the mesh configuration, and ignore all other changes."""
         touched = False
         for change in changes:
             if not isinstance(change, ObjectChange) or change.kind != "ConfigMap":

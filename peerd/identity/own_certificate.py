@@ -30,7 +30,7 @@ _LOCAL_NAMES = ("localhost", "127.0.0.1", "::1")
 
 @dataclass(frozen=True, slots=True)
 class OwnCertificate:
-    """A leaf certificate with its intermediates, and its key, as PEM. Times are Unix seconds."""
+    """A leaf certificate, its intermediates and its key, all as PEM. Times are Unix seconds."""
 
     certificate_chain: bytes
     private_key: bytes = field(repr=False)
@@ -39,7 +39,7 @@ class OwnCertificate:
 
 
 def server_names(system_namespace: str, revision: str = "", extra: tuple[str, ...] = ()) -> tuple[str, ...]:
-    """Return all host names and addresses of the server: those of istiod, and those of this machine."""
+    """Return the names for the server certificate: *extra*, the control plane's Services and localhost."""
     names = (*_SERVICE_NAMES, f"istiod-{revision}") if revision else _SERVICE_NAMES
     in_cluster = tuple(f"{name}.{system_namespace}.svc" for name in names)
     return tuple(dict.fromkeys((*extra, *in_cluster, *_LOCAL_NAMES)))
@@ -48,7 +48,9 @@ def server_names(system_namespace: str, revision: str = "", extra: tuple[str, ..
 def server_certificate(
     bundle: CaBundle, names: tuple[str, ...], now: float, ttl: int = OWN_TTL
 ) -> OwnCertificate:
-    """Issue the certificate of the TLS ports for ztunnels. It is a leaf, because ztunnel refuses a CA there.
+    """Issue the server certificate for the TLS ports that ztunnels connect to.
+
+    It is a leaf, because ztunnel refuses a CA certificate as a server certificate.
 
     Raises SigningError: the CA has expired.
     """
@@ -56,7 +58,9 @@ def server_certificate(
 
 
 def identity_certificate(bundle: CaBundle, identity: str, now: float, ttl: int = OWN_TTL) -> OwnCertificate:
-    """Issue a certificate for a SPIFFE identity. peerd uses its own certificate on both ends of peer streams.
+    """Issue a certificate for a SPIFFE identity.
+
+    On peer streams, peerd uses such a certificate both as client and as server.
 
     Raises SigningError: the CA has expired.
     """
@@ -66,9 +70,10 @@ def identity_certificate(bundle: CaBundle, identity: str, now: float, ttl: int =
 def name_faults(
     bundle: CaBundle, trust_domain: str, system_namespace: str = "istio-system"
 ) -> tuple[str, ...]:
-    """Return why verifiers will refuse certificates of this CA: its name constraints exclude our names.
+    """Return a message for each of our names that the CA's name constraints exclude.
 
-    This checks the identities of *trust_domain* and the host names of the control plane.
+    Verifiers would refuse certificates for such names. Our names are the identities of *trust_domain* and the
+    host names of the control plane.
     """
     names = [
         x509_builder.uri_san(f"spiffe://{trust_domain}/ns/{system_namespace}/sa/ztunnel"),
@@ -94,8 +99,8 @@ class OwnTls:
 
     Args:
         issue: issues a certificate from that CA, for example `identity_certificate`.
-        trust_domain: returns our trust domain. A new one leads to a new certificate. Without this argument
-            the listener asks clients for no certificate.
+        trust_domain: returns our trust domain. If the trust domain changes, a new certificate is issued.
+            Without this argument, the listener does not ask clients for a certificate.
         other_roots: returns the roots of other trust domains (MeshConfig `caCertificates`), which are then
             accepted too.
     """
@@ -121,7 +126,7 @@ class OwnTls:
         self._material: TlsMaterial | None = None
 
     def current(self) -> TlsMaterial:
-        """Return the material for the next handshake: the same object until something changes.
+        """Return the TLS material for the next handshake. It is the same object until something changes.
 
         Raises SigningError: there is no earlier certificate, and the CA cannot issue one.
         """
@@ -150,7 +155,7 @@ class OwnTls:
 
 
 class CaIdentity:
-    """The certificate of peerd's identity, from its own CA. Mode beside uses `IstiodIdentity` instead."""
+    """peerd's identity certificate, issued by peerd's own CA. Mode `beside` uses `IstiodIdentity` instead."""
 
     diagnostics: tuple[Diagnostic, ...] = ()
 
@@ -161,7 +166,7 @@ class CaIdentity:
         self._ca_problems: tuple[Diagnostic, ...] = ()
 
     def ca_problems(self, own: SpiffeId) -> tuple[Diagnostic, ...]:
-        """Return a diagnostic for each name in *own*'s mesh that the CA's name constraints exclude."""
+        """Return a diagnostic for each name that the mesh needs but the CA's name constraints exclude."""
         bundle = self._ca.bundle
         if self._checked is None or self._checked[0] is not bundle or self._checked[1] != own:
             self._checked = bundle, own
@@ -188,7 +193,7 @@ class CaIdentity:
     ) -> TlsSource:
         """Return the TLS material of *own*.
 
-        *own* changes when the mesh gets another trust domain; the next handshake then uses a new certificate.
+        *own* changes when the mesh's trust domain changes; the next handshake then uses a new certificate.
         *other_roots* are the roots of other trust domains.
         """
         return OwnTls(

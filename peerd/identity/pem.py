@@ -1,4 +1,7 @@
-"""Read certificates and keys as PEM. A truncated file is an error, never a shorter list."""
+"""Read certificates and keys as PEM.
+
+A truncated file raises an error. It is never read as a shorter list of certificates.
+"""
 
 import binascii
 import codecs
@@ -20,11 +23,13 @@ CURVE_NAMES = frozenset({ec.SECP256R1.name, ec.SECP384R1.name, ec.SECP521R1.name
 
 
 class PemError(ValueError):
-    """A PEM text is invalid. The message does not have the file's name, which the caller knows."""
+    """A PEM text is invalid. The message does not name the file, because only the caller knows the file."""
 
 
 def read_certificates(text: bytes) -> tuple[x509.Certificate, ...]:
-    """Return all certificates of *text*, in order. An empty text has none. Other text is ignored.
+    """Return all certificates of *text*, in order.
+
+    An empty *text* gives an empty result. Anything outside the certificate blocks is ignored.
 
     Raises PemError: no PEM, a truncated block, or a certificate that cannot be parsed.
     """
@@ -65,9 +70,9 @@ def _read_all(text: bytes, label: bytes, name: str, load: Callable[[bytes], _Loa
 
 
 def read_key(text: bytes) -> CaKey:
-    """Return the private key of *text*: EC on P-256, P-384 or P-521, or RSA of 2048 bits or more.
+    """Return the private key in *text*: an EC key (P-256, P-384, P-521) or an RSA key of at least 2048 bits.
 
-    Raises PemError: any other content, including encrypted keys.
+    Raises PemError for any other content, including encrypted keys.
     """
     text = _plain(text)
     blocks = list(_blocks(text, rb"[A-Z ]*PRIVATE KEY"))
@@ -92,14 +97,14 @@ def read_key(text: bytes) -> CaKey:
 
 
 def _plain(text: bytes) -> bytes:
-    """Return *text* in ASCII, because editors on Windows save PEM as UTF-16."""
+    """Convert *text* to ASCII if it is UTF-16, because some editors on Windows save PEM files that way."""
     if text.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return text.decode("utf-16", errors="replace").encode("ascii", errors="replace")
     return text
 
 
 def _blocks(text: bytes, label: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Yield label and body of each PEM block. Two blocks may share a line, as in joined files."""
+    """Yield the label and body of each PEM block. In concatenated files, two blocks may share a line."""
     pattern = rb"-----BEGIN (" + label + rb")-----(.*?)-----END \1-----"
     for block in re.finditer(pattern, text, re.DOTALL):
         yield block[1], block[2]
@@ -110,7 +115,7 @@ def _der(body: bytes) -> bytes:
 
 
 def _instead(text: bytes) -> str:
-    """Say what *text* contains instead of the expected PEM, with the command that converts it."""
+    """Say what *text* contains instead of the expected PEM, and which command converts *text* to PEM."""
     if text.startswith(b"\x30"):
         return " but binary data (DER, or PKCS #12); convert it: openssl x509 -inform der, or openssl pkcs12"
     if block := re.search(rb"-----BEGIN ([A-Z0-9 ]+)-----", text):
@@ -147,7 +152,7 @@ def spki(owner: x509.Certificate | CaKey) -> bytes:
 
 
 def subject_part(certificate: x509.Certificate, kind: x509.ObjectIdentifier) -> str:
-    """Return a part of a certificate's subject, such as the organization; empty without it."""
+    """Return a part of a certificate's subject, such as the organization; empty if that part is missing."""
     names = certificate.subject.get_attributes_for_oid(kind)
     return str(names[0].value) if names else ""
 

@@ -1,8 +1,8 @@
-"""Verify tokens by the cluster's API server (TokenReview), and cache its answers.
+"""Ask the cluster's API server to verify tokens (TokenReview), and cache its answers.
 
-Unlike a key set, the API server knows when a Pod or an account was deleted, and refuses its tokens. Answers
-are cached for a minute, so that many reconnecting ztunnels do not overload the API server. A revoked token is
-refused after a minute at most.
+The API server refuses the tokens of deleted Pods and accounts. A check against a key set cannot do that.
+Answers are cached for a minute, so that many reconnecting ztunnels do not overload the API server. A revoked
+token is refused after a minute at most.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from peerd.model.record import Record
 GOOD_SECONDS = 60.0
 """How long the result for an accepted token is cached."""
 BAD_SECONDS = 10.0
-"""How long the result for a refused token is cached, so that clients that retry in a loop cost little."""
+"""How long the result for a refused token is cached. This limits the load from clients that keep retrying."""
 
 _PATH = "/apis/authentication.k8s.io/v1/tokenreviews"
 _SECONDS = 10.0
@@ -52,7 +52,7 @@ class _Claims(Record, frozen=True):
 
 
 class _Kept(Record, frozen=True):
-    """The result for one token: an account or the reason for refusal, and until when it is used."""
+    """The cached result for one token: an account, or the reason for refusal. It expires at `until`."""
 
     until: float
     account: VerifiedToken | None
@@ -60,7 +60,9 @@ class _Kept(Record, frozen=True):
 
 
 class TokenReviewVerifier:
-    """A `peerd.identity.tokens.TokenVerifier` that asks the API server for one of *audiences*.
+    """A `peerd.identity.tokens.TokenVerifier` that asks the API server to review each token.
+
+    A token must be meant for one of *audiences*.
 
     If the API server does not answer, the token is refused. This result is not cached, to allow a retry.
     """
@@ -158,7 +160,8 @@ def read_status(status: _Status, audiences: Sequence[str]) -> VerifiedToken:
     if not status.authenticated:
         raise TokenRefusedError(f"the API server refuses the token: {status.error or 'no reason given'}")
     if not set(status.audiences) & set(audiences):
-        # An API server that does not know audiences returns none. Then the token may be meant for others.
+        # An API server that does not support audiences returns an empty list. Refuse the token in that case
+        # too, because it may be meant for another service.
         raise TokenRefusedError(
             f"the token is meant for {', '.join(status.audiences) or 'nobody in particular'},"
             f" expected {' or '.join(sorted(audiences))}"

@@ -17,9 +17,11 @@ from peerd.model.record import Record
 
 _SUBJECT = "system:serviceaccount:"
 
-# The clocks of the issuer and of peerd differ: a token is accepted a little early, but never late.
+# The issuer's clock may differ from peerd's. So a token is accepted shortly before it becomes valid, but
+# never after it expires.
 _EARLY_SECONDS = 60
-_Moment = Annotated[float, msgspec.Meta(gt=-1e15, lt=1e15)]  # larger numbers are not times, and may overflow
+# Larger numbers are not real times, and may cause an overflow.
+_Moment = Annotated[float, msgspec.Meta(gt=-1e15, lt=1e15)]
 
 
 class _Named(Record, frozen=True):
@@ -58,13 +60,13 @@ def check_size(token: str) -> None:
 
 
 def account_of(user: str) -> tuple[str, str] | None:
-    """Return namespace and name of the service account that is a token's *user*; None for another user."""
+    """Return the namespace and name of *user*, or None if *user* is not a service account."""
     namespace, _, account = user.removeprefix(_SUBJECT).partition(":")
     return (namespace, account) if user.startswith(_SUBJECT) and namespace and account else None
 
 
 class VerifiedToken(Record, frozen=True):
-    """The account that a token proves, and the Pod that it is bound to; empty without a Pod."""
+    """The account that a token proves. The Pod fields are empty unless the token is bound to a Pod."""
 
     namespace: str
     service_account: str
@@ -73,7 +75,7 @@ class VerifiedToken(Record, frozen=True):
 
 
 class TokenVerifier(Protocol):
-    """Verifies tokens: here with a key set, in a cluster by TokenReview."""
+    """Verifies tokens, either with a key set (`JwksVerifier`) or by a TokenReview at the API server."""
 
     async def verify(self, token: str) -> VerifiedToken:
         """Return the account that *token* proves. Raises TokenRefusedError with the reason."""
@@ -82,8 +84,8 @@ class TokenVerifier(Protocol):
 class JwksVerifier:
     """Verifies tokens with the keys in a JWKS file, which is read again when it changes.
 
-    One of the keys must have signed the token. It must be for one of *audiences*, come from *issuer* (empty:
-    any), be valid now, and name an account.
+    One of the keys must have signed the token. The token must be meant for one of *audiences*, be valid now,
+    and name an account. If *issuer* is not empty, the token must also come from that issuer.
 
     Raises TokenRefusedError: the file has no keys at the start.
     """
@@ -95,14 +97,15 @@ class JwksVerifier:
         self._clock = clock
         self._state: tuple[int, int] | None = None
         self._keys: Keys = {}
-        # Results for good tokens, with their expiry, by digest. A ztunnel sends the same token repeatedly.
+        # The account and expiry time of each accepted token, keyed by the token's digest. They are cached
+        # because a ztunnel sends the same token repeatedly.
         self._good: OrderedDict[bytes, tuple[VerifiedToken, float]] = OrderedDict()
         self._refresh()
         if not self._keys:
             raise TokenRefusedError(self.problem)
 
     problem = ""
-    """The current problem of the file, or empty. The last good keys stay in use."""
+    """Why the file cannot be used now; empty if it can. During a problem, the last good keys stay in use."""
 
     async def verify(self, token: str) -> VerifiedToken:
         """Return the account that *token* proves. Raises TokenRefusedError with the reason."""
@@ -144,8 +147,8 @@ def read_claims(
 ) -> VerifiedToken:
     """Check the claims of a token whose signature is good. *now* is in Unix seconds.
 
-    Raises TokenRefusedError: wrong issuer, audience or time, or the claims name no account or two different
-    accounts.
+    Raises TokenRefusedError if the issuer, the audience or the validity period is wrong. It is also raised if
+    the claims do not name exactly one account.
     """
     try:
         given = msgspec.convert(claims, _Claims)
@@ -160,7 +163,7 @@ def read_claims(
             f" expected {' or '.join(sorted(audiences))}"
         )
     if given.exp is None:
-        raise TokenRefusedError("the token never expires; use a bound token, which does")
+        raise TokenRefusedError("the token never expires; use a bound token, which has an expiry time")
     if now >= given.exp:
         raise TokenRefusedError(f"the token expired {now - given.exp:.0f} s ago")
     if given.nbf is not None and now + _EARLY_SECONDS < given.nbf:

@@ -1,4 +1,7 @@
-"""A cluster's announced roots: which it trusts, since when, and under which root it signs (D52)."""
+"""What a cluster announces about its roots (decision D52).
+
+It announces which roots it trusts, since when it trusts them, and which root is above its signing CA.
+"""
 
 from collections.abc import Iterable, Mapping
 
@@ -14,9 +17,9 @@ from peerd.transport.tls import public_key_sha256
 def trusted_roots(
     trust_domain: str, own: Iterable[x509.Certificate], others: Mapping[str, bytes]
 ) -> list[tuple[str, x509.Certificate]]:
-    """Return each trusted root with the domain that it verifies.
+    """Return each trusted root together with its trust domain.
 
-    *own* are those of *trust_domain*, *others* are PEM by domain.
+    *own* are the roots of *trust_domain*. *others* maps other trust domains to their roots, as PEM.
     """
     roots = [(trust_domain, root) for root in own]
     for domain, content in others.items():
@@ -27,9 +30,10 @@ def trusted_roots(
 class TrustHistory:
     """Remembers when the roots and the issuer last changed.
 
-    A workload gets the roots together with its certificate. So it may lack a new root, and present a
-    certificate of the old issuer, until that certificate expires. For roots and issuers that are older than
-    this process, peerd uses the time when the CA's files last changed. It knows no earlier changes.
+    A workload gets the roots together with its certificate. So until that certificate expires, the workload
+    may lack a new root, and may still present a certificate from the old issuer. For roots and issuers that
+    are older than this process, peerd uses the time when the CA's files last changed. peerd does not know
+    about earlier changes.
     """
 
     def __init__(self) -> None:
@@ -52,10 +56,10 @@ class TrustHistory:
         Args:
             chain: the CAs of this cluster, the issuing one first.
             roots: the trusted roots, each with its trust domain; our own domain comes first.
-            changed: when the files of the CA last changed; 0: unknown.
+            changed: when the files of the CA last changed, or 0 if that is unknown.
             now: the current time. All times are in Unix seconds.
             lifetime: the longest time that workloads use a certificate, in seconds.
-            behind: whether ConfigMaps in the cluster still have other roots.
+            behind: whether ConfigMaps in the cluster still hold outdated roots.
         """
         by_key = {(domain, public_key_sha256(root)): root for domain, root in roots}
         first = min(changed or now, now)

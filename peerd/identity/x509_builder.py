@@ -1,4 +1,4 @@
-"""The extensions of issued certificates: leaves and CAs (wire-contract §5.4, RFC 5280)."""
+"""Build and sign leaf and CA certificates, with their extensions (wire-contract §5.4, RFC 5280)."""
 
 import ipaddress
 from dataclasses import dataclass, field
@@ -12,7 +12,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from peerd.identity.pem import CaKey
 from peerd.transport.tls import extension
 
-# Other machines' clocks may be slow: a leaf is valid from two minutes ago, as in istiod.
+# A leaf becomes valid two minutes before it is issued, as in istiod, because the clocks of other machines may
+# be behind.
 BACKDATE = timedelta(minutes=2)
 
 LeafKey = ec.EllipticCurvePublicKey | rsa.RSAPublicKey
@@ -64,9 +65,9 @@ def sign_leaf(
     now: datetime,
     not_after: datetime,
 ) -> x509.Certificate:
-    """Sign a leaf for client and server use. Its subject is empty, so its SAN is critical.
+    """Sign a leaf for client and server use. Its subject is empty, so its SAN extension is marked critical.
 
-    *not_after* is used as it is: the caller must ensure that it is not after the expiry of *issuer*.
+    *not_after* is used as it is: the caller must ensure that the leaf does not outlive *issuer*.
     """
     builder = (
         _builder(x509.Name([]), issuer.certificate.subject, public_key, now, not_after)
@@ -117,7 +118,7 @@ def _builder(
 
 
 def authority_key(issuer: x509.Certificate) -> x509.AuthorityKeyIdentifier:
-    """Return the identifier of the issuer's key. Use the one in the issuer's certificate, if there is one."""
+    """Return the identifier of the issuer's key: copied from *issuer* if it has one, otherwise computed."""
     own = extension(issuer, x509.SubjectKeyIdentifier)
     if own is None:
         return x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer.public_key())  # type: ignore[arg-type]
@@ -135,5 +136,5 @@ def hash_for(key: CaKey) -> hashes.SHA256 | hashes.SHA384 | hashes.SHA512:
 
 
 def utc(seconds: float) -> datetime:
-    """Convert Unix seconds to the datetime that certificates need, without fractions."""
+    """Convert Unix seconds to a UTC datetime in whole seconds, as certificates require."""
     return datetime.fromtimestamp(int(seconds), UTC)

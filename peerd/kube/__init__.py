@@ -1,1 +1,1 @@
-"""The cluster's own API server: follow objects, write objects, and hold the Lease that allows writing."""
+"""Access to the local API server: follow objects, write objects, and hold the Lease that allows writing."""

@@ -1,12 +1,12 @@
-"""The interface to an API server: one request, or one stream of lines.
+"""The interface to an API server: send a request, or read a stream of lines.
 
 An implementation knows the server's address, TLS and credentials; its users do not. Rules:
 
 1. `request` returns every response, whatever its status. It raises only if there was no response.
-2. `stream` raises before the first line if the status is not 200. Its lines have no line end. It ends when
-   the server ends it, and raises `ApiUnreachableError` if the connection breaks. Instead of lines of JSON, a
-   watch of Pods may give events as protobuf (peerd/kube/pod_events.py).
-3. Both may be cancelled at any await, and leave no connection open.
+2. `stream` raises before the first line if the status is not 200. It yields lines without their newline,
+   until the server ends the response. It raises `ApiUnreachableError` if the connection breaks. Instead of
+   lines of JSON, a watch of Pods may give events as protobuf (peerd/kube/pod_events.py).
+3. Both methods may be cancelled at any await. A cancelled call leaves no connection open.
 """
 
 from collections.abc import AsyncGenerator, Mapping
@@ -26,7 +26,10 @@ TOO_MANY_REQUESTS = 429
 
 
 class ApiUnreachableError(Exception):
-    """No response: no connection, no TLS, a broken connection, or a timeout. The message says which."""
+    """The API server gave no response.
+
+    The message gives the cause: a failed connection attempt, a TLS error, a broken connection, or a timeout.
+    """
 
 
 class Response(Record, frozen=True):
@@ -60,7 +63,7 @@ class ApiTransport(Protocol):
 
 
 class _Status(Record, frozen=True):
-    """The fields of `metav1.Status` that errors use."""
+    """The fields of `metav1.Status` that `ApiError` uses."""
 
     message: str = ""
     reason: str = ""
@@ -69,8 +72,9 @@ class _Status(Record, frozen=True):
 class ApiError(Exception):
     """The API server refused a request.
 
-    `status` is the HTTP status. `reason` is the reason of the Status object (`NotFound`, `Conflict`, ...),
-    empty if the body was something else. `retry_after` is how many seconds the server asks to wait.
+    `status` is the HTTP status. `reason` is the reason of the Status object (`NotFound`, `Conflict`, ...). It
+    is empty if the body was not a Status. `retry_after` is how many seconds the server asks the client to
+    wait.
     """
 
     def __init__(self, request: str, response: Response) -> None:

@@ -14,7 +14,7 @@ _WRITE_SECONDS = 60.0
 
 
 class KubeClient:
-    """Takes and returns objects as decoded JSON. Every method raises ApiError and ApiUnreachableError."""
+    """Takes and returns objects as decoded JSON. Every method may raise ApiError and ApiUnreachableError."""
 
     def __init__(self, transport: ApiTransport) -> None:
         self._transport = transport
@@ -33,10 +33,10 @@ class KubeClient:
         fields: str = "",
         page: int = 10_000,
     ) -> list[dict[str, Any]]:
-        """Return all objects that match the selectors *labels* and *fields*, read in pages of *page*.
+        """Return all objects that match the selectors *labels* and *fields*. *page* is the page size.
 
-        The API server has the first page in memory. It reads later pages from its database, and that takes
-        seconds.
+        The default page is large, because the API server serves only the first page from memory. It reads
+        later pages from its database, and that takes seconds.
         """
         items: list[dict[str, Any]] = []
         selectors = {"labelSelector": labels, "fieldSelector": fields}
@@ -112,7 +112,10 @@ class KubeClient:
         )
 
     async def delete(self, resource: Resource, namespace: str, name: str, *, uid: str = "") -> bool:
-        """Delete an object (with *uid*, only if its uid matches); return False if it did not exist."""
+        """Delete an object, and return False if it did not exist.
+
+        If *uid* is given, the object is deleted only if it has that uid.
+        """
         body = msgspec.json.encode({"preconditions": {"uid": uid}}) if uid else b""
         response = await self._transport.request(
             "DELETE", resource.path(namespace, name), body=body, timeout=_WRITE_SECONDS
@@ -158,7 +161,11 @@ class _Reason(Record, frozen=True):
 
 
 def _is_absent(response: Response) -> bool:
-    """Return whether the object is absent. Other 404s come from proxies and starting servers."""
+    """Return whether *response* says that the object does not exist.
+
+    The status 404 is not enough, because it may also come from a proxy, or from an API server that is still
+    starting.
+    """
     if response.status != NOT_FOUND:
         return False
     try:
@@ -181,7 +188,7 @@ async def request_token(
 ) -> str:
     """Return a new token of an account; raises ApiError and ApiUnreachableError.
 
-    The API server may give it another lifetime than *seconds*.
+    The API server may choose a lifetime that differs from *seconds*.
     """
     wanted = {
         "apiVersion": "authentication.k8s.io/v1",

@@ -1,4 +1,4 @@
-"""Checks that an API server still serves the same cluster, by the uid of the system Namespace."""
+"""Uses the uid of the system Namespace to check that an API server still serves the same cluster."""
 
 import asyncio
 
@@ -28,7 +28,7 @@ class ClusterUid:
     def _done(self, task: asyncio.Task[str]) -> None:
         self._reading = None
         if not task.cancelled():
-            task.exception()  # marks it as retrieved, in case all callers were cancelled
+            task.exception()  # marks the exception as retrieved, in case all callers were cancelled
 
     async def _read(self) -> str:
         query = {"fieldSelector": f"metadata.name={self.namespace}"}

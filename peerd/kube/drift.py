@@ -1,8 +1,8 @@
 """Compare a live object with the desired one: pure functions on decoded JSON.
 
-The *desired* tree names the fields that peerd owns. `metadata` and `status` are shared: labels and conditions
-of others stay. All other fields of a generated object belong to peerd, so a field that someone added there is
-drift too.
+The *desired* tree names the fields that peerd owns. `metadata` and `status` are shared with other programs,
+so peerd keeps their labels and conditions. All other fields of a generated object belong to peerd, so a field
+that someone added there is drift too.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -19,8 +19,8 @@ def drift(
 ) -> tuple[str, ...]:
     """Return the paths of the fields in which *live* differs from *desired*; empty if no write is needed.
 
-    With *exact*, fields that only *live* has are differences too, except in shared parts. Conditions that
-    only *live* has are differences if peerd *owns* their type.
+    With *exact*, fields that only *live* has are differences too, except in `metadata` and `status`. A
+    condition that only *live* has is a difference if *owns* returns true for its type.
     """
     fields = {key: value for key, value in desired.items() if key not in {"apiVersion", "kind"}}
     paths = list(_differences(live, fields, "", exact=exact))
@@ -34,9 +34,10 @@ def drift(
 
 
 def removal_patch(live: Tree, desired: Tree) -> dict[str, Any]:
-    """Return a merge patch that removes fields that only *live* has, except in shared parts.
+    """Return a merge patch that removes the extra fields of *live*, except in `metadata` and `status`.
 
-    It also removes peerd's own annotations that are no longer desired, because peerd reads them back.
+    The patch also removes peerd's own annotations if they are no longer desired. Otherwise peerd would later
+    read their outdated values.
     """
     patch: dict[str, Any] = {}
     annotations = [
@@ -67,7 +68,10 @@ def _annotations(tree: Tree) -> Mapping[str, Any]:
 
 
 def with_transition_times(desired: Tree, live: Tree | None, now: str) -> dict[str, Any]:
-    """Return *desired* with a `lastTransitionTime` in each condition: from *live* if unchanged, or *now*."""
+    """Return *desired* with a `lastTransitionTime` in each condition.
+
+    If a condition's status is unchanged, the time is copied from *live*. Otherwise the time is *now*.
+    """
     status = desired.get("status")
     if not isinstance(status, Mapping) or not isinstance(status.get("conditions"), list):
         return dict(desired)
@@ -83,7 +87,10 @@ def with_transition_times(desired: Tree, live: Tree | None, now: str) -> dict[st
 
 
 def transitions(desired: Tree, live: Tree | None) -> Iterator[tuple[Tree | None, Tree]]:
-    """Return the conditions whose status or reason changes, each as (live or None, desired)."""
+    """Yield (live, desired) for each condition whose status or reason changes.
+
+    For a new condition, the first item is None.
+    """
     previous = {condition.get("type"): condition for condition in _conditions(live)}
     for condition in (desired.get("status") or {}).get("conditions") or ():
         before = previous.get(condition["type"])
@@ -98,9 +105,10 @@ def _conditions(tree: Tree | None) -> list[Tree]:
 
 
 def _differences(live: Any, desired: Any, path: str, *, exact: bool) -> Iterator[str]:
-    """Return the paths at which *live* lacks something of *desired*.
+    """Return the paths at which *live* lacks a field of *desired* or has a different value.
 
-    With *exact*, lists must be equal. Otherwise their items may have more fields, such as defaults.
+    With *exact*, lists must be equal. Otherwise the list items in *live* may have extra fields, such as
+    defaults.
     """
     if isinstance(desired, Mapping):
         fields = live if isinstance(live, Mapping) else {}
@@ -121,7 +129,7 @@ def _differences(live: Any, desired: Any, path: str, *, exact: bool) -> Iterator
 
 
 def _condition_differences(live: Any, desired: list[Tree]) -> Iterator[str]:
-    """Compare conditions by type; those that are not in *desired* belong to others."""
+    """Compare conditions by type. Ignore types that are not in *desired*: other programs own them."""
     by_type = {condition.get("type"): condition for condition in live if isinstance(condition, Mapping)}
     for condition in desired:
         present = by_type.get(condition["type"])

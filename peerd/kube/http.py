@@ -21,18 +21,18 @@ from peerd.limits import API_ANSWER_BYTES, API_LINE_BYTES, hit
 
 _RELOAD_SECONDS = 1.0  # the shortest time between two reads of the credentials
 _CONNECT_SECONDS = 10.0
-_BUFFER_BYTES = 64 << 10  # the library's 2 MiB do not fit into the processor's cache
+_BUFFER_BYTES = 64 << 10  # aiohttp's default of 2 MiB does not fit into the processor's cache
 _PODS = "/api/v1/pods"
 _HEADERS = {
     "Accept": "application/json",
-    # Compression would cost the API server more than it saves on the cluster's network.
+    # Inside a cluster, the bandwidth that compression saves is not worth the API server's CPU time.
     "Accept-Encoding": "identity",
     "User-Agent": f"peerd/{__version__}",
 }
 
 
 class _WithoutRoots(ssl.SSLContext):
-    """Loads the root certificates of this machine when it is first used."""
+    """An SSL context that does not load this machine's root certificates until its first use."""
 
     def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
         self.__class__ = ssl.SSLContext  # type: ignore[assignment]
@@ -66,9 +66,9 @@ class _LateModule(ModuleType):
 def _import_loaders() -> tuple[Any, Any, Any]:
     """Import only the credential loaders of kubernetes_asyncio.
 
-    The library's packages import 850 generated modules: that takes half a second and 40 MB. So empty packages
-    replace them during this import. A later import gets the whole library. urllib3 is replaced too, because
-    the library needs it only for a function that we do not use.
+    The library's packages import 850 generated modules: that takes half a second and 40 MB. So those packages
+    are replaced with empty ones during this import. A later import gets the whole library. urllib3 is
+    replaced too, because the library needs it only for a function that we do not use.
     """
     library = find_spec("kubernetes_asyncio")
     assert library is not None  # noqa: S101 (a dependency)
@@ -115,9 +115,10 @@ class CredentialsError(Exception):
 class Credentials:
     """The address and credentials of one API server, and an HTTP session that uses them.
 
-    They come from the service account of the Pod, whose token is read again every minute. With *kubeconfig*
-    they come from that file and its *context* (empty: the current one). As in kubectl, certificates, tokens,
-    exec plugins and proxies work. The credentials are read again when the server refuses them.
+    By default, the credentials come from the Pod's service account, whose token is read again every minute.
+    With *kubeconfig*, they come from *context* in that file. An empty *context* means the current context.
+    Certificates, tokens, exec plugins and proxies work as in kubectl. The credentials are read again when the
+    server refuses them.
     """
 
     def __init__(self, kubeconfig: str = "", context: str = "") -> None:
@@ -161,7 +162,7 @@ class Credentials:
                 await previous.close()
 
     async def renew(self) -> None:
-        """Read the configuration again after a refusal. Concurrent callers share one read."""
+        """Read the configuration again after authentication failed. Concurrent callers share one read."""
         called_at = asyncio.get_running_loop().time()
         async with self._loading:
             if called_at - self._loaded_at >= _RELOAD_SECONDS:
@@ -172,11 +173,11 @@ class Credentials:
 
     @property
     def host(self) -> str:
-        """Scheme, name and port of the server."""
+        """The server's URL: scheme, host name and port."""
         return str(self._configuration.host)
 
     async def request(self, method: str, path: str, **options: Any) -> aiohttp.ClientResponse:
-        """Send a request with the credentials; the caller releases the response."""
+        """Send a request with the credentials; the caller must release the response."""
         session, options = await self._prepare(options)
         return await session.request(method, self.host + path, **options)
 
@@ -225,7 +226,9 @@ class Credentials:
 
 
 def _check(kubeconfig: str) -> None:
-    """Raise an error if the file is missing or is not a kubeconfig. The library would only log that.
+    """Raise an error if the file is missing or is not a kubeconfig.
+
+    kubernetes_asyncio would only log these problems.
 
     As in kubectl, *kubeconfig* may be a list of files. Some of them may be missing.
     """

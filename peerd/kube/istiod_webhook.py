@@ -1,7 +1,8 @@
-"""The validating webhook of Istio's chart `base`, which only an istiod answers.
+"""The validating webhook that Istio's chart `base` installs. Only an istiod can answer its calls.
 
-The first istiod, or `helm upgrade`, sets its failure policy to `Fail`. Without an istiod, the API server then
-refuses every ServiceEntry and every policy, from peerd and from everyone else.
+The webhook's failure policy becomes `Fail` when the first istiod starts or when `helm upgrade` runs. If no
+istiod runs after that, the API server refuses every ServiceEntry and every Istio policy, no matter who sends
+it.
 """
 
 import re
@@ -13,9 +14,9 @@ from peerd.model.diagnostic import Diagnostic
 
 CONFIGURATION = "istiod-default-validator"
 FIX = (
-    "where no istiod runs any more, delete it:"
+    "if no istiod runs any more, delete the webhook:"
     f" kubectl delete validatingwebhookconfiguration {CONFIGURATION};"
-    " and give helm upgrades of Istio's chart base --set defaultRevision="
+    " when you upgrade Istio's chart base with helm, add --set defaultRevision="
 )
 _WEBHOOKS = Resource(
     "admissionregistration.k8s.io",
@@ -28,14 +29,14 @@ _FAILED = re.compile(r'failed calling webhook "(?:[a-z]+\.)?validation\.istio\.i
 
 
 def explain(refusal: str) -> str:
-    """Return the API server's message *refusal*, with the fix added if this webhook is the reason."""
+    """Return the API server's message *refusal*. Append the fix if this webhook caused the refusal."""
     if not _FAILED.search(refusal):
         return refusal
-    return f"{refusal}; ValidatingWebhookConfiguration/{CONFIGURATION} sends it to istiod: {FIX}"
+    return f"{refusal}; ValidatingWebhookConfiguration/{CONFIGURATION} sends the object to istiod: {FIX}"
 
 
 async def find_problem(client: KubeClient, system_namespace: str) -> Diagnostic | None:
-    """Return a problem if the webhook refuses everything; None if it is absent, harmless or working.
+    """Return a problem if the webhook blocks all Istio objects; None if it is absent, harmless or working.
 
     Raises:
         ApiError, ApiUnreachableError: the webhook could not be read.

@@ -1,4 +1,4 @@
-"""Which objects of one kind a reflector knows, and in which versions."""
+"""Tracks the objects of one kind that a reflector knows, and their versions."""
 
 from collections import Counter
 from enum import Enum, auto
@@ -12,18 +12,20 @@ class News(Enum):
 
     CHANGED = auto()  # the object is new, changed or deleted
     KNOWN = auto()  # this version, or a later one, is known
-    OUT_OF_ORDER = auto()  # an older event about an unknown object: it may be new, or deleted already
+    OUT_OF_ORDER = auto()  # a late event about an unknown object; the object may be new or already deleted
 
 
 class KnownObjects:
-    """The objects of one kind, each with a number made of its version and uid.
+    """The known objects of one kind. For each object, one integer holds its version and a hash of its uid.
 
-    A watch sends events in the order of their versions, so a new watch continues from the last one. If a
-    broken proxy sends events out of order, the versions of single objects decide. If even these cannot
-    decide, the result is `OUT_OF_ORDER`, and only a new list helps.
+    A watch sends events in the order of their versions, so a new watch continues from the last version seen.
+    If a broken proxy sends events out of order, each event is compared with the known version of its object.
+    If a late event is about an unknown object, the result is `OUT_OF_ORDER`, and the reflector must list all
+    objects again.
 
-    A list is always trusted, even with lower versions: the cluster may have been restored from a backup.
-    During a list, `add_listed` records its objects, and `missing` returns the other known objects.
+    A list is always trusted, even if its versions are lower than the known ones, because the cluster may have
+    been restored from a backup. While a list is read, `add_listed` records each listed object, and `missing`
+    returns the known objects that have not been listed.
 
     *events* counts objects that were added (`add`), changed (`update`) and deleted (`delete`).
     """
@@ -65,12 +67,13 @@ class KnownObjects:
     def missing(self) -> list[ObjectKey]:
         """Known objects that are not in the list so far."""
         listed = self._listed if self._listed is not None else self._numbers.keys()
-        if len(listed) == len(self._numbers):  # every listed object is known
+        # Every listed object is known, so equal sizes mean that none is missing.
+        if len(listed) == len(self._numbers):
             return []
         return [key for key in self._numbers if key not in listed]
 
     def end_list(self, version: str) -> None:
-        """Forget the missing objects: the list is complete, as of *version*."""
+        """End a complete list that has *version*, and forget the objects that were not in it."""
         for key in self.missing:
             del self._numbers[key]
             self._events["delete"] += 1
@@ -78,7 +81,7 @@ class KnownObjects:
         self.version = version
 
     def require_list(self) -> None:
-        """Continue with a new list, not with a watch. Known objects stay known until then."""
+        """Continue with a new list, not with a watch. Known objects are kept until that list ends."""
         self._listed = None
         self.version = ""
 
@@ -102,7 +105,7 @@ class KnownObjects:
         known = self._numbers.get(head.key)
         version = version_number(head.version)
         if known is not None and version and version < known >> _UID_BITS:
-            return News.KNOWN  # an earlier object of this name; the present one was created since
+            return News.KNOWN  # the event is about an earlier object with the same name
         self.advance(head.version)
         if known is None:
             return News.KNOWN
@@ -121,7 +124,10 @@ _UID_MASK = (1 << _UID_BITS) - 1
 
 
 def _number(head: ObjectVersion) -> int:
-    """Return one integer, to save memory: the version in the high bits, a hash of the uid in the low ones."""
+    """Pack the version and the uid into one integer, to save memory.
+
+    The high bits hold the version, and the low bits hold a hash of the uid.
+    """
     version = version_number(head.version)
     # A version that is not a number cannot be ordered, but its hash still distinguishes two states.
     state = hash(head.uid) if version else hash((head.uid, head.version))

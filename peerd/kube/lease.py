@@ -1,10 +1,10 @@
-"""The Lease that names the one replica that writes (decision D16).
+"""The Lease that decides which replica writes to the API server (decision D16).
 
 Every replica connects, serves and computes what to write, but only one writes. The holder renews the Lease
-every 3 s. The others take it 9 s after the last renewal, and the holder stops writing 2 s before that. So two
-replicas never write at once. Wall clocks do not matter: each replica measures with its monotonic clock, from
-when it saw the Lease change. A replica that stops properly releases the Lease at once. One that is killed is
-replaced after at most 13 s.
+every 3 s. Another replica may take the Lease 9 s after the last renewal. The holder stops writing 2 s before
+that. So two replicas never write at once. Wall clocks do not matter: each replica uses its monotonic clock to
+measure the time since it saw the Lease change. A replica that stops properly releases the Lease at once. A
+holder that is killed is replaced after at most 13 s.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ DURATION = 9.0  # seconds that other replicas wait after a renewal
 MARGIN = 2.0  # the holder stops writing this many seconds before DURATION ends
 RENEW = 3.0  # seconds between two attempts to renew or to take the Lease
 _ABANDONED_SECONDS = 600.0
-_CHECK_SECONDS = 0.5  # between two checks of a permit while a request is under way
+_CHECK_SECONDS = 0.5  # the time between two checks of a permit while a request is under way
 
 
 class Permit(Protocol):
@@ -39,7 +39,7 @@ class Permit(Protocol):
 
 
 class AlwaysAllowed:
-    """Always allows writing. For a peerd that runs without other replicas."""
+    """A permit that always allows writing. peerd uses it when there are no other replicas."""
 
     def remaining(self) -> float:
         return float("inf")
@@ -47,12 +47,13 @@ class AlwaysAllowed:
 
 @asynccontextmanager
 async def while_held(permit: Permit, seconds: float) -> AsyncIterator[None]:
-    """Run the body for *seconds* at most, and only while *permit* is held.
+    """Run the `async with` block for at most *seconds*, and only while *permit* is held.
 
-    Each renewal of the permit extends the deadline, so the body may run longer than `remaining` says now.
+    Each renewal of the permit extends the deadline, so the block may run longer than the time that
+    `permit.remaining()` returns at the start.
 
     Raises:
-        TimeoutError: the time is over, or the permit is lost. The body was cancelled.
+        TimeoutError: the time is over, or the permit is lost. The block was cancelled.
     """
     loop = asyncio.get_running_loop()
     end = loop.time() + seconds
@@ -81,7 +82,7 @@ class Lease:
         namespace, name: identify the Lease. It is created if it does not exist.
         identity: the unique name of this replica.
         clock: monotonic time for durations, wall time for the timestamps in the Lease.
-        source: spreads attempts, so that replicas do not send them at once.
+        source: randomises the time between attempts, so that replicas do not all try at the same moment.
         changed: called with True when this replica starts writing, and with False when it stops.
     """
 
@@ -108,12 +109,12 @@ class Lease:
         self._problem = ""  # the last logged problem
         self._seen: tuple[str, str] | None = None  # holder and version of the Lease when it was last read
         self._seen_at = 0.0  # monotonic: when that version was first read
-        self._seen_duration = 0.0  # how long the holder may rely on it from then on
+        self._seen_duration = 0.0  # how long after `_seen_at` the holder may rely on the Lease
         self.holder = ""
         """The last known holder; empty if there is none."""
 
     def remaining(self) -> float:
-        """Return the seconds for which this replica surely holds the Lease, 0 if it does not."""
+        """Return how many more seconds this replica is sure to hold the Lease; 0 if it is not the holder."""
         return max(0.0, self._until - self._clock.monotonic())
 
     async def run(self) -> None:
@@ -191,7 +192,7 @@ class Lease:
         return True
 
     def _other_may_write(self, now: float) -> bool:
-        """Return whether the last known holder, another replica, may still rely on the Lease."""
+        """Return whether the last known holder is another replica and may still rely on the Lease."""
         holder = self._seen[0] if self._seen is not None else ""
         return holder not in {"", self.identity} and now < self._seen_at + self._seen_duration
 
@@ -234,7 +235,7 @@ def lease_name(revision: str) -> str:
 
 
 async def is_abandoned(client: KubeClient, namespace: str, name: str, now: float) -> bool:
-    """Return whether no replica has renewed a Lease for ten minutes: longer than a restart takes."""
+    """Return whether the Lease has not been renewed for ten minutes, which is longer than a restart takes."""
     lease = await client.get(LEASE, namespace, name)
     renewed = ((lease or {}).get("spec") or {}).get("renewTime")
     return not renewed or datetime.fromisoformat(renewed).timestamp() < now - _ABANDONED_SECONDS

@@ -1,4 +1,6 @@
-"""One object that the writer keeps as requested: a state machine without time, queue or network of its own.
+"""A state machine for one object that the writer keeps in the requested state.
+
+The state machine has no clock, queue or network access of its own.
 
 Each method handles one event. Most return the `Step` that the writer must take next:
 
@@ -25,11 +27,12 @@ from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE
 from peerd.model.record import Record
 
 _ECHO_SECONDS = 30.0  # how long a watch may take to report a write of peerd
-_BLIND_ECHO_SECONDS = 5.0  # the same for a watch without versions, where a late event looks like an edit
-_FIRST_REPLICAS = 2  # of a new Deployment, until its autoscaler sets the number
+# The same limit for a watch that keeps no versions. With such a watch, a late event looks like an edit.
+_BLIND_ECHO_SECONDS = 5.0
+_FIRST_REPLICAS = 2  # the replicas of a new Deployment, until its autoscaler sets the number
 
 encode = msgspec.json.Encoder(order="deterministic").encode
-"""Encode a manifest for keeping and comparing."""
+"""Encode a manifest deterministically, so that it can be stored and compared as bytes."""
 
 
 class Step(Enum):
@@ -43,16 +46,19 @@ class Step(Enum):
 
 
 class _LastWrite(Record, frozen=True):
-    """Peerd's last write, until a watch reports it. `late_event` is a different state reported meanwhile."""
+    """A record of peerd's last write, kept until a watch reports that write.
+
+    `late_event` is set if the watch reports a different state in the meantime.
+    """
 
     version: str
     expires: float  # monotonic
     late_event: tuple[LiveObject | None, float] | None = None
-    """A state that may be older than the write, and the time after which it counts as current."""
+    """A state that may be older than the write, and the time after which that state counts as current."""
 
 
 class _ServerForm(Record, frozen=True):
-    """How the API server changed a manifest when storing it: it may normalise values and add fields."""
+    """The changes that the API server made to a stored manifest: normalised values and added fields."""
 
     manifest: bytes = b""
     fields: bytes = b""  # the fields of the manifest, as the server has them
@@ -69,11 +75,11 @@ class ManagedObject:
 
     def __init__(self, ref: Ref, owns: Callable[[str], bool]) -> None:
         self.ref = ref
-        self._owns = owns  # whether only peerd writes conditions of a type
+        self._owns = owns  # tells whether peerd is the only writer of a given condition type
         self.requested = False  # a part of peerd requested a state
-        self.manifest: bytes | None = None  # the requested state; None: it must not exist
-        self.order = 0  # lower ones are written first and deleted last
-        self.exact = True  # remove fields that others add
+        self.manifest: bytes | None = None  # the requested state; None if the object must not exist
+        self.order = 0  # objects with a lower order are written first and deleted last
+        self.exact = True  # whether to remove fields that other programs add
         self.live: LiveObject | None = None
         self.is_read = False  # `live` is up to date; if not, read the object before a write
         self._synced: bytes | None = None  # the manifest that `live` matches
@@ -86,7 +92,7 @@ class ManagedObject:
     # -- what happened -----------------------------------------------------------------------------------
 
     def request(self, manifest: bytes | None, *, order: int, exact: bool) -> Step:
-        """Request the state *manifest*, or with None that the object does not exist."""
+        """Request the state *manifest*. None means that the object must not exist."""
         if self.requested and manifest == self.manifest:
             return Step.NOTHING
         self.requested, self.manifest, self.order = True, manifest, order
@@ -117,12 +123,12 @@ class ManagedObject:
 
     @property
     def check_at(self) -> float | None:
-        """When to call `check`; None: not needed."""
+        """When to call `check`, or None if no call is needed."""
         last = self._last_write
         return None if last is None else last.expires if last.late_event is None else last.late_event[1]
 
     def check(self, now: float) -> Step:
-        """Stop waiting for the report of the last write, if its time is over."""
+        """Stop waiting for a watch to report the last write, if `check_at` has passed."""
         last = self._last_write
         if last is None or self.check_at is None or now < self.check_at:
             return Step.NOTHING
@@ -144,7 +150,7 @@ class ManagedObject:
         reported = "" if self.live is None else self.live.resource_version
         self.live, self.is_read, self.edits = live_object(answer), True, ()
         version = self.live.resource_version
-        # The watch may be faster than the answer.
+        # The watch may report the write before the answer arrives.
         self._last_write = None if version == reported else _LastWrite(version, now + _ECHO_SECONDS)
         if drift(answer, sent, exact=self.exact, owns=self._owns):
             fields = _select(answer, self.decode(manifest, answer))
@@ -166,11 +172,12 @@ class ManagedObject:
         return self.manifest is not None and self._synced == self.manifest
 
     def decode(self, manifest: bytes, live: Mapping[str, Any] | None) -> dict[str, Any]:
-        """Return *manifest* as it is applied to the object *live*.
+        """Decode *manifest* into the form in which the writer applies it to the object *live*.
 
-        If a Deployment's manifest has no `replicas`, an autoscaler sets them, so copy the number from *live*.
-        Leaving the field out would set it to 1 if peerd applied it before. Also copy the version of *live*,
-        so that the API server refuses an outdated number.
+        If a Deployment's manifest has no `replicas`, an autoscaler sets that field, so copy its value from
+        *live*. If peerd applied the field earlier and now left it out, the API server would reset it to 1.
+        Also copy the version of *live*, so that the API server refuses the write if the copied value is
+        outdated.
         """
         desired: dict[str, Any] = msgspec.json.decode(manifest)
         spec = desired.get("spec")
@@ -184,7 +191,7 @@ class ManagedObject:
         return desired
 
     def drift(self, live: Mapping[str, Any], manifest: bytes) -> tuple[str, ...]:
-        """Return the fields in which *live* differs from *manifest*, without changes by the server itself."""
+        """Return the fields in which *live* differs from *manifest*. Ignore the API server's own changes."""
         desired = self.decode(manifest, live)
         fields = drift(live, desired, exact=self.exact, owns=self._owns)
         form = self._server_form
@@ -217,7 +224,7 @@ class ManagedObject:
         return Step.WRITE
 
     def _compare(self, live: LiveObject | None) -> bool:
-        """Replace the live state; return whether it matches the request. Remember edits by others."""
+        """Store *live*, record edits by others, and return whether *live* matches the requested state."""
         was_synced, previous = self._synced == self.manifest, self.live
         self.live, self.is_read, self._synced = live, True, None
         if self.manifest is None:
@@ -248,7 +255,10 @@ class ManagedObject:
 
 
 def _late_until(last: _LastWrite, version: str) -> float:
-    """Return the time until which an event may predate the last write; 0 if its version is newer."""
+    """Return until when an event with *version* is treated as older than the last write.
+
+    Return 0 if *version* shows that the event is not older.
+    """
     if version.isdigit() and last.version.isdigit() and int(version) >= int(last.version):
         return 0.0
     return last.expires if version else last.expires - _ECHO_SECONDS + _BLIND_ECHO_SECONDS

@@ -1,4 +1,4 @@
-"""Decode the lists and watch events of an API server: only the fields needed to follow objects."""
+"""Decode an API server's lists and watch events. Only the fields needed to follow objects are decoded."""
 
 import msgspec
 
@@ -8,7 +8,7 @@ from peerd.model.record import Record, shared
 
 
 class MalformedResponseError(Exception):
-    """An API server sent something that is not an event or a list. The message says what."""
+    """An API server sent something that is neither an event nor a list. The message says what it sent."""
 
 
 class ObjectVersion(Record, frozen=True):
@@ -22,9 +22,9 @@ class ObjectVersion(Record, frozen=True):
 class Event(Record, frozen=True):
     """One line of a watch.
 
-    `type` is ADDED, MODIFIED, DELETED, BOOKMARK or ERROR. A BOOKMARK has only a version in `head`;
-    `ends_list` marks the one that follows the last object of a streamed list. `code`, `message` and
-    `retry_after` are those of an ERROR's Status. `object` is the object if it is decoded already.
+    `type` is ADDED, MODIFIED, DELETED, BOOKMARK or ERROR. For a BOOKMARK, `head` holds only a version.
+    `ends_list` is true for the BOOKMARK that ends a streamed list. For an ERROR, `code`, `message` and
+    `retry_after` come from the event's Status. `object` is set only if the event's object is already decoded.
     """
 
     type: str
@@ -37,7 +37,11 @@ class Event(Record, frozen=True):
 
 
 class Page(Record, frozen=True):
-    """One page of a list: `version` of the list, and `next`, the token of the next page or empty."""
+    """One page of a list.
+
+    `version` is the version of the list. `next` is the token for the next page, and is empty on the last
+    page.
+    """
 
     version: str
     next: str
@@ -129,7 +133,7 @@ def read_page(body: bytes) -> Page:
 
 
 def version_number(version: str) -> int:
-    """Return *version* as a number, greater if later; 0 if it is not a number and cannot be compared."""
+    """Return *version* as a number, or 0 if it is not numeric. Later versions have greater numbers."""
     return int(version) if version.isdecimal() else 0
 
 

@@ -1,4 +1,4 @@
-"""Objects that peerd writes: their references, their live state, and requests for them."""
+"""Objects that peerd writes: references to them, their live state, and the API requests for them."""
 
 from collections import Counter
 from collections.abc import Awaitable, Mapping
@@ -13,7 +13,7 @@ SortKey = tuple[str, str, str, str]
 
 
 class Ref(Record, frozen=True):
-    """Names one object or, with `subresource` `status`, its status."""
+    """A reference to one object. If `subresource` is `status`, it refers to the object's status."""
 
     resource: Resource
     namespace: str
@@ -33,25 +33,25 @@ class Ref(Record, frozen=True):
 class LiveObject(Record, frozen=True):
     """An object as the API server has it. `tree` is its decoded JSON, or the part that peerd writes.
 
-    `resource_version` is empty if the watch does not keep it. The writer then cannot distinguish an edit from
-    a late event, and reverts an edit only 5 s after its own write.
+    `resource_version` is empty if the watch does not keep versions. The writer then cannot distinguish an
+    edit from a late event. So it waits until 5 s after its own last write before it reverts an edit.
     """
 
     uid: str
     resource_version: str
     tree: Mapping[str, Any]
     applied: bool = False
-    """peerd created it, even if its label is gone (`is_generated`)."""
+    """Whether peerd created the object, even if someone has removed peerd's label (`is_generated`)."""
 
     @property
     def generated(self) -> bool:
-        """Whether peerd generated it: by its label (decision D36), or because peerd applied it."""
+        """Whether peerd generated the object: it has peerd's label (decision D36), or peerd applied it."""
         labels = (self.tree.get("metadata") or {}).get("labels") or {}
         return self.applied or labels.get(GENERATED_LABEL) == GENERATED_VALUE
 
     @property
     def terminating(self) -> bool:
-        """Whether it is deleted and only waits for `metadata.finalizers`."""
+        """Whether the object is being deleted and only waits for its finalizers."""
         return bool((self.tree.get("metadata") or {}).get("deletionTimestamp"))
 
 
@@ -65,12 +65,15 @@ _T = TypeVar("_T")
 
 
 class ObjectRequests:
-    """Requests under peerd's field manager, counted. Every method raises ApiError and ApiUnreachableError."""
+    """Sends requests under peerd's field manager, and counts them.
+
+    Every method may raise ApiError and ApiUnreachableError.
+    """
 
     def __init__(self, client: KubeClient) -> None:
         self._client = client
         self.counts: Counter[tuple[str, str, str]] = Counter()
-        """By kind, verb (`get`, `apply`, `merge`, `delete`) and outcome (`ok`, `error`)."""
+        """Request counts by kind, verb (`get`, `apply`, `merge`, `delete`) and outcome (`ok`, `error`)."""
 
     async def get(self, ref: Ref) -> LiveObject | None:
         """Return the object, or None if it does not exist."""
@@ -78,7 +81,7 @@ class ObjectRequests:
         return None if tree is None else live_object(tree)
 
     async def list_generated(self, resource: Resource, namespace: str) -> list[dict[str, Any]]:
-        """Return every object with peerd's label; an empty *namespace* means all."""
+        """Return every object with peerd's label; an empty *namespace* means all namespaces."""
         label = f"{GENERATED_LABEL}={GENERATED_VALUE}"
         return await self._client.list(resource, namespace, labels=label)
 
@@ -90,7 +93,7 @@ class ObjectRequests:
         return await self._count(ref, "apply", request)
 
     async def merge(self, ref: Ref, patch: Mapping[str, Any]) -> dict[str, Any]:
-        """Send a merge patch, which also deletes fields of other managers."""
+        """Send a merge patch, which can delete a field even if another field manager owns it."""
         request = self._client.merge(ref.resource, ref.namespace, ref.name, patch, manager=FIELD_MANAGER)
         return await self._count(ref, "merge", request)
 

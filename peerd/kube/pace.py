@@ -1,4 +1,8 @@
-"""How fast peerd writes: limits for each object, a pause when the API server is overloaded, and the loop."""
+"""Controls how fast peerd writes.
+
+This module has a rate limit for each object, a pause for an overloaded API server, and a loop that repeats a
+piece of work.
+"""
 
 import asyncio
 import random
@@ -27,14 +31,14 @@ class ObjectLimits(Generic[_Key]):
         return len(self._buckets)
 
     def wait(self, key: _Key, now: float) -> float:
-        """Return the seconds until the object may be written, 0 if it may be now."""
+        """Return the seconds until the object may be written, or 0 if it may be written now."""
         bucket = self._buckets.get(key)
         return 0.0 if bucket is None else bucket.wait(now)
 
     def take(self, key: _Key, now: float) -> None:
         """Count one write."""
         bucket = self._buckets.pop(key, None) or TokenBucket(self._rate, self._burst, now)
-        # Each write drops up to two buckets that are full again, so that they do not pile up.
+        # Each write drops up to two buckets that are full again, so that unused buckets do not pile up.
         for old in [old for old, unused in islice(self._buckets.items(), 2) if unused.is_full(now)]:
             del self._buckets[old]
         self._buckets[key] = bucket
@@ -44,14 +48,16 @@ class ObjectLimits(Generic[_Key]):
 class Overload:
     """Pauses all writes while the API server rejects everything.
 
-    A request is rejected if it gets no connection or the status 429. Writes pause only if several objects in
-    a row are rejected, because a 429 for one object may come from a webhook.
+    A request is rejected if the server is unreachable or answers with status 429. The pause begins only after
+    requests for several different objects are rejected in a row, because a 429 for one object may come from a
+    webhook.
     """
 
     def __init__(self, clock: Clock, source: random.Random) -> None:
         self._clock = clock
         self._random = source
-        self._rejected: set[Hashable] = set()  # objects, since the last success
+        # The objects whose requests were rejected since the last success.
+        self._rejected: set[Hashable] = set()
         self._until = 0.0
 
     def succeeded(self) -> None:
@@ -59,7 +65,7 @@ class Overload:
         self._rejected.clear()
 
     def failed(self, key: Hashable, error: Exception) -> float:
-        """Count a failed request for object *key*; return the seconds that the server asks to wait."""
+        """Count a failed request for object *key*; return the seconds that the server asks us to wait."""
         status, requested = (error.status, error.retry_after) if isinstance(error, ApiError) else (0, 0.0)
         requested = min(requested, _LONGEST_PAUSE)
         if isinstance(error, ApiUnreachableError) or status == TOO_MANY_REQUESTS:
@@ -75,7 +81,11 @@ class Overload:
 
 
 async def keep_working(work: Callable[[], Awaitable[float | None]], wake: asyncio.Event) -> None:
-    """Call *work* in a loop. After each call, wait for *wake* or the seconds it returned (None: no limit)."""
+    """Call *work* in a loop.
+
+    After each call, wait until *wake* is set, but at most for the seconds that *work* returned. If *work*
+    returned None, wait without a time limit.
+    """
     while True:
         wake.clear()
         wait = await work()

@@ -1,6 +1,7 @@
 """Decode the events of a Pod watch that an API server sends as protobuf.
 
-Pods are the most common objects. Protobuf is cheaper than JSON, both for peerd and for the API server.
+peerd asks for Pods as protobuf because they are the most common objects. Protobuf costs less to process than
+JSON, both for peerd and for the API server.
 """
 
 from datetime import UTC, datetime
@@ -22,7 +23,8 @@ _LONGEST_HEAD = 24  # bytes before `_MAGIC`
 _ENDS_LIST = "k8s.io/initial-events-end"
 _ANNOTATIONS = frozenset(each.encode_name.encode() for each in msgspec.structs.fields(Annotations))
 
-# Pods of one Deployment have equal labels, ports and owners: each is decoded and stored once.
+# Pods of one Deployment have equal labels, ports and owners, so each such value is decoded and stored only
+# once.
 _recent = lru_cache(maxsize=1 << 12)
 
 
@@ -30,7 +32,8 @@ def read_pod_event(message: bytes) -> Event:
     """Decode one event, with its Pod as `object`; raises MalformedResponseError."""
     try:
         if message.startswith(_ADDED) and (start := message.find(_MAGIC, 0, _LONGEST_HEAD)) > 0:
-            # A list has only ADDED events. Decoding the outer message would copy the Pod three more times.
+            # A fast path for ADDED events, which make up a streamed list. It skips the outer message, because
+            # decoding that message would copy the Pod three more times.
             pod = pb.PodEnvelope.FromString(message[start + len(_MAGIC) :]).raw
             return _event("ADDED", pod)
         event = pb.WatchEvent.FromString(message)
@@ -44,7 +47,7 @@ def read_pod_event(message: bytes) -> Event:
             return Event(event.type, ObjectVersion(ObjectKey("", ""), "", version), ends_list)
         return _event(event.type, pod)
     except (DecodeError, ValueError, LookupError, ArithmeticError, OSError) as error:  # OSError: a bad time
-        raise MalformedResponseError(f"an event of a Pod that cannot be read ({error})") from error
+        raise MalformedResponseError(f"a Pod event that cannot be read ({error})") from error
 
 
 def _event(type_: str, pod: pb.Pod) -> Event:
@@ -75,8 +78,9 @@ def read_status(raw: bytes) -> bytes:
 def _pod(pod: pb.Pod) -> core.Pod:
     meta, spec, status = pod.metadata, pod.spec, pod.status
     # Copying a repeated field with `[:]` is faster than iterating over it.
-    # In an encoded message, the first text begins at the third byte, after tag and length.
-    # peerd does not read most annotations, so skip them before decoding.
+    # In an encoded message, the first string (such as an annotation's key) begins at the third byte, after
+    # its tag and length.
+    # peerd does not read most annotations, so skip the unused ones before decoding.
     annotations = tuple([each for each in meta.annotations[:] if each[2 : 2 + each[1]] in _ANNOTATIONS])
     return core.Pod(
         ObjectMeta(
@@ -127,9 +131,12 @@ def _ports(ports: tuple[bytes, ...]) -> tuple[core.ContainerPort, ...]:
 
 
 def _type_and_status(condition: bytes) -> bytes:
-    """Keep only type and status, because the times change often. Return a long condition unchanged."""
+    """Cut an encoded condition down to its type and status, because its timestamps change often.
+
+    If the type or the status is very long, return the condition unchanged.
+    """
     end = 4 + condition[1]
-    is_short = condition[1] < 128 and condition[end - 1] < 128  # so that each length has one byte
+    is_short = condition[1] < 128 and condition[end - 1] < 128  # a length below 128 is encoded in one byte
     return condition[: end + condition[end - 1]] if is_short else condition
 
 

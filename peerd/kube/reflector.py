@@ -4,12 +4,12 @@ The handler receives every change once. Rules:
 
 1. An object is gone if the server says so. It is also gone if a complete list from the same cluster lacks it
    (peerd/kube/cluster_uid.py). A failed request never removes an object.
-2. A kind is gone if its CustomResourceDefinition is gone. A 404 alone may come from a server that is still
-   starting.
+2. A kind is gone if its CustomResourceDefinition is gone. A 404 for the kind is not enough, because it may
+   come from a server that is still starting.
 3. A broken watch continues from its last version. The reflector lists everything again if the server no
-   longer knows that version (410, as status or as event) or went back in time. It also does so if events
-   cannot be ordered, or if a watch keeps failing at an unreadable event. Meanwhile the handler keeps the
-   known objects. It receives only the differences.
+   longer knows that version (code 410, in the response or in an event). It also lists again if the server
+   went back to an older version, if events cannot be ordered, or if a watch keeps failing at an unreadable
+   event. During the new list, the handler keeps the known objects and receives only the differences.
 4. Lists are streamed if the server supports that (`sendInitialEvents`), and paged otherwise.
 """
 
@@ -54,10 +54,10 @@ RETRY_FIRST, RETRY_LONGEST = 0.25, 30.0
 WATCH_SECONDS = (300.0, 600.0)
 """The server ends a watch after a random time in this range, so that not all watches restart at once."""
 SILENCE_SECONDS = 150.0
-"""A watch without any event for this time may be dead, and is replaced.
+"""A watch that delivers no event for this many seconds is replaced, because it may be dead.
 
-Most servers send a bookmark each minute. Up to Kubernetes 1.30 they send none for a kind without events, so
-silence is not an error.
+Most servers send a bookmark each minute. Up to Kubernetes 1.30 they send no bookmarks for a kind whose
+objects do not change, so silence is not an error.
 """
 PAGE_SECONDS = 60.0
 """Time limit for one page of a list."""
@@ -65,12 +65,15 @@ ABSENT_SECONDS = (5.0, 10.0)
 """How often to look for the CustomResourceDefinition of an absent kind."""
 _CANNOT_STREAM = frozenset({400, 422})  # how servers refuse `sendInitialEvents`
 _PAGED_AFTER = 3
-"""After this many failures in a row, a list is read in pages, because an event may be unreadable."""
-_REPORTED_AFTER = 3  # failures in a row before the handler receives the problem
+"""After this many failures in a row, a list is read in pages and not streamed.
+
+The reason is that the stream may contain an unreadable event.
+"""
+_REPORTED_AFTER = 3  # the handler is told of a problem after this many failures in a row
 
 
 class Target(Record, frozen=True):
-    """What to follow: one resource, in the first of *versions* that the server has.
+    """The resource to follow. The reflector uses the first API version in *versions* that the server serves.
 
     An empty `namespace` means all namespaces. `field_selector` is the API's `fieldSelector`. `defined` is
     true if the kind comes from a CustomResourceDefinition. Such a kind may be absent.
@@ -92,15 +95,19 @@ class Handler(Protocol):
     """Receives the changes that a reflector finds. Calls must not block."""
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        """Receive a changed object: *raw* is its JSON or, if *event* is true, the whole watch event."""
+        """Receive a changed object.
+
+        If *event* is true, *raw* is the JSON of the whole watch event. Otherwise it is the JSON of the
+        object.
+        """
 
     def delete(self, key: ObjectKey) -> None: ...
 
     def listed(self) -> None:
-        """Note that every existing object was delivered. Called again after each further list."""
+        """Note that every existing object was delivered. This is called after every complete list."""
 
     def trouble(self, problem: str) -> None:
-        """Note why the kind cannot be followed now. An empty *problem* means that it works again."""
+        """Note why the kind cannot be followed now. An empty *problem* means that the problem is over."""
 
 
 class ListAgainError(Exception):
@@ -115,7 +122,7 @@ class Reflector:
         target: what to follow.
         handler: receives the changes.
         cluster_uid: shows whether a list comes from the same cluster; all reflectors of a cluster share it.
-        random: spreads timeouts and retries.
+        random: randomises timeouts and the waits between retries.
         events: counts what changed (`peerd.kube.known.KnownObjects`).
         pods: receives the new and changed Pods that arrive as protobuf. Required to follow Pods.
     """
@@ -140,10 +147,10 @@ class Reflector:
         self._backoff = Backoff(random, first=RETRY_FIRST, longest=RETRY_LONGEST)
         self._known = KnownObjects(events)
         self._resource = target.versions[0]
-        self._can_stream = True  # until the server refuses to stream a list
-        self._in_pages = True  # False: the last paged list expired, so read the next one in one piece
-        self._uid = ""  # of the cluster that `_known` comes from
-        self._just_listed = False  # no watch has continued since the last list
+        self._can_stream = True  # true until the server refuses to stream a list
+        self._in_pages = True  # false after a paged list has expired: the next list is then read in one piece
+        self._uid = ""  # the uid of the cluster that `_known` comes from
+        self._just_listed = False  # true from the end of a list until the next watch is started
         self._problem = ""  # the last problem that the handler received
         self.has_kind = False
         """Whether the server had the kind when it was last listed."""
@@ -207,7 +214,7 @@ class Reflector:
         if not uid:
             raise MalformedResponseError(
                 f"the API server has no Namespace {self._cluster_uid.namespace}, the system namespace:"
-                " known objects stay until it is back"
+                " peerd keeps the known objects until that Namespace is back"
             )
         for version in self._target.versions:
             self._resource = version
@@ -261,7 +268,7 @@ class Reflector:
             if not now or now != uid:
                 raise ListAgainError(
                     f"{len(missing)} {self._target.name} are missing in a list of an API server that lost the"
-                    f" Namespace {self._cluster_uid.namespace}; they stay until it is back"
+                    f" Namespace {self._cluster_uid.namespace}; peerd keeps them until that Namespace is back"
                 )
         for key in missing:
             self._handler.delete(key)
@@ -273,7 +280,10 @@ class Reflector:
         self._handler.listed()
 
     async def _wait_for_kind(self, uid: str) -> None:
-        """Handle a kind that the server does not serve. If it has no definition, wait until it has one."""
+        """Handle a kind that the server does not serve.
+
+        If the kind has no CustomResourceDefinition, wait until one exists.
+        """
         if not self._target.defined:
             raise MalformedResponseError(
                 f"the API server does not know {self._target.name}, which every API server has"
@@ -290,7 +300,7 @@ class Reflector:
             await asyncio.sleep(self._random.uniform(*ABSENT_SECONDS))
 
     async def _is_undefined(self) -> bool | None:
-        """Return whether the kind has no CustomResourceDefinition; None if peerd may not read that."""
+        """Return whether the kind has no CustomResourceDefinition; None if peerd lacks the right to check."""
         response = await self._transport.request("GET", CRD.path(name=self._target.name))
         if response.status not in {200, NOT_FOUND, FORBIDDEN}:
             raise ApiError(f"get CustomResourceDefinition {self._target.name}", response)
@@ -321,8 +331,8 @@ class Reflector:
         except ApiError as error:
             if error.status != FORBIDDEN:
                 raise
-            # We lack the right to check, so just continue. If the cluster lost its history, it also lost our
-            # right to watch this kind, and the watch fails.
+            # We lack the right to check, so just continue. If the cluster lost its history, it also lost the
+            # RBAC rule that lets us watch this kind, so the watch will fail.
         else:
             if went_back:
                 raise ListAgainError("the API server went back in time, or holds another cluster")
@@ -344,7 +354,9 @@ class Reflector:
         return version_number(read_page(response.body).version) < version_number(self._known.version)
 
     async def _watch(self, query: Mapping[str, str], list_uid: str = "") -> None:
-        """Run one watch until it ends. With *list_uid* (the cluster's uid), it first lists all objects.
+        """Run one watch until it ends.
+
+        If *list_uid* (the cluster's uid) is given, the watch begins with a list of all objects.
 
         A watch that ends early and without an event is a failure.
         """
@@ -382,7 +394,8 @@ class Reflector:
                             rescheduled = loop.time()
                             silence.reschedule(rescheduled + patience)
                         if loop.time() >= slice_end:
-                            await asyncio.sleep(0)  # reading buffered lines never yields to other tasks
+                            # Let other tasks run, because reading buffered lines never pauses this task.
+                            await asyncio.sleep(0)
                             slice_end = self._slice_end()
         except TimeoutError:
             if not listing:
@@ -429,11 +442,11 @@ class Reflector:
 
     @staticmethod
     def _slice_end() -> float:
-        """Return when other tasks must run again, if a slice begins now."""
+        """Return the end of a time slice that begins now. At that time, other tasks must get a turn."""
         return asyncio.get_running_loop().time() + SLICE_MS.value / 1000
 
 
 def _api_error(kind: str, event: Event) -> ApiError:
-    """Turn an ERROR event into the error of a request with that status."""
+    """Turn an ERROR event into an ApiError with the event's status code."""
     body = msgspec.json.encode({"message": event.message})
     return ApiError(f"watch {kind}", Response(event.code, body, event.retry_after))
