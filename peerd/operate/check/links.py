@@ -254,7 +254,8 @@ def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         yield only(Level.INFO, "this peerd shows no other clusters")
         return
     # Each replica has its own connections. A cluster counts as connected if any replica is connected to it.
-    rows = {row["cluster"]: row for page in pages for row in sorted(page, key=lambda row: bool(row["heard"]))}
+    heard_last = sorted((row for page in pages for row in page), key=lambda row: bool(row["heard"]))
+    rows = {row["cluster"]: row for row in heard_last}
     findings = [
         _member(row)
         for name, row in sorted(rows.items())

@@ -229,5 +229,9 @@ def test_clusters_that_were_not_asked_are_checked_by_their_shared_views():
         (Level.OK, "north:"),
         (Level.WARNING, "south:"),
     ]
+    pages = ([row("north")], [row("north", heard=False)])
+    both = cluster("east", "west", replicas=tuple(replica("east", "west", mesh=page) for page in pages))
+    (line,) = lines(links.other_clusters, both)
+    assert line.level is Level.OK, "one connected replica is enough"
     (line,) = lines(links.other_clusters, cluster("east", "west"))
     assert line.level is Level.INFO, "an older peerd has no such page"
