@@ -63,7 +63,7 @@ class ApiTransport(Protocol):
 
 
 class _Status(Record, frozen=True):
-    """The fields of `metav1.Status` that `ApiError` uses."""
+    """The fields of `metav1.Status` that peerd uses."""
 
     message: str = ""
     reason: str = ""
@@ -86,3 +86,17 @@ class ApiError(Exception):
         self.status = response.status
         self.reason = status.reason
         self.retry_after = response.retry_after
+
+
+def is_absent(response: Response) -> bool:
+    """Return whether *response* says that the object does not exist.
+
+    The status 404 is not enough, because it may also come from a proxy, or from an API server that is still
+    starting.
+    """
+    if response.status != NOT_FOUND:
+        return False
+    try:
+        return msgspec.json.decode(response.body, type=_Status).reason == "NotFound"
+    except msgspec.DecodeError:
+        return False

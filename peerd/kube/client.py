@@ -5,9 +5,8 @@ from typing import Any
 
 import msgspec
 
-from peerd.kube.base import NOT_FOUND, ApiError, ApiTransport, ApiUnreachableError, Response
+from peerd.kube.base import ApiError, ApiTransport, ApiUnreachableError, Response, is_absent
 from peerd.kube.resources import SERVICE_ACCOUNT, Resource
-from peerd.model.record import Record
 
 _WRITE_SECONDS = 60.0
 """An API server times out a webhook after 30 s, and a request after 60 s. Callers set shorter limits."""
@@ -22,7 +21,7 @@ class KubeClient:
     async def get(self, resource: Resource, namespace: str, name: str) -> dict[str, Any] | None:
         """Return the object, or None if it does not exist."""
         response = await self._transport.request("GET", resource.path(namespace, name))
-        return None if _is_absent(response) else _decode(f"get {resource.kind} {name}", response)
+        return None if is_absent(response) else _decode(f"get {resource.kind} {name}", response)
 
     async def list(
         self,
@@ -120,7 +119,7 @@ class KubeClient:
         response = await self._transport.request(
             "DELETE", resource.path(namespace, name), body=body, timeout=_WRITE_SECONDS
         )
-        if _is_absent(response):
+        if is_absent(response):
             return False
         _decode(f"delete {resource.kind} {namespace}/{name}", response)
         return True
@@ -154,24 +153,6 @@ def _names(manifest: Mapping[str, Any]) -> tuple[str, str]:
 
 def _complete(resource: Resource, manifest: Mapping[str, Any]) -> dict[str, Any]:
     return {"apiVersion": resource.api_version, "kind": resource.kind, **manifest}
-
-
-class _Reason(Record, frozen=True):
-    reason: str = ""
-
-
-def _is_absent(response: Response) -> bool:
-    """Return whether *response* says that the object does not exist.
-
-    The status 404 is not enough, because it may also come from a proxy, or from an API server that is still
-    starting.
-    """
-    if response.status != NOT_FOUND:
-        return False
-    try:
-        return msgspec.json.decode(response.body, type=_Reason).reason == "NotFound"
-    except msgspec.DecodeError:
-        return False
 
 
 def _decode(request: str, response: Response) -> dict[str, Any]:

@@ -31,6 +31,7 @@ from peerd.kube.base import (
     ApiTransport,
     ApiUnreachableError,
     Response,
+    is_absent,
 )
 from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.known import KnownObjects, News
@@ -302,7 +303,7 @@ class Reflector:
     async def _is_undefined(self) -> bool | None:
         """Return whether the kind has no CustomResourceDefinition; None if peerd lacks the right to check."""
         response = await self._transport.request("GET", CRD.path(name=self._target.name))
-        if response.status not in {200, NOT_FOUND, FORBIDDEN}:
+        if response.status not in {200, FORBIDDEN} and not is_absent(response):
             raise ApiError(f"get CustomResourceDefinition {self._target.name}", response)
         return {200: False, NOT_FOUND: True}.get(response.status)
 

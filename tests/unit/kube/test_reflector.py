@@ -609,6 +609,20 @@ async def test_a_404_for_a_kind_of_kubernetes_removes_no_objects():
 
 
 @virtual
+async def test_a_404_of_a_proxy_for_a_kind_and_its_definition_removes_no_objects():
+    bench = Bench()
+    bench.server.put(kinds.service_entry("e", "e.example"))
+    async with bench.listed(ENTRIES) as handler:
+        bench.server.compact()
+        bench.server.restart()
+        bench.faults.answer("serviceentries", Response(404, b"404 page not found"), times=8)
+        await asyncio.sleep(600)
+        assert handler.events == ["+e"]
+        assert handler.problems
+        assert handler.problem == ""
+
+
+@virtual
 async def test_other_tasks_run_while_many_lines_are_read():
     bench = Bench(*(f"p{number}" for number in range(500)))
     turns = []
