@@ -8,6 +8,7 @@ measurement. To run only some kinds: `python -m bench.hostile flaps million-pods
 """
 
 import asyncio
+import gc
 import subprocess
 import sys
 import tempfile
@@ -152,6 +153,7 @@ class Bench:
 def main(kinds: tuple[str, ...] = KINDS) -> int:
     """Measure the given *kinds* of hostile peers; by default, all kinds."""
     figures = Figures("hostile", SEED)
+    gc.disable()  # otherwise garbage collection in the client would add to the measured latency
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
         make_cas(root)

@@ -26,6 +26,7 @@ from peerd.transport.tls_protocol import TlsConnection, connect
 
 log = logging.getLogger(__name__)
 
+_HANDSHAKE_SHARE = 1 / 32  # so 2,000 waiting handshakes need about 160 turns, and end before their timeout
 _OPTIONS = Http2Options()
 FOR_ZTUNNELS = Http2Options(
     # Anybody may connect, so buffer only a little unread data.
@@ -65,6 +66,7 @@ class Http2Server:
         self._accepted: WeakSet[TlsConnection] = WeakSet()
         self._handshakes: dict[asyncio.Future[None], TlsConnection] = {}  # the oldest first
         self._turns = Turns()
+        self._handshake_turns = Turns(_HANDSHAKE_SHARE)
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def start(self) -> str:
@@ -127,7 +129,14 @@ class Http2Server:
             return connection
         done = asyncio.get_running_loop().create_future()
         timeout = self._options.handshake_timeout
-        protocol = TlsConnection(connection, context, server_side=True, handshake_timeout=timeout, done=done)
+        protocol = TlsConnection(
+            connection,
+            context,
+            server_side=True,
+            handshake_timeout=timeout,
+            done=done,
+            turns=self._handshake_turns,
+        )
         self._accepted.add(protocol)
         self._handshakes[done] = protocol
         done.add_done_callback(self._end_handshake)

@@ -57,10 +57,12 @@ async def stop_listening(server: asyncio.Server) -> None:
 class Turns:
     """Runs one waiting callback in each turn of the event loop.
 
-    As a result, many busy connections delay other tasks no more than a single busy connection does.
+    As a result, many busy connections delay other tasks no more than a single busy connection does. With
+    *share*, each turn also runs that share of the other waiting callbacks, so that a long queue ends soon.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, share: float = 0.0) -> None:
+        self._share = share
         self._waiting: deque[Callable[[], None]] = deque()
 
     def wait(self, callback: Callable[[], None]) -> None:
@@ -70,7 +72,9 @@ class Turns:
         self._waiting.append(callback)
 
     def _run_next(self) -> None:
-        callback = self._waiting.popleft()
+        callback, soon = self._waiting.popleft(), asyncio.get_running_loop().call_soon
+        for _ in range(int(len(self._waiting) * self._share)):
+            soon(self._waiting.popleft())
         if self._waiting:
-            asyncio.get_running_loop().call_soon(self._run_next)
+            soon(self._run_next)
         callback()

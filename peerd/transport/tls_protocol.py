@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Any, cast
 
 from peerd.limits import PEER_UNREAD_BYTES, hit
+from peerd.transport.tasks import Turns
 
 _SLICE = 4 << 10
 """How many received bytes OpenSSL gets at once. Keep this small: OpenSSL's buffer never shrinks."""
@@ -19,6 +20,9 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
     This class replaces the TLS layers of asyncio and uvloop. The layer of asyncio needs more processor time
     for each message, and the layer of uvloop keeps up to 256 KiB for each connection.
+
+    A handshake takes milliseconds of processor time. With *turns*, it waits for other handshakes, so that a
+    burst of new connections does not stop the established ones.
     """
 
     def __init__(
@@ -29,8 +33,10 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         server_side: bool,
         handshake_timeout: float,
         done: asyncio.Future[None] | None = None,
+        turns: Turns | None = None,
     ) -> None:
         super().__init__()
+        self._turns = turns
         self._protocol = protocol
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=server_side)
@@ -57,6 +63,23 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
     def data_received(self, data: bytes) -> None:
         """Decrypt data from the far end."""
+        if self._established or self._turns is None:
+            self._receive(data)
+        else:
+            self.pause_reading()
+            self._turns.wait(lambda: self._take_turn(data))
+
+    def _take_turn(self, data: bytes) -> None:
+        if self._closing:
+            return
+        self.resume_reading()
+        try:
+            self._receive(data)
+        except Exception as error:  # asyncio does the same if `data_received` fails
+            self._fail(error)
+            raise
+
+    def _receive(self, data: bytes) -> None:
         if len(data) <= _SLICE:
             self._incoming.write(data)
             self._read()

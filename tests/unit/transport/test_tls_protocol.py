@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import gc
 from contextlib import asynccontextmanager
+from functools import partial
 
 import pytest
 import uvloop
@@ -13,6 +14,7 @@ from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.http2_connection import Http2Options
+from peerd.transport.tasks import Turns
 from peerd.transport.tls import FixedTls, client_context, server_context
 from peerd.transport.tls_protocol import TlsConnection, connect
 from tests.support.mesh_certs import Authority
@@ -71,6 +73,11 @@ class Wire(asyncio.Transport):
     def close(self):
         pass
 
+    pause_reading = resume_reading = close
+
+    def is_closing(self):
+        return self.aborted
+
     def abort(self):
         self.aborted = True
 
@@ -108,6 +115,35 @@ def connected(tls, client, server):
         far.data_received(wires[0].take())
         near.data_received(wires[1].take())
     return wires
+
+
+async def test_other_tasks_run_between_the_handshakes_of_a_burst(tls):
+    """Ten clients send their first message at once. The server answers one in each turn of the loop."""
+    async with serving(tls) as (server, _):
+        context, wires = server_context(tls, pytest.fail), [Wire() for _ in range(10)]
+        for wire in wires:
+            hello = Wire()
+            client = TlsConnection(
+                End(), client_context(tls.current()), server_side=False, handshake_timeout=9
+            )
+            client.connection_made(hello)
+            connection = server._protocol(context)
+            connection.connection_made(wire)
+            connection.data_received(hello.take())
+        for answered in range(11):
+            assert sum(bool(wire.sent) for wire in wires) == answered
+            await asyncio.sleep(0)
+
+
+async def test_a_long_queue_of_turns_needs_few_turns_and_keeps_its_order():
+    turns, called = Turns(1 / 32), []
+    for number in range(2000):
+        turns.wait(partial(called.append, number))
+    for _ in range(200):
+        before = len(called)
+        await asyncio.sleep(0)
+        assert len(called) - before <= 64
+    assert called == list(range(2000))
 
 
 async def test_an_end_in_the_middle_of_received_data_drops_nothing_that_was_sent(tls):
