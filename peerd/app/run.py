@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import gc
 import signal
+import sys
 from collections.abc import Coroutine
 from random import SystemRandom
 from typing import Any
@@ -17,7 +18,8 @@ from peerd.app.peerd import Peerd
 from peerd.model.config import ServeConfig
 from peerd.sources.choose import choose
 
-_GC_THRESHOLDS = (5_000, 8, 500)  # these values keep pauses short and full collections rare
+_GC_THRESHOLDS = (2_500, 3, 2_500)  # these values keep pauses short and full collections rare
+_SWITCH_SECONDS = 0.001  # how long a thread that writes to disk may block the event loop; the default is 5 ms
 # Delays the garbage collection after the start, so that waiting ztunnels are served first.
 _GC_AFTER_SECONDS = 5.0
 _M_MMAP_THRESHOLD = -3  # glibc's malloc.h
@@ -49,7 +51,7 @@ async def _serve(config: ServeConfig) -> int:
         check_addresses(config)
         await peerd.start()
         failing = asyncio.ensure_future(peerd.finished())
-        tuning = asyncio.ensure_future(_tune_memory(peerd))
+        tuning = asyncio.ensure_future(_tune(peerd))
         await asyncio.wait({stopping, failing}, return_when=asyncio.FIRST_COMPLETED)
         for task in (stopping, tuning):
             task.cancel()
@@ -88,9 +90,10 @@ async def _unless_stopped(
     return None
 
 
-async def _tune_memory(peerd: Peerd) -> None:
-    """Tune malloc and the garbage collector after the first sync."""
+async def _tune(peerd: Peerd) -> None:
+    """Tune threads, malloc and the garbage collector after the first sync."""
     await peerd.ready()
+    sys.setswitchinterval(_SWITCH_SECONDS)
     _return_large_blocks()
     await asyncio.sleep(_GC_AFTER_SECONDS)
     freeze_objects()

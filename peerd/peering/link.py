@@ -32,7 +32,7 @@ from peerd.transport.tasks import first_of, run_in_turns
 RETRY_FIRST = 1.0
 RETRY_LONGEST = 60.0
 _RETURN_SECONDS = 600.0  # how often a link that uses an announced address tries the Gateway's addresses again
-_LARGE_MESSAGE = 8 << 10  # bytes; about one batch of services
+_LARGE_MESSAGE = 8 << 10  # bytes; about 30 services
 
 log = structlog.get_logger(__name__)
 

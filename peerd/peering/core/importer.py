@@ -39,7 +39,7 @@ from peerd.peering.core.storage import ImportStorage, StoredPeer, StoredResource
 from peerd.peering.core.subscription import Put
 from peerd.peering.core.validation import LocalCluster, check_info, check_resource, describe, same_cluster
 
-IMPORT_BATCH = 32
+IMPORT_BATCH = 16
 """How many resources are checked in one batch, and how many may wait for derivation.
 
 Checking one batch takes less than a millisecond. Even if a peer sends thousands of changes, only this many of
@@ -47,11 +47,8 @@ them enter one batch of derivation. So a single change from another peer waits f
 (`make bench NAME=hostile`).
 """
 
-WITHDRAWAL_BATCH = IMPORT_BATCH // 2
-"""How many resources one batch withdraws.
-
-This is half of IMPORT_BATCH, because deriving a removal takes twice as long as checking a resource.
-"""
+WITHDRAWAL_BATCH = IMPORT_BATCH
+"""How many resources one batch withdraws."""
 
 
 @dataclass(slots=True)
