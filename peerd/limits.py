@@ -347,7 +347,7 @@ PAGE_ROWS = Limit("page_rows", 50, "rows",
     "Applies to each table of the page at `/`. The worst rows come first.")
 PAGE_NAMES = Limit("page_names", 100_000, "entries",
     "The page at `/` shows only the first names. A search finds the others.",
-    "The page scans names and their clusters to find the worst names. A scan of this many entries takes"
+    "The page scans names and their clusters for serious problems. A scan of this many entries takes"
     " half a second.")
 HTTP_SECONDS = Limit("http_seconds", 10, "s",
     "The connection is closed.",

@@ -72,7 +72,7 @@ class IstiodFlags(Record, frozen=True):
 
     safe: bool
     problem: str = ""  # the reason, if `safe` is false
-    where: str = ""  # the Deployment or the setting that the answer comes from, named as in diagnostics
+    where: str = ""  # the object or setting that a diagnostic names if `safe` is false
     flag: str = ""  # the environment variable of istiod that is wrong; empty if unknown
 
 

@@ -92,7 +92,8 @@ async def read_names(
 ) -> list[dict[str, Any]]:
     """Return all global names, from all pages of `/debug/names`; raises PageError.
 
-    With *gateways*, only names from these links are returned. An older peerd ignores this filter.
+    If *gateways* is given, return only names that are imported through them. An older peerd ignores this
+    filter.
     """
     names: list[dict[str, Any]] = []
     after = ""

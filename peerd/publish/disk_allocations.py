@@ -79,7 +79,7 @@ class DiskAllocations:
         self.unfinished = not self._entries if mark is None else not mark.freed
         """True if the table was lost and `retain` has not been called since.
 
-        During that time, names that other clusters know may have no address.
+        If so, some names may lack an address here, although other clusters know them.
         """
         if self.unfinished and mark is None:
             table.put(_UNFINISHED, msgspec.msgpack.encode(_Entry("", b"", b"")), replaces=False)
