@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test test-newest test-ztunnel test-istiod test-envoy-gateway test-upgrade lint types layers collect unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm manifests fields docs bench clean
+.PHONY: help install demo test test-newest test-ztunnel test-istiod test-envoy-gateway test-upgrade lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm manifests fields docs bench clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -21,7 +21,7 @@ $(STAMP): pyproject.toml requirements.txt
 	@test -x $(BIN)/python || { echo "Making $(VENV)"; $(PYTHON) -m venv $(VENV); }
 	@echo "Installing peerd and all tools for its tests into $(VENV): about 430 MB, once"
 	@$(PIP) --no-compile -r requirements.txt | { grep --line-buffered -v "^Requirement already" || true; }
-	@$(PIP) --quiet --no-deps --editable .
+	@$(PIP) --quiet --no-deps --no-build-isolation --editable .
 	@touch $@
 
 # The demo does not need the test tools. If `make install` has run, it uses that installation.
@@ -36,11 +36,11 @@ install: $(STAMP)  ## install peerd and all test tools into .venv
 demo: $(if $(wildcard $(STAMP)),$(STAMP),$(DEMO_STAMP))  ## run two linked clusters on this machine
 	@$(BIN)/peerd demo
 
-# Each line keeps two cores busy. The simulation uses the processor while tests of whole clusters wait.
+# Each line keeps two cores busy. Tests of whole clusters wait a lot, so other tests and the simulation run meanwhile.
 test:  ## lint, types, layers, generated code, all tests, the simulation's fixed seeds
 	@$(MAKE) --no-print-directory --jobs=2 install apiserver helm
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync collect lint layers proto-check types
-	@$(MAKE) --no-print-directory --jobs=2 unit simulation
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync --keep-going test-clusters test-alone simulation
 
 lint: $(STAMP)
 	$(BIN)/ruff check .
@@ -69,12 +69,21 @@ test-envoy-gateway: $(STAMP) apiserver helm  ## the same with Envoy Gateway as i
 test-upgrade: $(STAMP) apiserver helm  ## upgrade and roll back under traffic: ZTUNNEL=/path/to/ztunnel FROM=commit
 	PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) PEERD_TEST_FROM=$(FROM) $(BIN)/pytest tests/e2e/test_upgrade.py
 
+# These tests only compute, so they need no workers. All others start programs and wait for them.
+ALONE := tests/unit tests/simulation tests/promises
+CLUSTERS := $(addprefix --ignore=,$(ALONE))
+
 # Compile the tests once. Otherwise each worker does it.
 collect: $(STAMP)
-	$(BIN)/pytest --collect-only -qq | { grep -v '^tests/.*: [0-9]*$$' || true; }
+	$(BIN)/pytest $(CLUSTERS) --collect-only -qq | { grep -v '^tests/.*: [0-9]*$$' || true; }
 
-unit: $(STAMP)
-	$(BIN)/pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
+test-clusters: $(STAMP)
+	$(BIN)/pytest $(CLUSTERS) -n $(WORKERS) --dist loadfile --no-loadscope-reorder
+
+test-alone: $(STAMP)
+	$(BIN)/pytest $(ALONE)
+
+unit: test-clusters test-alone
 
 # The seeds are fixed, so that the result depends only on the code. They reach every fault, operator and guarantee
 # several times, and all but the rare transitions (tests/simulation/coverage.py). `make simulate-many` runs new seeds.

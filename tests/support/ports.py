@@ -9,13 +9,14 @@ import random
 
 from peerd.demo.cluster import first_ephemeral, is_free
 
-WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+# Share 0 belongs to a run without workers, because `make test` has one beside the run with workers.
+_SHARE = int(os.environ.get("PYTEST_XDIST_WORKER", "gw-1").removeprefix("gw")) + 1
+_SHARES = max(8, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "0")) + 1)
 
 
 def shares(first, end):
     """Yield this worker's share of [first, end) in random order. No number repeats until all are used."""
-    mine = [number for number in range(first, end) if number % WORKERS == WORKER]
+    mine = list(range(first + _SHARE, end, _SHARES))
     random.SystemRandom().shuffle(mine)
     return itertools.cycle(mine)
 
