@@ -36,7 +36,7 @@ install: $(STAMP)  ## install peerd and all test tools into .venv
 demo: $(if $(wildcard $(STAMP)),$(STAMP),$(DEMO_STAMP))  ## run two linked clusters on this machine
 	@$(BIN)/peerd demo
 
-# Each line keeps two cores busy. Tests of whole clusters wait a lot, so other tests and the simulation run meanwhile.
+# Each line keeps two cores busy. While tests of whole clusters wait, the other tests use the processor.
 test:  ## lint, types, layers, generated code, all tests, the simulation's fixed seeds
 	@$(MAKE) --no-print-directory --jobs=2 install apiserver helm
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync collect lint layers proto-check types
@@ -77,10 +77,10 @@ CLUSTERS := $(addprefix --ignore=,$(ALONE))
 collect: $(STAMP)
 	$(BIN)/pytest $(CLUSTERS) --collect-only -qq | { grep -v '^tests/.*: [0-9]*$$' || true; }
 
-test-clusters: $(STAMP)
+test-clusters: $(STAMP)  ## the tests that start programs
 	$(BIN)/pytest $(CLUSTERS) -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 
-test-alone: $(STAMP)
+test-alone: $(STAMP)  ## the tests that only compute
 	$(BIN)/pytest $(ALONE)
 
 unit: test-clusters test-alone

@@ -52,7 +52,8 @@ def wheel(tmp_path_factory):
             (place / "checkout" / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(ROOT / name, place / "checkout" / name)
     source = built("sdist", place / "checkout", place)
-    shutil.unpack_archive(source, place / "unpacked", filter="data")
+    (place / "unpacked").mkdir()
+    subprocess.run(["tar", "-xf", source, "-C", place / "unpacked"], check=True)
     (unpacked,) = (place / "unpacked").iterdir()
     return built("wheel", unpacked, place)
 

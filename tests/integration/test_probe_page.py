@@ -143,6 +143,9 @@ async def test_peers_on_our_network_need_no_gateway(pair):
     for cluster in (east, west):
         text = (cluster.manifests / "system.yaml").read_text()
         cluster.write("system", text.replace(f"{cluster.name}-net", "flat"))
+    async with asyncio.timeout(60):
+        while {cluster.peerd.federation.info.network for cluster in pair} != {"flat"}:  # noqa: ASYNC110 (no event)
+            await asyncio.sleep(0.02)
     east.link_west(west.peer_port, 15008, network="flat")
     await east.until_peer("west", lambda row: row.status.state is PeerState.LIVE)
     control, data = await east.probe()

@@ -1,8 +1,6 @@
 """The code of earlier versions, from the history of the repository."""
 
-import io
 import subprocess
-import tarfile
 from pathlib import Path
 
 import pytest
@@ -22,6 +20,6 @@ def unpack(commit: str, directory: Path) -> Path:
     if done.returncode:
         # Skip in CI too: shallow clones are normal, and the history is not a tool that CI could install.
         pytest.skip(f"NO OLD VERSION: {done.stderr.decode().strip()}; clone the whole history")
-    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extractall(directory, filter="data")
+    directory.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", directory], input=done.stdout, check=True)
     return directory
