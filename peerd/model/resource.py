@@ -106,8 +106,17 @@ def digest(versions: Iterable[tuple[str, str]]) -> str:
     The digest is an XXH3-128 hash, written as 32 hex digits. The input of the hash is `name NUL version NUL`
     for each pair, in ascending order of names (api/peering/v1/README.md §3).
     """
-    lines = sorted(f"{name}\0{version}\0" for name, version in versions)
-    return xxhash.xxh3_128_hexdigest("".join(lines).encode())
+    return digest_of_lines(digest_lines(versions))
+
+
+def digest_lines(versions: Iterable[tuple[str, str]]) -> list[str]:
+    """Return the first part of `digest`. A caller with many versions can make these lines in steps."""
+    return [f"{name}\0{version}\0" for name, version in versions]
+
+
+def digest_of_lines(lines: Iterable[str]) -> str:
+    """Return the digest for the result of `digest_lines`."""
+    return xxhash.xxh3_128_hexdigest("".join(sorted(lines)).encode())
 
 
 class EncodeError(ValueError):

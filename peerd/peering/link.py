@@ -247,6 +247,7 @@ class PeerLink:
         """Subscribe to everything the peer exports, and import it."""
         bucket = TokenBucket(PEER_CHANGES.value, PEER_CHANGES.value, self._clock.monotonic())
         last_message = float("-inf")
+        await run_in_turns(session.prepare())
         for request in session.open():
             await stream.send(request)
         while (message := await stream.receive()) is not None:

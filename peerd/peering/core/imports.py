@@ -46,6 +46,22 @@ class ImportedResource(Record, frozen=True):
     """
 
 
+class _Versions(Mapping[str, str]):
+    """The versions of resources, by name. Building a dict of 50,000 versions at once would take 20 ms."""
+
+    def __init__(self, resources: Mapping[str, ImportedResource]) -> None:
+        self._resources = resources
+
+    def __getitem__(self, name: str) -> str:
+        return self._resources[name].version
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._resources)
+
+    def __len__(self) -> int:
+        return len(self._resources)
+
+
 class PeerImports:
     """The accepted resources of one peer, and the reasons why its other resources were refused."""
 
@@ -63,12 +79,9 @@ class PeerImports:
         """Return the resources of one type by name."""
         return self._resources.get(type_url, {})
 
-    def versions(self) -> dict[str, dict[str, str]]:
-        """Return versions by type and name."""
-        return {
-            type_url: {name: resource.version for name, resource in resources.items()}
-            for type_url, resources in self._resources.items()
-        }
+    def versions(self) -> dict[str, Mapping[str, str]]:
+        """Return the current versions by type and name. Later changes do not affect the result."""
+        return {type_url: _Versions(resources.copy()) for type_url, resources in self._resources.items()}
 
     def changes(self, peer: ObjectKey) -> Iterator[Change]:
         """Yield the imported services and workloads as changes for derivation."""

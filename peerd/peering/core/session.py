@@ -2,17 +2,28 @@
 
 from collections.abc import Generator, Iterable, Mapping
 from enum import StrEnum
+from itertools import islice
 
 import msgspec
 
 from peerd.model.record import Record
-from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, MEMBER, PEER_INFO, SEGMENT, VIEW
+from peerd.model.resource import (
+    ADDRESS,
+    FEDERATED_SERVICE,
+    MEMBER,
+    PEER_INFO,
+    SEGMENT,
+    VIEW,
+    digest_lines,
+    digest_of_lines,
+)
 from peerd.peering.core.messages import Hello, PeerProtocolError
 from peerd.peering.core.subscription import Delivery, PeerSubscription, Phase, Settled
 from peerd.xds.core.messages import MalformedMessageError, Node, delta_response_steps
 
 # These types are requested after PeerInfo, which says who the peer is.
 _REST = (FEDERATED_SERVICE, SEGMENT, ADDRESS)
+_VERSIONS_PER_STEP = 2_000  # about 2 ms
 _OPTIONAL = {SEGMENT, ADDRESS}  # older servers do not know these types
 
 
@@ -30,6 +41,7 @@ class PeerSession:
         self._hello = hello
         self._namespace = namespace
         self._resume = resume
+        self._digests: dict[str, str] = {}  # by type, from `prepare`
         self._types = {PEER_INFO: self._subscription(PEER_INFO)}
         self.received_bytes = 0
         self.sent_bytes = 0
@@ -38,6 +50,22 @@ class PeerSession:
     @property
     def in_sync(self) -> bool:
         return len(self._types) > 1 and all(each.phase is Phase.SYNCED for each in self._types.values())
+
+    def prepare(self) -> Generator[None, None, None]:
+        """Copy the versions and compute their digests, yielding regularly so that other tasks can run.
+
+        Without this call, `settle` does the same work in one step.
+        """
+        copies: dict[str, dict[str, str]] = {}
+        for type_url, versions in self._resume.versions.items():
+            copies[type_url], lines, pairs = {}, [], iter(versions.items())
+            while part := list(islice(pairs, _VERSIONS_PER_STEP)):
+                copies[type_url].update(part)
+                lines += digest_lines(part)
+                if len(part) == _VERSIONS_PER_STEP:
+                    yield
+            self._digests[type_url] = digest_of_lines(lines)
+        self._resume = ResumeState(self._resume.lineage, copies)
 
     def open(self) -> list[bytes]:
         """Return the first request, which asks for PeerInfo.
@@ -95,7 +123,10 @@ class PeerSession:
 
     def _subscription(self, type_url: str) -> PeerSubscription:
         versions = self._resume.versions.get(type_url, {})
-        return PeerSubscription(type_url, versions, self._resume.lineage, optional=type_url in _OPTIONAL)
+        known = self._digests.pop(type_url, "")
+        return PeerSubscription(
+            type_url, versions, self._resume.lineage, known, optional=type_url in _OPTIONAL
+        )
 
     def _count(self, requests: Iterable[bytes]) -> None:
         self.sent_bytes += sum(map(len, requests))

@@ -71,17 +71,26 @@ class Settled(Record, frozen=True):
 class PeerSubscription:
     """Follows one resource type. *versions* has the version of each of our imports, by name.
 
+    *known_digest* is the digest of *versions*, if the caller has computed it.
+
     Older servers may not know an *optional* type. Such a server sends an empty first answer, without `@sync`.
     """
 
     def __init__(
-        self, type_url: str, versions: Mapping[str, str], lineage: str, *, optional: bool = False
+        self,
+        type_url: str,
+        versions: Mapping[str, str],
+        lineage: str,
+        known_digest: str = "",
+        *,
+        optional: bool = False,
     ) -> None:
         self.type_url = type_url
         self._optional = optional
         self.versions: dict[str, str] = dict(versions)  # empty once in sync
         self.phase = Phase.OFFERED if self.versions and lineage else Phase.FULL
         self._lineage = lineage
+        self._known_digest = known_digest  # empty once the versions change
         # The versions of refused resources, by name. They are kept because the peer's digest includes them.
         self._refused: dict[str, str] = {}
         self._refused_bytes = 0
@@ -90,7 +99,7 @@ class PeerSubscription:
     def open(self, node: Node | None = None) -> bytes:
         """Return the first request for this type. Pass *node* if no request was sent on the stream yet."""
         offered = self.phase is Phase.OFFERED
-        return self._subscribe(offer(self._lineage, digest(self.versions.items())) if offered else {}, node)
+        return self._subscribe(offer(self._lineage, self._digest()) if offered else {}, node)
 
     def read(self, response: DeltaResponse) -> Delivery:
         """Return the contents of a response.
@@ -126,6 +135,8 @@ class PeerSubscription:
         Raises:
             PeerProtocolError: the digest of a full sync is wrong, or too many resources were refused.
         """
+        if delivery.puts or delivery.removed or self.phase is not Phase.OFFERED:
+            self._known_digest = ""
         for put in delivery.puts:
             if put.name in refused:
                 self._refuse(put)
@@ -153,6 +164,9 @@ class PeerSubscription:
             return Settled((answer, self._request_difference()))
         return self._complete(delivery.sync, answer)
 
+    def _digest(self) -> str:
+        return self._known_digest or digest((self.versions | self._refused).items())
+
     def _unknown(self, answer: bytes) -> Settled:
         """End the sync of a type that the server does not know.
 
@@ -167,7 +181,7 @@ class PeerSubscription:
             swept = tuple(sorted(self.versions.keys() - self._confirmed))
             for name in swept:
                 del self.versions[name]
-        if self.phase is not Phase.SYNCED and digest((self.versions | self._refused).items()) != sync.digest:
+        if self.phase is not Phase.SYNCED and self._digest() != sync.digest:
             if self.phase is Phase.FULL:
                 raise PeerProtocolError(
                     f"{self.type_url}: the resources do not match the peer's digest {sync.digest}"

@@ -74,6 +74,19 @@ def test_the_other_types_are_asked_for_once_peer_info_is_in_sync():
     assert not session.in_sync
 
 
+@pytest.mark.parametrize("changed", [{}, {"a/0": "new"}])
+def test_many_versions_are_prepared_in_steps_and_give_the_same_digest(changed):
+    held = {f"a/{number}": "v1" for number in range(9_000)}
+    session = PeerSession(HELLO, "istio-system", ResumeState("L", {FEDERATED_SERVICE: held}))
+    assert len(list(session.prepare())) == 4
+    session.open()
+    settled = settle(session, response(PEER_INFO, resource("self", "v"), complete({"self": "v"})))
+    offered = parse_delta_request(settled.requests[1]).versions
+    assert dict(map(read_map_entry, offered)) == {"@digest": f"L/{digest(held.items())}"}
+    frames = [resource(name, version) for name, version in changed.items()]
+    assert settle(session, response(FEDERATED_SERVICE, *frames, complete(held | changed))).synced
+
+
 def test_in_sync_means_every_type():
     session = introduced()
     for type_url in (FEDERATED_SERVICE, SEGMENT, ADDRESS):
