@@ -123,7 +123,10 @@ class Linking:
             if began >= self._looked + _LOOK_FOR_REVISIONS:
                 self._looked = began
                 await self._find_ended()
-            await run_in_turns(self._steps())
+            try:
+                await run_in_turns(self._steps())
+            except Exception:  # peers supply the input, so a bug here must not end peerd
+                log.exception("linking_failed")
             await asyncio.sleep(max(_PAUSE, _REST * (self._clock.monotonic() - began)))
             try:
                 async with asyncio.timeout(_LOOK):
@@ -163,7 +166,7 @@ class Linking:
         yield
         self._write(choice, links, announced)
 
-    # -- what we announce to others----------------------------------------------------------------------
+    # -- what we announce to others ---------------------------------------------------------------------
 
     def _introduce(self, info: PeerInfo) -> None:
         """Announce our addresses in each connection. If the addresses change, all links reconnect."""

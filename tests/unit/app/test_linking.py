@@ -1,9 +1,11 @@
 """The links that peerd writes, and its announcements to other clusters."""
 
+import asyncio
 from types import SimpleNamespace
 
 import msgspec
 import pytest
+from structlog.testing import capture_logs
 
 from peerd.app.linking import Linking
 from peerd.model.address import parse_ip
@@ -16,6 +18,7 @@ from peerd.peering.core.members import CAPABILITY
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerTraffic
 from tests.support.page_facts import peer
+from tests.support.virtual import virtual
 
 ADDRESS = DataPlaneAddress("IPAddress", "192.0.2.1", 15008, 15012)
 WEST = Member(
@@ -64,6 +67,22 @@ class Cluster:
 
     async def has_ended(self, revision):
         return revision == "ended"
+
+
+@virtual
+async def test_linking_logs_an_internal_error_and_tries_again():
+    cluster = Cluster(WEST)
+    cluster.linking._clock.monotonic = asyncio.get_running_loop().time
+    working, cluster.federation.announced = cluster.federation.announced, lambda: 1 / 0
+    cluster.written.clear()
+    with capture_logs() as logs:
+        running = asyncio.ensure_future(cluster.linking.run())
+        await asyncio.sleep(60)
+        cluster.federation.announced = working
+        await asyncio.sleep(60)
+    running.cancel()
+    assert logs[0]["event"] == "linking_failed"
+    assert cluster.written
 
 
 def test_a_link_requires_the_announced_issuer():
