@@ -42,6 +42,7 @@ class Replayed:
 
     def stream(self, messages):
         session = PeerSession(Hello("east", "one"), "istio-system", self.importer.resume_state(self.key))
+        run_to_end(session.prepare())
         session.open()
         for end, message in messages:
             if end == "server":
@@ -58,15 +59,23 @@ class Replayed:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_todays_dialler_understands_what_the_recorded_server_says(version):
-    """The test replays the first recorded stream, which has a first sync and later updates."""
+    """The recorded streams are a first sync with updates, a resume without changes, and one with changes."""
     replayed = Replayed()
     replayed.importer.set_network("west-net")
-    assert replayed.stream(load(version, "first")).in_sync
+    first = load(version, "first")
+    # The recorded dialler refused one update, so it resumed without that update.
+    del first[next(at for at, (_, message) in enumerate(first) if b"not today" in message) - 1]
+    assert replayed.stream(first).in_sync
     assert replayed.names(FEDERATED_SERVICE) == {"shop/reviews", "shop/details"}
     assert replayed.names(ADDRESS) == (pods(1, 3) if version in FLAT else set())
     info = replayed.importer.counts(replayed.key).info
     assert isinstance(info, PeerInfo)
     assert (info.cluster, info.network) == ("west", "west-net")
+    assert replayed.stream(load(version, "resume")).in_sync
+    assert replayed.names(FEDERATED_SERVICE) == {"shop/reviews", "shop/details"}
+    assert replayed.stream(load(version, "difference")).in_sync
+    assert replayed.names(FEDERATED_SERVICE) == {"shop/reviews", "shop/new"}
+    assert replayed.names(ADDRESS) == (pods(1, 4) if version in FLAT else set())
 
 
 @pytest.mark.parametrize("version", VERSIONS)
