@@ -97,8 +97,8 @@ def read_files(directory: Path) -> dict[str, bytes]:
     files = {name: _read(directory / name) for name in present_files(directory)}
     if not files:
         raise BundleError(
-            f"{directory}: holds no CA; expected {', '.join(CACERTS)} or {', '.join(TLS_SECRET)}"
-            " (`peerd certs cluster` writes them)"
+            f"{directory}: holds no CA; expected either Istio's files ({', '.join(CACERTS)}) or those of a"
+            f" TLS Secret ({', '.join(TLS_SECRET)}); `peerd certs cluster` writes Istio's files"
         )
     return one_layout(files, str(directory))
 

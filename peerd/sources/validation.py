@@ -28,9 +28,9 @@ class FaultKind(Enum):
     CORRECTED = auto()
     """The value was wrong but its meaning was clear, so the rest of the object is not affected."""
     UNKNOWN = auto()
-    """The kind has no such field. The field is either newer than peerd or misspelt."""
+    """The object's schema has no such field. The field is either newer than peerd or misspelt."""
     MISPLACED = auto()
-    """The kind has this field in another place."""
+    """The object's schema has this field, but at another path."""
     INVALID = auto()
     """The field is missing, is written twice, or has an unusable value."""
 

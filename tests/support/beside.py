@@ -1,4 +1,4 @@
-"""Helpers for clusters with an istiod: they compute what istiod serves from peerd's generated objects."""
+"""Helpers that compute what an istiod would serve, given the objects that peerd generates."""
 
 from pathlib import Path
 

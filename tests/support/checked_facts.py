@@ -40,7 +40,7 @@ def pod(name, *, ready=True, labels=None, **status):
 
 
 def link(name, cluster="", *, address="203.0.113.7", **annotations):
-    """An istio-remote Gateway; `_` in the names of annotations stands for `-`."""
+    """Return an istio-remote Gateway."""
     labels = {"topology.istio.io/cluster": cluster, "topology.istio.io/network": f"{cluster}-net"}
     return {
         "metadata": metadata(name, labels=labels if cluster else {}, annotations=annotations),

@@ -10,7 +10,7 @@ import re
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -159,6 +159,3 @@ def _programs() -> dict[str, str]:
 
 def _lines(rows: Any) -> str:
     return "\n".join(" ".join(row) for row in rows)
-
-
-__all__ = ["Container", "Sequence", "expand"]

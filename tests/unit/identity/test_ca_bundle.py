@@ -146,7 +146,8 @@ def test_a_ca_in_a_secret_is_read_like_files():
 
 def test_an_error_for_an_empty_directory_lists_the_expected_files(tmp_path):
     with pytest.raises(
-        BundleError, match=r"holds no CA; expected ca-cert\.pem.*tls\.crt.*peerd certs cluster"
+        BundleError,
+        match=r"holds no CA; expected either Istio's files \(ca-cert\.pem.*tls\.crt.*peerd certs cluster",
     ):
         load_bundle(tmp_path, NOW)
 

@@ -160,7 +160,7 @@ async def test_a_refused_impersonation_is_logged():
 
 @pytest.mark.parametrize("caller", [None, Caller(CallerKind.LOOPBACK)], ids=["refused", "loopback"])
 async def test_a_caller_without_an_identity_gets_no_certificate(caller):
-    """The test tries a failed authentication, and the loopback address, which proves nothing (D42)."""
+    """One caller fails authentication. The other uses loopback, which does not prove an identity (D42)."""
     service = _service(caller)
 
     with pytest.raises(StreamClosed) as caught:
