@@ -28,7 +28,7 @@ from peerd.model.federation import Freshness
 from peerd.model.kube.kinds import GATEWAY
 from peerd.model.mesh import Settings
 from peerd.model.resource import ADDRESS, AUTHORIZATION
-from peerd.peering.core.importer import IMPORT_BATCH, WITHDRAWAL_BATCH
+from peerd.peering.core.importer import IMPORT_BATCH
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.state.keyed_log import Table
@@ -94,7 +94,7 @@ async def measure(figures: Figures, state: Path) -> None:
     ):
         figures.figure(f"delay-{name}", await delay_by(pipeline, change), "s", at_most=0.02 * base)
     removals = [msgspec.structs.replace(each, service=None) for each in services]
-    figures.figure("withdrawal-cpu", await cpu_of(pipeline, removals, WITHDRAWAL_BATCH), "s", at_most=base)
+    figures.figure("withdrawal-cpu", await cpu_of(pipeline, removals, IMPORT_BATCH), "s", at_most=base)
     running.cancel()
 
 

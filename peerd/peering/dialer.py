@@ -12,7 +12,7 @@ from peerd.model.clock import Clock
 from peerd.model.federation import Freshness, Member, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.heartbeat import HeartbeatRules
-from peerd.peering.core.importer import WITHDRAWAL_BATCH, Importer
+from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.messages import Hello
 from peerd.peering.core.session import PeerEvent, PeerState
 from peerd.peering.link import Connect, PeerLink
@@ -216,7 +216,7 @@ class Dialer:
 
     async def _withdraw(self, key: ObjectKey) -> None:
         """Withdraw imports in batches, and wait for derivation after each batch."""
-        while self._importer.withdraw(key, WITHDRAWAL_BATCH):
+        while self._importer.withdraw(key, IMPORT_BATCH):
             await self._derived()
             await asyncio.sleep(0)  # let other tasks run even if there was nothing to derive
 

@@ -40,15 +40,12 @@ from peerd.peering.core.subscription import Put
 from peerd.peering.core.validation import LocalCluster, check_info, check_resource, describe, same_cluster
 
 IMPORT_BATCH = 16
-"""How many resources are checked in one batch, and how many may wait for derivation.
+"""How many resources are checked or withdrawn in one batch, and how many may wait for derivation.
 
 Checking one batch takes less than a millisecond. Even if a peer sends thousands of changes, only this many of
 them enter one batch of derivation. So a single change from another peer waits for milliseconds, not seconds
 (`make bench NAME=hostile`).
 """
-
-WITHDRAWAL_BATCH = IMPORT_BATCH
-"""How many resources one batch withdraws."""
 
 
 @dataclass(slots=True)

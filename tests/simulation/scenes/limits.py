@@ -275,7 +275,7 @@ def _one_by_one(replica):
 
     with (
         mock.patch.object(its_dialer, "_derived", slowly),
-        mock.patch.object(dialer, "WITHDRAWAL_BATCH", 1),
+        mock.patch.object(dialer, "IMPORT_BATCH", 1),
         mock.patch.object(federation, "IMPORT_BATCH", 1),
     ):
         yield
