@@ -84,8 +84,7 @@ class Peerd:
         self._not_ready = "the sources have not been read yet"
         self._ready = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
-        self._errors: list[BaseException] = []  # of failed tasks
-        self._failed = asyncio.Event()
+        self._errors: asyncio.Queue[BaseException] = asyncio.Queue()  # the errors of failed tasks
         self._listeners = Listeners(config, parts.network)
 
         state = Path(config.state_dir)
@@ -297,8 +296,7 @@ class Peerd:
 
     async def finished(self) -> None:
         """Wait until a task fails, and raise its error. If no task fails, this method never returns."""
-        await self._failed.wait()
-        raise self._errors[0]
+        raise await self._errors.get()
 
     async def stop(self, grace: float) -> None:
         """Stop in about *grace* seconds: refuse new streams, send clients elsewhere, and save the state."""
@@ -328,8 +326,7 @@ class Peerd:
 
     def _task_ended(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
-            self._errors.append(error)
-            self._failed.set()
+            self._errors.put_nowait(error)
 
     # -- from objects to resources -----------------------------------------------------------------------
 
