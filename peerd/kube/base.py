@@ -69,6 +69,14 @@ class _Status(Record, frozen=True):
     reason: str = ""
 
 
+def _read_status(response: Response) -> _Status:
+    """Return the Status in the body. If the body is not a Status, use its beginning as the message."""
+    try:
+        return msgspec.json.decode(response.body, type=_Status)
+    except msgspec.DecodeError:
+        return _Status(message=response.body[:200].decode(errors="replace"))
+
+
 class ApiError(Exception):
     """The API server refused a request.
 
@@ -78,10 +86,7 @@ class ApiError(Exception):
     """
 
     def __init__(self, request: str, response: Response) -> None:
-        try:
-            status = msgspec.json.decode(response.body, type=_Status)
-        except msgspec.DecodeError:
-            status = _Status(message=response.body[:200].decode(errors="replace"))
+        status = _read_status(response)
         super().__init__(f"{request}: {response.status} {status.reason}: {status.message}".rstrip(": "))
         self.status = response.status
         self.reason = status.reason
@@ -94,9 +99,4 @@ def is_absent(response: Response) -> bool:
     The status 404 is not enough, because it may also come from a proxy, or from an API server that is still
     starting.
     """
-    if response.status != NOT_FOUND:
-        return False
-    try:
-        return msgspec.json.decode(response.body, type=_Status).reason == "NotFound"
-    except msgspec.DecodeError:
-        return False
+    return response.status == NOT_FOUND and _read_status(response).reason == "NotFound"
