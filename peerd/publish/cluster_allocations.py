@@ -132,20 +132,20 @@ class ClusterAllocations:
             # address that is already served.
             served = self._served.get(host)
             allocation = served if served in records.values() else records[min(records)]
-            if allocation is None or any(
-                owners.get(address, host) < host for address in addresses_of(allocation)
-            ):
+            if allocation is None:
+                continue
+            rivals = {owners.get(address, host) for address in addresses_of(allocation)} - {host}
+            if any(rival < host for rival in rivals):
                 continue
             self._chosen.pop(host, None)
             self._resting.pop(host, None)
             if served == allocation:
                 continue
-            for old in sorted({owners.get(address, host) for address in addresses_of(allocation)} | {host}):
-                if (lost := self._served.pop(old, None)) is not None:
-                    for address in addresses_of(lost):
-                        owners.pop(address, None)
-                    if old != host:  # `allocate` gives this host a new address
-                        changes.append(AllocationChange(old, None))
+            # The rivals lose their addresses. `allocate` gives them new ones.
+            changes += [AllocationChange(rival, None) for rival in sorted(rivals & self._served.keys())]
+            for name in self._served.keys() & {host, *rivals}:
+                for address in addresses_of(self._served.pop(name)):
+                    owners.pop(address, None)
             self._served[host] = allocation
             owners |= dict.fromkeys(addresses_of(allocation), host)
             changes.append(AllocationChange(host, allocation))
