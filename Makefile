@@ -36,7 +36,7 @@ install: $(STAMP)  ## install peerd and all test tools into .venv
 demo: $(if $(wildcard $(STAMP)),$(STAMP),$(DEMO_STAMP))  ## run two linked clusters on this machine
 	@$(BIN)/peerd demo
 
-# Each line keeps two cores busy. While tests of whole clusters wait, the other tests use the processor.
+# Each line runs two jobs at once. While tests of whole clusters wait, the other tests use the processor.
 test:  ## lint, types, layers, generated code, all tests, the simulation's fixed seeds
 	@$(MAKE) --no-print-directory --jobs=2 install apiserver helm
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync collect lint layers proto-check types
@@ -69,7 +69,7 @@ test-envoy-gateway: $(STAMP) apiserver helm  ## the same with Envoy Gateway as i
 test-upgrade: $(STAMP) apiserver helm  ## upgrade and roll back under traffic: ZTUNNEL=/path/to/ztunnel FROM=commit
 	PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) PEERD_TEST_FROM=$(FROM) $(BIN)/pytest tests/e2e/test_upgrade.py
 
-# These tests only compute, so they need no workers. All others start programs and wait for them.
+# These tests mostly compute, so one process runs them. The other tests start programs and wait for them.
 ALONE := tests/unit tests/simulation tests/promises
 CLUSTERS := $(addprefix --ignore=,$(ALONE))
 
@@ -80,7 +80,7 @@ collect: $(STAMP)
 test-clusters: $(STAMP)  ## the tests that start programs
 	$(BIN)/pytest $(CLUSTERS) -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 
-test-alone: $(STAMP)  ## the tests that only compute
+test-alone: $(STAMP)  ## the tests that mostly compute
 	$(BIN)/pytest $(ALONE)
 
 unit: test-clusters test-alone

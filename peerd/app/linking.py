@@ -125,7 +125,7 @@ class Linking:
                 await self._find_ended()
             try:
                 await run_in_turns(self._steps())
-            except Exception:  # peers supply the input, so a bug here must not end peerd
+            except Exception:  # data from a peer could trigger a bug here, and that must not end peerd
                 log.exception("linking_failed")
             await asyncio.sleep(max(_PAUSE, _REST * (self._clock.monotonic() - began)))
             try:

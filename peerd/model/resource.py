@@ -110,7 +110,7 @@ def digest(versions: Iterable[tuple[str, str]]) -> str:
 
 
 def digest_lines(versions: Iterable[tuple[str, str]]) -> list[str]:
-    """Return the first part of `digest`. A caller with many versions can make these lines in steps."""
+    """Return the lines that `digest` hashes. A caller with many versions can make these lines in steps."""
     return [f"{name}\0{version}\0" for name, version in versions]
 
 

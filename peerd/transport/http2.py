@@ -26,7 +26,8 @@ from peerd.transport.tls_protocol import TlsConnection, connect
 
 log = logging.getLogger(__name__)
 
-_HANDSHAKE_SHARE = 1 / 32  # so 2,000 waiting handshakes need about 160 turns, and end before their timeout
+# Each turn of the event loop serves this share of the waiting handshakes. 2,000 of them need about 160 turns.
+_HANDSHAKE_SHARE = 1 / 32
 _OPTIONS = Http2Options()
 FOR_ZTUNNELS = Http2Options(
     # Anybody may connect, so buffer only a little unread data.

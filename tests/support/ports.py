@@ -9,7 +9,7 @@ import random
 
 from peerd.demo.cluster import first_ephemeral, is_free
 
-# Share 0 belongs to a run without workers, because `make test` has one beside the run with workers.
+# `make test` runs pytest twice at once. The run without workers uses share 0, and worker n uses share n + 1.
 _SHARE = int(os.environ.get("PYTEST_XDIST_WORKER", "gw-1").removeprefix("gw")) + 1
 _SHARES = max(8, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "0")) + 1)
 
