@@ -26,11 +26,9 @@ _PATIENCE_SECONDS = 0.2
 
 
 class Allocator(Protocol):
-    """The interface of an address allocator.
+    """Records addresses: `DiskAllocator` in the state directory, `GeneratedEntries` in the API server.
 
-    `DiskAllocator` keeps its records in the state directory. `GeneratedEntries` keeps them in the API server.
-    `GeneratedEntries` can use the default methods, because the source reads its records along with all other
-    objects.
+    The default methods suit `GeneratedEntries`, whose records the source reads like all other objects.
     """
 
     @property
@@ -38,10 +36,7 @@ class Allocator(Protocol):
         """The problems of host names that have no address."""
 
     async def record(self, commit: Commit) -> Sequence[Change]:
-        """Record the addresses and takeovers that *commit* requests.
-
-        Return the new records for derivation.
-        """
+        """Record the addresses and takeovers that *commit* requests. Return the new records."""
 
     def restore(self) -> Sequence[Change]:
         """Return all records of the previous process, for the first derivation."""
@@ -66,8 +61,7 @@ class Allocator(Protocol):
 class DiskAllocator(Allocator):
     """An allocator that writes its records to disk in a thread, and retries failed writes.
 
-    A slow disk delays other changes only for a moment. Derivation gets an address only after the address is
-    on disk. `retry` is called when `record` should run again.
+    A slow disk delays other changes only for a moment. `retry` is called when `record` should run again.
     """
 
     def __init__(
@@ -87,7 +81,6 @@ class DiskAllocator(Allocator):
         self._empty = not self.restore()
         """Whether the disk had no records at the start. `free_unused` resets it."""
         self._recovered = asyncio.Event()
-        """Set after each successful write."""
         self._writing: asyncio.Task[None] | None = None
         """While this task runs, only its thread may use the records; requests wait in `_later`."""
         self._later: list[Callable[[], None]] = []
@@ -102,7 +95,7 @@ class DiskAllocator(Allocator):
         return [*self._allocations.restore(), *self._takeovers.restore()]
 
     def free_unused(self) -> None:
-        """`Allocator.free_unused`. The next call of `record` frees the unused records."""
+        """The next call of `record` frees the records."""
         self._free_unused, self._empty = True, False
 
     async def record(self, commit: Commit) -> list[Change]:
@@ -125,9 +118,8 @@ class DiskAllocator(Allocator):
     async def recorded(self, *, of_peers: bool = False) -> bool:
         """Like `Allocator.recorded`, but in two cases also wait until a failing write succeeds.
 
-        In the first case, the disk was empty at the start, so clients would lose the names that have no
-        address yet. In the second case, *of_peers* is set, and `free_unused` has not run since the disk was
-        last empty, not even in an earlier process.
+        1. The disk was empty at the start, so clients would lose the names that have no address yet.
+        2. *of_peers* is set, and no process has run `free_unused` since the disk was last empty.
         """
         waited = await self._wait_for_write()
         while self._failing and (self._empty or (of_peers and self._allocations.unfinished)):
@@ -149,7 +141,7 @@ class DiskAllocator(Allocator):
         return True
 
     def _request_hosts(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Request an address from a pool for each host. If a host has no pool, free its address."""
+        """Each host comes with its pool. None in place of the pool frees the host's address."""
         changes = tuple(hosts)
         if not changes:
             return
@@ -180,7 +172,6 @@ class DiskAllocator(Allocator):
             self._later.append(change)
 
     def _apply_later(self) -> None:
-        """Apply the requests that arrived during the last write."""
         later, self._later = self._later, []
         for change in later:
             change()

@@ -45,8 +45,6 @@ class Federation:
     The order of calls is `restore`, `sources_synced`, `begin`, `stop`, `close`.
 
     Args:
-        config: the settings.
-        parts: the clock, the network, the disk and other external dependencies.
         lineage: the cluster's permanent id; it does not change on restart (decision D18).
         replica: this replica's id; it does not change on restart (decision D16).
         epoch: identifies this process (decision D24).
@@ -260,11 +258,9 @@ class Federation:
         self._configure_connections(commit.peers)
 
     def learned(self, key: ObjectKey, answers: Answers) -> None:
-        """Note which addresses of a peer's gateway answer."""
         self._importer.histories.answered_data(key, answers)
 
     def removed_peers(self, submit: Follower) -> RemovedPeers:
-        """Return the `RemovedPeers` follower. It passes the source's changes to derivation via *submit*."""
         return RemovedPeers(
             submit,
             derived=self._derived,
@@ -280,7 +276,7 @@ class Federation:
             await self._connections.dialer.unlink(key)
 
     def _configure_importer(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:
-        """Pass changed Gateways to the importer. This method is used before `begin`."""
+        """Used before `begin`."""
         now = self._parts.clock.time()
         changes = tuple(changes)
         for name, remote in changes:
@@ -291,7 +287,7 @@ class Federation:
         self._add_unsynced(changes)
 
     def _configure_connections(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:
-        """Pass changed Gateways to the authorizer and the dialler. This method is used after `begin`."""
+        """Used after `begin`."""
         changes = tuple(changes)
         if self._connections is None or not changes:
             return
@@ -320,7 +316,6 @@ class Federation:
             self._connections.dialer.update_hello(self.info.segment, self.info.network, member)
 
     def announce_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
-        """Announce to peers which clusters we know."""
         if self._connections is not None:
             self._connections.service.commit_members(changes)
 
@@ -330,14 +325,13 @@ class Federation:
         return len(self._exported)
 
     def announce_trust(self, trust: Trust) -> None:
-        """Announce to peers which roots this cluster has. Before the first commit, do nothing."""
+        """Before the first commit, this does nothing."""
         if self.info is not None and self.info.trust != trust:
             self.info = msgspec.structs.replace(self.info, trust=trust)
             if self._connections is not None:
                 self._connections.service.commit_info(self.info)
 
     def announce_view(self, view: SharedView) -> None:
-        """Show peers the state of this cluster."""
         if self._connections is not None:
             self._connections.service.commit_view(view)
 
@@ -354,7 +348,6 @@ class Federation:
         self.members_changed()
 
     def _accepted(self, cluster: str) -> None:
-        """A peer has connected to us: dial it at once, and update the automatic links."""
         if self._connections is not None:
             self._connections.dialer.retry_now(cluster)
         self.members_changed()
@@ -400,7 +393,6 @@ class Federation:
         self._unsynced = unsynced | frozenset(self._importer.unsynced())
 
     def accepted_identities(self) -> tuple[str, ...]:
-        """Return the identities of peers that may connect."""
         if self._connections is None:
             return ()
         return tuple(map(str, sorted(self._connections.authorizer.identities)))
@@ -413,8 +405,6 @@ class Federation:
 
 @dataclass(frozen=True, slots=True)
 class _Connections:
-    """The parts that connect to peers."""
-
     dialer: "Dialer"
     authorizer: "PeerAuthorizer"
     service: "PeerService"

@@ -66,23 +66,21 @@ class GeneratedEntries(Allocator):
         )
 
     async def run(self) -> None:
-        """Write until cancelled."""
         await self._writer.run()
 
     def committed(self, commit: Commit) -> None:
-        """Write the generated objects of a commit."""
         self._objects.update_names(commit.federation)
         self._objects.update(commit.generated)
         self._objects.update_takeovers(commit.takeovers)
 
     async def record(self, commit: Commit) -> Sequence[Change]:
-        """`Allocator.record`. Derivation gets an address only after it is read from the API server."""
+        """Return nothing: derivation gets an address only after it is read from the API server."""
         self._allocations.want(commit.wanted_hosts)
         self._allocations.allocate()
         return ()
 
     def apply(self, changes: Iterable[ObjectChange]) -> None:
-        """Receive the objects that users wrote, because their ServiceEntries may need addresses too."""
+        """Receive the objects of users, whose ServiceEntries may need addresses too."""
         self._allocations.apply_users(changes)
 
     def apply_generated(self, changes: Sequence[GeneratedChange]) -> None:
@@ -101,10 +99,7 @@ class GeneratedEntries(Allocator):
             self._emit(takeovers)
 
     def _apply_takeover(self, change: GeneratedChange) -> Iterator[Change]:
-        """Yield the changes of takeovers that *change* causes.
-
-        A takeover ends when no entry records it (D23).
-        """
+        """A takeover ends when no entry records it (D23)."""
         if change.kind != SERVICE_ENTRY.kind:
             return
         name = str(change.key)

@@ -37,12 +37,9 @@ class Identity:
     """Certificates and authentication. In mode `beside`, peerd uses istiod's CA and roots (D33, D34).
 
     Args:
-        config: the settings.
-        parts: the clock, the API server and other external dependencies.
         trust_domain: returns the present trust domain.
         permit: says whether this replica may write ConfigMaps; None without an API server.
-        table: returns the storage for data that must survive a restart. It is used only without an API
-            server.
+        table: returns the storage that survives a restart. It is used only without an API server.
 
     Raises:
         ConfigError: the CA or the keys for tokens cannot be used.

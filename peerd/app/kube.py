@@ -45,7 +45,6 @@ class Kube:
     """The kinds that the source has found on the API server so far."""
 
     def source(self, config: ServeConfig, random: Random) -> KubernetesSource:
-        """Return the source of the cluster's objects."""
         return KubernetesSource(
             self.transport,
             system_namespace=config.system_namespace,
@@ -72,7 +71,6 @@ class Kube:
         ).run()
 
     def roots(self, clock: Clock, random: Random, permit: Permit | None = None) -> RootConfigMaps:
-        """Return the writer of the ConfigMaps with the root certificates."""
         return RootConfigMaps(
             self.transport,
             cluster_uid=self.cluster_uid,

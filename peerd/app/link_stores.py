@@ -88,7 +88,6 @@ class DirectoryLinks:
             self._changed.set()
 
     async def run(self) -> None:
-        """Record changes until cancelled."""
         while True:
             await self._changed.wait()
             self._changed.clear()

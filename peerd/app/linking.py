@@ -41,10 +41,7 @@ class LinkStore(Protocol):
     """Stores automatic links: in the API server, or in memory if the source is a directory."""
 
     def put(self, tree: dict[str, Any], *, proven: bool) -> None:
-        """Create or change a Gateway.
-
-        *proven* means that the peer itself told its address to this replica.
-        """
+        """Create or change a Gateway. *proven*: the peer itself told its address to this replica."""
 
     def delete(self, key: ObjectKey) -> None:
         """Delete a Gateway that `put` created in this replica or in another replica."""
@@ -57,11 +54,8 @@ class Linking:
     """Maintains the automatic links. Call `wake` after each change of a peer.
 
     Args:
-        settings: the settings of derivation.
         allow: entries of the allow list; None if people link this cluster by hand.
         expire_after: how long a cluster may be silent, as in `peering.peerd.io/expire-after`.
-        federation: the peers.
-        store: keeps the Gateways.
         namespaces: the allowed namespaces for links. A link goes into the namespace of the peer's gateway if
             that is allowed, and otherwise into the first of these namespaces.
         own: returns the identity of this peerd.
@@ -99,15 +93,13 @@ class Linking:
         self._since: dict[ObjectKey, float] = {}  # when each link was first seen here, by the wall clock
         self._linked: dict[str, Member] = {}  # the most recently written links, by cluster
         self._refused: dict[str, str] = {}
-        # Clusters that have switched to manual linking. Each stays in this set while a peer still announces
-        # it.
+        # Clusters that have switched to manual linking. Each stays here while a peer still announces it.
         self._left: set[str] = set()
         self._ended: set[str] = set()  # stopped revisions of peerd; we took over their links
         self._looked = float("-inf")  # when `_ended` was last updated
         self._wake = asyncio.Event()
 
     def wake(self) -> None:
-        """Decide again soon."""
         self._wake.set()
 
     def introduce(self) -> None:
@@ -226,8 +218,7 @@ class Linking:
     ) -> Iterator[Link]:
         now = self._clock.time()
         self._since = {row.key: self._since.get(row.key, now) for row in rows}
-        # A link has no cluster label if the cluster id is not a valid label value. In that case, find the id
-        # from the link's name.
+        # A link has no cluster label if the id is not a valid label value. Then its name gives the id.
         nameless = any(not row.remote.cluster and not row.cluster for row in rows)
         known = (*announced.introduced, *announced.reported) if nameless else ()
         names = {link_name(each.cluster): each.cluster for each in known}
@@ -239,17 +230,13 @@ class Linking:
                 remote=row.remote,
                 member=proven[row.key],
                 takes_part=row.status.state is not PeerState.LIVE or _takes_part(row),
-                # If another replica or an earlier process made the link, assume that the peer answered at
-                # that time.
+                # If another replica or an earlier process made the link, assume that the peer answered then.
                 answered=last > 0 or cluster not in self._linked,
                 silent=now - max(last, since),
             )
 
     def _without_left(self, announced: Announced, links: Iterable[Link]) -> Announced:
-        """Return *announced* without the clusters that no longer link automatically.
-
-        Other clusters may still announce them.
-        """
+        """Leave out clusters that no longer link automatically, even if others still announce them."""
         self._left |= {link.cluster for link in links if not link.takes_part}
         if not self._left:
             return announced
@@ -279,8 +266,7 @@ class Linking:
             key = link.remote.key
             if not link.remote.automatic:
                 continue
-            # If the peer's gateway moved to another namespace, the peer has two links. Prefer the working
-            # link.
+            # If the peer's gateway moved to another namespace, there are two links. Keep the working one.
             double = written.setdefault(link.cluster, key) != key
             # Keep a link of another peerd revision if this revision merely refuses the cluster. Delete the
             # link if the cluster is gone.

@@ -38,12 +38,9 @@ _ANY_HOST = {"", "0.0.0.0", "::"}  # noqa: S104 (compared, not bound)
 
 
 def check_addresses(config: ServeConfig) -> None:
-    """Check at the start that peerd can listen on each address.
+    """Fail early, because peerd binds some addresses only much later.
 
-    Without this check some errors would appear late, because peerd binds some addresses only much later.
-
-    Raises:
-        ConfigError: peerd cannot listen on an address, or two settings have the same port.
+    Raises ConfigError: peerd cannot listen on an address, or two settings have the same port.
     """
     for name in _needed(config):
         check_clash(config, name)
@@ -73,7 +70,6 @@ def _address(config: ServeConfig, name: str) -> str:
 
 
 def check_address(flag: str, address: str) -> None:
-    """Raise ConfigError if peerd cannot listen on the *address* of *flag*."""
     try:
         _bind(address)
     except OSError as error:
@@ -81,7 +77,6 @@ def check_address(flag: str, address: str) -> None:
 
 
 def address_error(flag: str, address: str, error: Exception) -> ConfigError:
-    """Return the error for an *address* that peerd cannot listen on."""
     if isinstance(error, socket.gaierror):
         return ConfigError(flag, address, f"the host is unknown: {error.strerror}", "use an IP address")
     number = error.errno if isinstance(error, OSError) else None
@@ -91,7 +86,7 @@ def address_error(flag: str, address: str, error: Exception) -> ConfigError:
 
 
 def _bind(address: str) -> None:
-    """Bind a socket to *address*, and close the socket again. Either IPv4 or IPv6 is enough."""
+    """Try to bind *address*. Either IPv4 or IPv6 is enough."""
     host, port = split_address(address)
     missing: OSError | None = None
     bound = False
@@ -155,7 +150,6 @@ class Listeners:
         return await self._listen("--gateway-addr", address, server)
 
     async def close(self, grace: float) -> None:
-        """Close all servers, each within *grace* seconds."""
         await asyncio.gather(*(server.close(grace) for server in self._servers))
 
     async def _listen(self, flag: str, address: str, server: Server) -> str:
@@ -168,6 +162,5 @@ class Listeners:
 
 
 def _own_hosts(address: str) -> tuple[str, ...]:
-    """Return the host of a listening address, unless that host stands for all interfaces."""
     host, _ = split_address(address)
     return () if host in _ANY_HOST else (host,)

@@ -52,17 +52,14 @@ class OwnCluster:
         )
 
     def follow(self, intake: Intake) -> None:
-        """Register with *intake* to receive the objects of the cluster."""
         intake.followers += [self.entries.apply, self.publishing.applied]
         intake.generated_followers.append(self.entries.apply_generated)
 
     def committed(self, commit: Commit) -> None:
-        """Write the results of a commit into the cluster."""
         self.entries.committed(commit)
         self.publishing.committed(commit)
 
     async def run(self) -> None:
-        """Write until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.entries.run())
             tasks.create_task(self.publishing.run())
@@ -105,10 +102,7 @@ class OwnCluster:
             await asyncio.sleep(_INTERVAL)
 
     def _missing_rights(self) -> Iterator[Diagnostic]:
-        """Yield a problem for each right that the API server refused to peerd.
-
-        The problems are reported on the system Namespace.
-        """
+        """Yield a problem for each right that the API server refused to peerd."""
         for refusal in self._kube.rights.missing():
             where = f" in namespace {refusal.namespace}, and perhaps in others" if refusal.namespace else ""
             yield Diagnostic(

@@ -1,7 +1,6 @@
 """The external dependencies of one peerd: the source of objects, clock, randomness, network and disk.
 
-`peerd serve` uses the real parts, and the simulation uses simulated parts. All other code is the same in both
-cases.
+`peerd serve` uses the real parts, and the simulation replaces them. All other code is the same.
 """
 
 import importlib

@@ -49,15 +49,13 @@ class PeerDials:
     def start(self, tls: TlsSource, resolve: Resolve, resolve_announced: Resolve) -> None:
         """Allow dials from now on. *tls* has the certificate of our control plane.
 
-        *resolve* resolves host names in Gateways. *resolve_announced* resolves host names that peers
-        announce.
+        *resolve* is for host names in Gateways, *resolve_announced* for those that peers announce.
         """
         self._tls = tls
         self._resolve = resolve
         self._resolve_announced = resolve_announced
 
     def committed(self, commit: Commit) -> None:
-        """Receive the gateways of peers from a commit."""
         self._network = commit.network
         for (namespace, name, place), gateway in commit.ways:
             key = ObjectKey(namespace, name)
@@ -69,10 +67,7 @@ class PeerDials:
                     del self._gateways[key]
 
     async def page(self, query: Query) -> object:
-        """Dial the peer that the query parameter `gateway=NAMESPACE/NAME` names.
-
-        A peer is dialled at most once in five seconds.
-        """
+        """Dial the peer that the query parameter `gateway=NAMESPACE/NAME` names. See `PAUSE`."""
         namespace, _, name = query.get("gateway", "").partition("/")
         key = ObjectKey(namespace, name)
         row = self._table.row(key)
@@ -145,7 +140,6 @@ class PeerDials:
 
     @staticmethod
     async def _dial(places: Iterable[_Place], tls: TlsSource) -> list[dict[str, str]]:
-        """Dial all addresses of the *places* at the same time; return what happened at each."""
         results: list[dict[str, str]] = []
         dials = []
         for host, port, resolve, check in places:
@@ -172,7 +166,7 @@ async def _dial_once(host: str, port: int, ip: str, check: _Check, tls: TlsSourc
 
 
 def _result(host: str, port: int, ip: str, error: DialError | None) -> dict[str, str]:
-    """Return the result of one dial. The key `failed` names the step that failed; it is empty on success."""
+    """The key `failed` names the step that failed; it is empty on success."""
     return {
         "address": join_address(ip, port),
         "host": host,

@@ -19,8 +19,6 @@ class PeerPaths:
     """Tracks the gateways of peers in every commit. Probing starts when `run` is called.
 
     Args:
-        parts: the clock, the network and other external dependencies.
-        table: the dialled peers.
         owner: returns the local object that owns a given address; empty if there is none.
         learned: receives the addresses at which a peer's gateway answers.
         changed: receives the key of an istio-remote Gateway when the result of `facts` for it has changed.
@@ -45,7 +43,6 @@ class PeerPaths:
         self._probes: GatewayProbes | None = None
 
     def committed(self, commit: Commit) -> None:
-        """Receive a commit of derivation."""
         self._network = commit.network
         if self._probes is not None:
             self._probes.ways(commit.ways)
@@ -85,7 +82,6 @@ class PeerPaths:
         return self._probes.facts(key)
 
     def present(self) -> dict[ObjectKey, Path]:
-        """Return the paths to all peers, for metrics and debug pages."""
         return {row.key: self.facts(row.key).path for row in self._table.snapshot()}
 
     def _probed(self, key: ObjectKey) -> None:

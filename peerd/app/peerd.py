@@ -68,9 +68,7 @@ _INTERVAL = 1.0  # seconds between two checks for newly synced peers
 class Peerd:
     """The control plane of one cluster. Call `start`, then wait for `finished`, then call `stop`.
 
-    The constructor builds the parts in this order: state directory, derivation, own cluster, peering,
-    identity, and the service for ztunnels and gateways. `start` runs them; `_become_ready` shows their
-    dependencies.
+    `_become_ready` shows in which order the parts start.
 
     Raises:
         ConfigError: a setting cannot be used.
@@ -277,11 +275,7 @@ class Peerd:
         return bound
 
     async def _serve_kiali(self, access: DebugAccess) -> dict[str, str]:
-        """Serve the port for Kiali, if that port is free.
-
-        A busy port must not stop peerd: the chart always enables this port, and serving ztunnels matters more
-        than serving Kiali.
-        """
+        """A busy port must not stop peerd: the chart always enables this port, and ztunnels matter more."""
         flag = "--kiali-addr"
         try:
             check_clash(self._config, "kiali-addr")
@@ -291,7 +285,6 @@ class Peerd:
             return {}
 
     async def ready(self) -> None:
-        """Wait until peerd can serve ztunnels."""
         await self._ready.wait()
 
     async def finished(self) -> None:
@@ -331,7 +324,7 @@ class Peerd:
     # -- from objects to resources -----------------------------------------------------------------------
 
     def _follow_objects(self) -> None:
-        """Connect the source with all parts that need objects. Derivation receives each change last."""
+        """Derivation receives each change last."""
         followers = self.objects.followers
         followers += [
             self.identity.machines.apply,
@@ -353,10 +346,7 @@ class Peerd:
             self._links.restore()
 
     async def _committed(self, commit: Commit) -> Sequence[Change]:
-        """Pass a commit to all parts that need it.
-
-        Return the newly recorded addresses, which go into the next batch.
-        """
+        """Pass a commit to all parts. Return the newly recorded addresses, which go into the next batch."""
         for key, diagnostic in commit.diagnostics:
             self.problems.replace(f"{DERIVED}{key}", () if diagnostic is None else (diagnostic,))
         self.federation.committed(commit)
@@ -448,7 +438,6 @@ class Peerd:
             self._run(self._links.run())
 
     async def _follow_peers(self) -> None:
-        """Note which peers have synced or expired, until cancelled."""
         freed = False
         while True:
             await self.federation.update_unsynced(lambda: self._served(of_peers=True))

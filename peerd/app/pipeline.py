@@ -24,8 +24,7 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 
-# The reason for a push, as istiod names it. The key is the kind of the changed object. For changes that are
-# not about an object, the key is the class name of the change.
+# The reason for a push, as istiod names it, by the kind of the changed object or the class of the change.
 _REASONS = {
     "Pod": "endpoint",
     "EndpointSlice": "endpoint",
@@ -73,9 +72,6 @@ class Pipeline:
     """Runs derivation.
 
     Args:
-        world: the state of derivation.
-        store: receives the resources for ztunnels and gateways.
-        clock: measures the time slices.
         on_commit: called with each commit after its resources are stored. The changes that it returns go
             first in the next batch, so that a new address is served without delay.
         encode_more: encodes the part of a commit that ztunnels do not need.
@@ -126,7 +122,6 @@ class Pipeline:
             await self._done.wait()
 
     async def run(self) -> None:
-        """Derive until cancelled."""
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -157,7 +152,7 @@ class Pipeline:
         return (change.kind, change.key) if isinstance(change, ObjectChange) else next(self._numbers)
 
     async def _store_resources(self, commit: Commit) -> bool:
-        """Store the resources for clients; return whether any resource changed."""
+        """Return whether any resource changed."""
         slice_over = self._start_slice()
         chunk: list[ResourceChange] = []
         for change in chain(encode_commit(commit), self._encode_more(commit)):
@@ -173,7 +168,7 @@ class Pipeline:
         return self._stored != before
 
     def _start_slice(self) -> Callable[[], bool]:
-        """Start a time slice, and return a function that says whether the slice is over."""
+        """Return a function that says whether the new time slice is over."""
         monotonic = self._clock.monotonic
         end = monotonic() + SLICE_MS.value / 1000
         return lambda: monotonic() >= end

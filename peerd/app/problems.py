@@ -58,7 +58,6 @@ class Problems:
                     _log(diagnostic)
 
     def present(self) -> tuple[Diagnostic, ...]:
-        """Return all diagnostics, sorted and without duplicates."""
         if self._sorted is None:
             self._sorted = tuple(sorted({problem for some in self._present.values() for problem in some}))
         return self._sorted

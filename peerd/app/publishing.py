@@ -1,8 +1,6 @@
 """Connects all parts that write status and Events. Only the replica that holds the Lease writes.
 
-The parts are the Lease, the writer, the status publisher (peerd/publish/status_publisher.py), the recorder of
-Events, and the search for Secrets left from Istio's classic multicluster. Derivation, the dialler and the
-probes of peers' gateways report changes by calling methods of `Publishing`.
+Derivation, the dialler and the probes of peers' gateways report changes by calling `Publishing`.
 """
 
 import asyncio
@@ -48,8 +46,7 @@ log = structlog.get_logger("peerd.publishing")
 _FLUSH_SECONDS = 0.1  # how long changes are collected before they are written
 _CHECK_SECONDS = 1.0  # the time between two checks of time-dependent state
 _WEBHOOK_SECONDS = 60.0  # the time between two checks of istiod's webhook
-# How long to wait before a status shows a silent peer as stale. After a restart, most peers answer within
-# this time.
+# How long before a status shows a silent peer as stale. After a restart, most peers answer sooner.
 _SILENCE_SECONDS = 5.0
 _SILENT = frozenset({PeerState.STALE, PeerState.REFUSED})
 
@@ -57,11 +54,7 @@ _SILENT = frozenset({PeerState.STALE, PeerState.REFUSED})
 class Publishing:
     """Writes status and Events. It exists only if the objects come from an API server.
 
-    Args:
-        config: the settings.
-        transport: the API server.
-        clock: monotonic and wall-clock time.
-        source: random numbers that spread retries over time.
+    *source* gives random numbers that spread retries over time.
     """
 
     def __init__(
@@ -121,15 +114,11 @@ class Publishing:
     # -- changes from other parts ------------------------------------------------------------------------
 
     def follow(self, table: PeerTable, path: Callable[[ObjectKey], PathFacts]) -> None:
-        """Set the peer table and the function that tells how each peer's endpoints are reached.
-
-        Call this once, before the first commit.
-        """
+        """Call this once, before the first commit. *path* tells how a peer's endpoints are reached."""
         self._table = table
         self._path = path
 
     async def has_ended(self, revision: str) -> bool:
-        """Return whether the given *revision* of peerd has stopped running in this cluster."""
         # The revision `default` can also mean a peerd that has no revision set.
         names = {lease_name(revision), lease_name("" if revision == "default" else revision)}
         try:
@@ -143,7 +132,6 @@ class Publishing:
         return True
 
     def applied(self, changes: Sequence[ObjectChange]) -> None:
-        """Receive changed objects from the source."""
         self._other_roots.apply(changes)
         for change in changes:
             if self._gateways is not None and change.kind == "Gateway":
@@ -155,7 +143,6 @@ class Publishing:
                 self._changed.set()
 
     def committed(self, commit: Commit) -> None:
-        """Receive a commit of derivation."""
         self._statuses.update_names(commit.federation)
         if self._gateways is not None and commit.info is not None:
             self._gateways.join(commit.info.trust_domain)
@@ -173,7 +160,6 @@ class Publishing:
         self._changed.set()
 
     def peer_changed(self, key: ObjectKey) -> None:
-        """Note that the state of a peer or of its gateways has changed."""
         self._statuses.update_peer(key)
         row = None if self._table is None else self._table.row(key)
         if row is not None and row.counts.freshness is Freshness.STALE and row.status.state in _SILENT:
@@ -211,7 +197,6 @@ class Publishing:
         await self.lease.release()
 
     def view(self) -> PublishingView:
-        """Return the state for metrics and debug pages."""
         return PublishingView(
             writes=self.lease.remaining() > 0,
             holder=self.lease.holder,

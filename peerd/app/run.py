@@ -67,7 +67,6 @@ async def _serve(config: ServeConfig) -> int:
 
 
 async def _parts(config: ServeConfig) -> Parts:
-    """Return peerd's external dependencies. If the source is an API server, wait for its first response."""
     if not config.source.startswith("kube"):
         return Parts(choose(config.source))
     from peerd.app.kube import connect  # imported late: a directory source does not need it
@@ -91,7 +90,6 @@ async def _unless_stopped(
 
 
 async def _tune(peerd: Peerd) -> None:
-    """Tune threads, malloc and the garbage collector after the first sync."""
     await peerd.ready()
     sys.setswitchinterval(_SWITCH_SECONDS)
     _return_large_blocks()

@@ -10,13 +10,11 @@ from peerd.model.federation import Neighbour, SharedView
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 
-# Seconds between updates. This is fast enough for people, and a shorter pause would be costly, because each
-# update goes to every peer.
+# Seconds between updates. A shorter pause would be costly, because each update goes to every peer.
 _PAUSE = 5.0
 
 
 async def share(federation: Federation, look: Callable[[], SharedView]) -> None:
-    """Announce the present state to peers until cancelled. *look* returns that state."""
     announced: SharedView | None = None
     while True:
         view = look()
@@ -29,10 +27,7 @@ async def share(federation: Federation, look: Callable[[], SharedView]) -> None:
 
 
 class OwnView:
-    """A view of this cluster for operators of other clusters. The view is rebuilt only after a change.
-
-    With thousands of peers, rebuilding takes a fraction of a second.
-    """
+    """This cluster's view. It is cached: with thousands of peers, a rebuild takes a fraction of a second."""
 
     def __init__(self, federation: Federation, problems: Problems) -> None:
         self._federation = federation
@@ -50,7 +45,7 @@ class OwnView:
 
 
 def view_of(rows: Iterable[PeerSnapshot], names: int, problems: int) -> SharedView:
-    """Return the view for other clusters. Links that do not work come first."""
+    """Links that do not work come first."""
     peers = sorted(
         (row for row in rows if row.status.state is not PeerState.SELF),
         key=lambda row: (row.status.state is PeerState.LIVE, row.cluster, row.key),

@@ -1,9 +1,7 @@
 """Remove everything that peerd wrote into its cluster (decision D36).
 
-First the Deployment of the control plane is scaled to 0, because a running peerd would write everything
-again. Then generated objects are deleted by their label. In other objects, peerd removes only its own part of
-the status. To do so, it applies an empty manifest as its own field manager. If `purge` is set, the CA's
-Secret and the ConfigMaps with the roots are deleted too.
+The control plane is first scaled to 0, because a running peerd would write everything again. Generated
+objects are found by their label. In other objects, peerd removes only its own part of the status.
 """
 
 import asyncio
@@ -49,20 +47,11 @@ _POLL_SECONDS = 0.5
 
 
 class StillRunningError(Exception):
-    """A control plane still runs, and would write everything again.
-
-    The message names that control plane and says what to do.
-    """
+    """A control plane still runs, and would write everything again."""
 
 
 class Uninstall:
-    """Cleans one cluster.
-
-    Args:
-        client: the client for the cluster's API server.
-        namespace: the system namespace.
-        report: receives one line for each step.
-    """
+    """Cleans one cluster. *namespace* is the system namespace. *report* receives one line for each step."""
 
     def __init__(self, client: KubeClient, namespace: str, report: Callable[[str], None]) -> None:
         self._client = client

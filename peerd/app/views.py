@@ -63,10 +63,8 @@ _VIEWS: Mapping[str, Callable[[Snapshot], object]] = {
 class Views:
     """Serves metrics and debug pages.
 
-    The data comes from *store*, from the global *names*, and from *snapshot*, which is called for each
-    request. *registry* lists the open streams, which are passed to *snapshot*. *probe* answers
-    `/debug/probe`. *not_ready* returns why peerd does not serve yet, or an empty text. *prometheus* is a
-    function that connects to Prometheus, or None if no Prometheus is configured.
+    *snapshot* is called for each request. *probe* answers `/debug/probe`. *not_ready* returns why peerd does
+    not serve yet, or an empty text. *prometheus* connects to Prometheus, if one is configured.
     """
 
     def __init__(
@@ -119,7 +117,6 @@ class Views:
         return bound
 
     async def close(self) -> None:
-        """Stop serving."""
         for server in self._servers:
             await server.close()
         if self._prometheus is not None:
@@ -171,7 +168,6 @@ class Views:
 
 
 def connect_prometheus(config: ServeConfig) -> Callable[[], "Prometheus"] | None:
-    """Return a function that connects to Prometheus, or None if no Prometheus is configured."""
     if not config.prometheus_url:
         return None
 
@@ -189,7 +185,6 @@ def connect_prometheus(config: ServeConfig) -> Callable[[], "Prometheus"] | None
 
 
 def ca_view(counts: Counter[str], bundle: CaBundle) -> CaView:
-    """Return the state of the CA for metrics."""
     return CaView(
         requests=counts["requests"],
         authentication_failures=counts["authentication_failures"],
@@ -223,7 +218,6 @@ def _certificate(certificate: x509.Certificate, trust_domain: str = "") -> Certi
 
 
 def gateway_namespaces(config: ServeConfig) -> GatewayNamespaces:
-    """Return the namespaces where Gateways have an effect with these settings."""
     settings = derivation_settings(config)
     return GatewayNamespaces(
         run=(config.system_namespace, *config.gateway_namespaces) if config.gateway_image else (),
@@ -233,7 +227,6 @@ def gateway_namespaces(config: ServeConfig) -> GatewayNamespaces:
 
 
 def work_view(registry: ConnectionRegistry, triggers: Mapping[str, int], kube: "Kube | None") -> WorkView:
-    """Return the counters of peerd's work, for metrics."""
     return WorkView(
         push_sizes=registry.push_sizes,
         push_times=registry.push_times,
@@ -244,7 +237,6 @@ def work_view(registry: ConnectionRegistry, triggers: Mapping[str, int], kube: "
 
 
 def stream_views(registry: ConnectionRegistry) -> tuple[StreamView, ...]:
-    """Return a view of each open stream."""
     return tuple(_stream_view(connection) for connection in registry)
 
 

@@ -51,7 +51,6 @@ class Withholding:
         self._world = world
 
     def active(self) -> bool:
-        """Return whether at least one peer has neither synced nor expired."""
         return bool(self._unsynced())
 
     def __call__(self, type_url: str, name: str) -> bool:
@@ -73,16 +72,12 @@ class Withholding:
     def lingers(self, type_url: str, name: str) -> bool:
         """Return whether a removed service may still exist at a silent peer.
 
-        This applies only to services. It does not apply to remote workloads, because a workload is removed
-        only when its own peer removes it or that peer's Gateway is deleted.
+        Remote workloads never linger: one is removed only by its own peer, or with that peer's Gateway.
         """
         return name.count("/") == 1 and self(type_url, name)
 
     def _may_be_global(self, name: str) -> bool:
-        """Return whether a service may be global.
-
-        If a peer has no stored imports, its domain is unknown, so any non-local domain may be global.
-        """
+        """A peer without stored imports has an unknown domain, so any non-local domain may be global."""
         if name.endswith(tuple(f".{domain}" for domain in self._global_domains())):
             return True
         namespace, _, host = name.partition("/")
@@ -110,10 +105,7 @@ class AwaitedPeers:
         self.peers: tuple[str, ...] = ()
 
     def update(self, names: int, gateways: Iterable[ObjectKey]) -> None:
-        """Remember the *gateways* of silent peers while any names are withheld, and log when they change.
-
-        *names* is the number of withheld names.
-        """
+        """*names* is the number of withheld names. *gateways* are those of the silent peers."""
         previous, self.peers = self.peers, tuple(sorted(map(str, gateways))) if names else ()
         if self.peers == previous:
             return

@@ -91,7 +91,6 @@ P = ParamSpec("P")
 
 
 def _short_errors(command: Callable[P, None]) -> Callable[P, None]:
-    """Turn expected errors into one line and exit code 1."""
 
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:

@@ -114,7 +114,6 @@ def check(
 
 
 def _shows_symbols() -> bool:
-    """Return whether standard output is a terminal with colours and symbols, and NO_COLOR is not set."""
     encoding = (sys.stdout.encoding or "").lower().replace("-", "")
     dumb = os.environ.get("TERM", "") in {"", "dumb"}
     return sys.stdout.isatty() and encoding == "utf8" and not dumb and not os.environ.get("NO_COLOR")

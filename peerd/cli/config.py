@@ -47,10 +47,7 @@ def options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _complete(choices: tuple[str, ...]) -> Callable[[click.Context, click.Parameter, str], list[str]]:
-    """Suggest *choices* to the shell.
-
-    `click.Choice` is not used, because its errors do not say where the value came from.
-    """
+    """`click.Choice` is not used, because its errors do not say where the value came from."""
     return lambda _context, _parameter, start: [choice for choice in choices if choice.startswith(start)]
 
 
@@ -88,7 +85,6 @@ def resolve(
 
 
 def _read_file(path: Path) -> dict[str, str]:
-    """Return the text of each key in the configuration file."""
     # Imported late: peerd usually starts without this file, and importing YAML takes 20 ms.
     from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 
@@ -126,10 +122,7 @@ def _as_text(setting: Setting, value: object, path: Path) -> str:
 
 
 def _read(setting: Setting, text: str, origin: str) -> object:
-    """Parse *text* as a value of *setting*.
-
-    *origin* is the flag, variable or key that the text came from. A ConfigError names it.
-    """
+    """*origin* is the flag, variable or key that *text* came from. A ConfigError names it."""
     if setting.kind == "list":
         return _read_list(setting, text, origin)
     if setting.kind in {"address", "target"}:

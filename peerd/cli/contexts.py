@@ -77,15 +77,11 @@ def choose_pairs(
 
 
 def run(command: Callable[[], Coroutine[Any, Any, int]]) -> None:
-    """Run *command*, and exit with the code that `exit_code` returns."""
     sys.exit(exit_code(command))
 
 
 def exit_code(command: Callable[[], Coroutine[Any, Any, int]]) -> int:
-    """Run *command*, and return its exit code.
-
-    The exit code is 2 without usable credentials, and 3 if a cluster refuses or does not answer.
-    """
+    """Run *command*. Return 2 without usable credentials, and 3 if a cluster refuses or does not answer."""
     # Imported late: these libraries take half a second to import.
     from peerd.kube.http import CredentialsError
 

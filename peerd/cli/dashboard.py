@@ -58,10 +58,7 @@ async def _show(kubeconfig: str, context: str, port: int | None, *, browser: boo
 
 
 def _has_screen() -> bool:
-    """Return whether a browser can open a window.
-
-    Without a screen, Python would start a text browser, which would take over the terminal.
-    """
+    """Without a screen, Python would start a text browser, which would take over the terminal."""
     return sys.platform == "darwin" or any(
         os.environ.get(name) for name in ("BROWSER", "DISPLAY", "WAYLAND_DISPLAY")
     )

@@ -15,9 +15,7 @@ _LEVELS = {"debug": logging.DEBUG, "info": logging.INFO, "warning": logging.WARN
 def configure(log_format: str, level: str) -> None:
     """Configure structlog, and the standard library's loggers that our dependencies use.
 
-    Args:
-        log_format: `json`, `console` or `auto`. `auto` means `console` on a terminal and `json` elsewhere.
-        level: `debug`, `info`, `warning` or `error`.
+    The format `auto` means `console` on a terminal and `json` elsewhere.
     """
     console = log_format == "console" or (log_format == "auto" and sys.stderr.isatty())
     shared: list[structlog.typing.Processor] = [

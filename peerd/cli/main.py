@@ -26,10 +26,7 @@ _ALIASES = {"ps": "proxy-status"}
 
 
 class _Commands(LazyGroup):
-    """The commands of peerd.
-
-    Control characters in click's errors are escaped, because those errors quote the user's arguments.
-    """
+    """Escapes control characters in click's errors, because those errors quote the user's arguments."""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         return super().get_command(ctx, _ALIASES.get(cmd_name, cmd_name))

@@ -22,7 +22,7 @@ directory_option = click.option(
 
 
 def wait_option(what: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-    """Return the option that says how long a command waits. *what* completes "How long to wait …"."""
+    """Return the option `--wait`. *what* completes "How long to wait …"."""
     text = f"How long to wait {what}; 0: not at all."
     return click.option("--wait", "patience", default="2m", type=Duration(), help=text)
 
@@ -34,10 +34,7 @@ def yaml_text(trees: Iterable[Mapping[str, Any]]) -> str:
 
 
 def show_file(file: "File", directory: Path | None = None) -> None:
-    """Print the command that uses *file*, and then the file's content.
-
-    If *directory* is given, write the file there and print only the command.
-    """
+    """Print the command that uses *file*. Print the content too, or write it into *directory*."""
     if directory is None:
         say(f"# Cluster {file.cluster}: {file.command} FILE")
         click.echo(yaml_text(file.content), nl=False)

@@ -104,10 +104,7 @@ class Duration(click.ParamType[float]):
 
 
 class NonEmptyPath(click.Path):
-    """A path that must not be empty.
-
-    An unset shell variable gives an empty path, which would mean the current directory.
-    """
+    """Refuses an empty path, which an unset shell variable gives and which means the current directory."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         if not str(value):

@@ -49,12 +49,9 @@ def serve(config_file: Path | None, **flags: str | None) -> None:
 
 @contextlib.contextmanager
 def _quick_imports() -> Iterator[None]:
-    """Hide the library `rich` from structlog, which would otherwise spend 40 ms importing it.
+    """Hide `rich` from structlog, which would spend 40 ms importing it for tracebacks.
 
-    structlog uses `rich` for tracebacks.
-
-    This function also stops the garbage collector until the first sync is complete (peerd/app/run.py). Until
-    then there is no garbage.
+    Also stop the garbage collector: there is no garbage until the first sync ends (peerd/app/run.py).
     """
     gc.disable()
     hidden = "rich" not in sys.modules

@@ -36,7 +36,6 @@ def _copy(source: Traversable, target: Path, ports: Mapping[str, int], addresses
 
 
 def replicas(manifests: Path) -> int:
-    """Return the number of Pods of SERVICE in the manifests."""
     return len((manifests / _PODS).read_text("utf-8").split(_SEPARATOR))
 
 

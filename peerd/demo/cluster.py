@@ -62,7 +62,7 @@ class Cluster:
         return self._process.pid if self._process is not None else 0
 
     def token(self) -> str:
-        """Return a token for the ztunnel on the first node. The token is bound to that ztunnel's Pod."""
+        """Return a token that is bound to the Pod of the ztunnel on the first node."""
         return local_tokens.service_account_token(
             self._issuer,
             "istio-system",
@@ -73,11 +73,10 @@ class Cluster:
         )
 
     def operator_token(self) -> str:
-        """Return a token for debug views. It belongs to the default account of the system namespace."""
+        """Return a token for debug views."""
         return self.account_token("default")
 
     def account_token(self, account: str) -> str:
-        """Return a token for the service account *account* in the system namespace."""
         return local_tokens.service_account_token(self._issuer, "istio-system", account, time.time())
 
     def arguments(self) -> list[str]:
@@ -133,7 +132,6 @@ class Cluster:
             raise DemoError(f"{self.name}: did not stop within {STOP_SECONDS:.0f} s of SIGTERM") from None
 
     async def until_ready(self, seconds: float) -> None:
-        """Wait until `/ready` returns 200."""
         reason = "nothing listens"
         try:
             async with asyncio.timeout(seconds):
@@ -177,7 +175,6 @@ class Cluster:
             await writer.wait_closed()
 
     async def debug(self, view: str) -> Any:
-        """Return a debug view, requested with an operator's token."""
         try:
             status, body = await self._get(f"/debug/{view}", self.operator_token())
         except OSError as error:
@@ -188,7 +185,6 @@ class Cluster:
         return json.loads(body)
 
     async def answers(self, port: int, path: str) -> bool:
-        """Whether a server of this cluster on *port* answers with 200."""
         try:
             return (await self._get(path, "", port))[0] == 200
         except OSError:
@@ -208,7 +204,6 @@ class Cluster:
 
 
 def last_words(log: Path) -> str:
-    """Return the last lines of a log, for an error message."""
     with contextlib.suppress(OSError):
         lines = log.read_text("utf-8", "replace").splitlines()[-3:]
         if lines:
@@ -229,7 +224,6 @@ def first_ephemeral() -> int:
 
 
 def is_free(port: int) -> bool:
-    """Whether a process could listen on *port* now."""
     with socket.socket() as probe, contextlib.suppress(OSError):
         probe.bind(("127.0.0.1", port))
         return True

@@ -101,7 +101,6 @@ async def _run(story: Story, root: Path, show: Show, *, keep: bool) -> int:
 
 
 def _explain(story: Story, root: Path, show: Show) -> None:
-    """Print how to use the clusters that still run."""
     show.step("Both clusters go on running")
     for cluster in story.clusters:
         ports = cluster.ports

@@ -1,8 +1,7 @@
 """A minimal HBONE caller and receiver, which act as ztunnels (wire-contract §3.4, §3.5).
 
 The caller opens an outer tunnel to a gateway, and an inner tunnel inside the outer one. Both tunnels use
-mutual TLS. The receiver is a Pod's ztunnel with the application behind it. The demo and the tests use this
-module.
+mutual TLS. The receiver is a Pod's ztunnel with the application behind it. Tests use this module too.
 """
 
 import asyncio
@@ -59,10 +58,7 @@ class Caller:
 
     @property
     def leaving(self) -> bool:
-        """Whether the gateway sent GOAWAY.
-
-        After GOAWAY, open tunnels continue, but a new tunnel needs a new connection.
-        """
+        """Whether the gateway sent GOAWAY: open tunnels continue, but new ones need a new connection."""
         return self._outer is not None and self._outer.leaving
 
     async def connect(self) -> None:

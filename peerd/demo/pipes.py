@@ -69,11 +69,11 @@ class SocketPipe:
         self._writer = writer
 
     async def read(self) -> bytes:
-        """Read like `Pipe.read`. Raises OSError."""
+        """Raises OSError."""
         return await self._reader.read(_CHUNK)
 
     async def write(self, data: bytes) -> None:
-        """Write like `Pipe.write`. Raises OSError."""
+        """Raises OSError."""
         self._writer.write(data)
         await self._writer.drain()
 
@@ -94,7 +94,7 @@ class TlsPipe:
         self.uris: tuple[str, ...] = ()
 
     async def handshake(self) -> None:
-        """Do the TLS handshake. Raises HboneError if one end refuses the other."""
+        """Raises HboneError if one end refuses the other."""
         try:
             while True:
                 try:
@@ -112,7 +112,7 @@ class TlsPipe:
             raise HboneError(f"TLS: {error}") from error
 
     async def read(self) -> bytes:
-        """Read like `Pipe.read`. Raises HboneError if the far end refuses us."""
+        """Raises HboneError if the far end refuses us."""
         while True:
             try:
                 return self._tls.read(_CHUNK)
@@ -151,10 +151,7 @@ class TlsPipe:
 
 
 class Http2:
-    """One end of an HTTP/2 connection over a pipe.
-
-    Each stream is a CONNECT tunnel. A background task reads from the pipe.
-    """
+    """One end of HTTP/2 over a pipe. Each stream is a CONNECT tunnel. A background task reads the pipe."""
 
     def __init__(self, pipe: Pipe, *, client: bool, name: str = "") -> None:
         self._pipe = pipe
@@ -184,12 +181,7 @@ class Http2:
             await asyncio.wait({self._runner})
 
     async def connect(self, authority: str, headers: Mapping[str, str]) -> "Tunnel":
-        """Open a tunnel.
-
-        Raises:
-            RefusedError: the status of the answer is not 200.
-            HboneError: there is no answer.
-        """
+        """Open a tunnel. Raises RefusedError if the status is not 200, and HboneError without an answer."""
         stream = self._state.get_next_available_stream_id()
         tunnel = self._tunnels[stream] = Tunnel(self, stream, authority, headers)
         self._state.send_headers(
@@ -203,7 +195,6 @@ class Http2:
         return tunnel
 
     async def answer(self, stream: int, status: int) -> None:
-        """Send *status* as the answer to a CONNECT request of the far end."""
         self._state.send_headers(stream, [(":status", str(status))], end_stream=status != 200)
         await self.flush()
 
@@ -313,7 +304,7 @@ class Tunnel:
         await self._http.answer(self.stream, status)
 
     async def read(self) -> bytes:
-        """Read like `Pipe.read`. Raises HboneError if the tunnel was reset."""
+        """Raises HboneError if the tunnel was reset."""
         while not self._buffer and self._ended is None:
             self._changed.clear()
             await self._changed.wait()
@@ -337,7 +328,7 @@ class Tunnel:
         self._changed.set()
 
     def finish(self, reason: str) -> None:
-        """Mark the tunnel as ended. *reason* is empty if it ended normally."""
+        """*reason* is empty if the tunnel ended normally."""
         if self._ended is None:
             self._ended = reason
         self._changed.set()

@@ -36,7 +36,6 @@ class Show:
         self._console.print(Padding(f"[dim]{escape(text)}[/dim]", _INDENT, expand=False))
 
     def facts(self, rows: list[tuple[str, str]]) -> None:
-        """Print names and values, one pair per line."""
         table = Table.grid(padding=(0, 2))
         table.add_column(style="magenta", no_wrap=True)
         table.add_column(overflow="fold")
@@ -54,7 +53,6 @@ class Show:
         self._console.print(Text(f"    {reason}"), soft_wrap=True)
 
     def ended(self, seconds: float) -> None:
-        """Print that every step succeeded."""
         self._console.print()
         self._console.print(
             f"[bold green]✓ every step happened[/bold green]  [dim]{_duration(seconds)}[/dim]"

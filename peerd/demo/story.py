@@ -1,8 +1,4 @@
-"""The steps of the demo.
-
-Each step waits until a client has received certain data. If the data does not arrive, the step fails and says
-why.
-"""
+"""The steps of the demo. Each waits until a client has received certain data, or fails and says why."""
 
 import asyncio
 import contextlib
@@ -71,7 +67,6 @@ class Story:
         await self._west_returns(east)
 
     async def close(self, *, keep: bool) -> None:
-        """Stop the clients. Also stop the `peerd serve` processes, unless *keep* is true."""
         for client in self._clients:
             await client.close()
         await self._traffic.close()
@@ -103,7 +98,6 @@ class Story:
         )
 
     def _make(self) -> None:
-        """Make certificates and manifests, and choose ports."""
         now = time.time()
         root = ca_create.make_root("peerd demo", now)
         ca_create.write_new(self._root / "certs", ca_create.root_files(root))
@@ -305,7 +299,6 @@ class Story:
 
     @staticmethod
     async def _all(waits: Any) -> None:
-        """Wait for all *waits* concurrently, and raise the first error that occurs."""
         tasks = [asyncio.ensure_future(wait) for wait in waits]
         try:
             await asyncio.gather(*tasks)

@@ -33,8 +33,7 @@ _HBONE_PORT = 15008
 _GATEWAY = "istio-system/istio-eastwest"
 _STOP_SECONDS = 10.0
 
-# The service that answers in each cluster. The values are its namespace, its name, the prefix of its Pod
-# addresses in the manifests, and its number of Pods.
+# For each cluster's answering service: namespace, name, prefix of Pod addresses in the manifests, Pods.
 _SERVICES = {"west": ("books", "reviews", "10.244.5.1", 4), "east": ("sales", "orders", "10.244.3.1", 2)}
 
 

@@ -73,10 +73,8 @@ class Ztunnel:
     async def connect(self, seconds: float) -> None:
         """Open the stream, and wait until the client has accepted a response of each type.
 
-        A real ztunnel becomes ready at the same point.
-
-        If an earlier stream has ended, the first requests of the new stream list all resources that the
-        client already has.
+        A real ztunnel becomes ready at the same point. After a reconnect, the first requests list all
+        resources that the client already has.
         """
         metadata = {"authorization": f"Bearer {self._token()}", "clusterid": self._cluster}
         try:

@@ -1,4 +1,1 @@
-"""Pure functions that compute workloads, services, policies and exports from objects and imports.
-
-Each kind has its own file.
-"""
+"""Pure functions that compute workloads, services, policies and exports from objects and imports."""

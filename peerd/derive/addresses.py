@@ -16,8 +16,7 @@ _OCTETS = {str(octet): octet for octet in range(256)}
 def parse_address(text: str) -> bytes | None:
     """Return the bytes of an IP address, or None if *text* is invalid.
 
-    IPv4 is parsed here because `parse_ip` takes four times as long. Speed matters because startup parses the
-    address of every Pod, and there may be 50,000 Pods.
+    IPv4 is parsed here: `parse_ip` takes four times as long, and startup may parse 50,000 Pod addresses.
     """
     parts = text.split(".")
     if len(parts) == 4:
@@ -48,11 +47,9 @@ def parse_block(text: str, network: str) -> NetworkAddress | None:
     return NetworkAddress(network, block.network_address.packed, None if single else block.prefixlen)
 
 
-# The address pool for global names. It does not overlap istiod's pools, so peerd and istiod can both allocate
-# addresses in one cluster.
+# For global names. It does not overlap istiod's pools, so peerd and istiod can both allocate in one cluster.
 GLOBAL_POOL = "global"
-# The address pool for users' ServiceEntries. It is the same as istiod's pool, so that addresses stay in the
-# range that users know.
+# For users' ServiceEntries. It equals istiod's pool, so that addresses stay in the range that users know.
 SERVICE_ENTRY_POOL = "service-entry"
 
 
@@ -82,8 +79,7 @@ def choose_allocation(host: str, pool: str, taken: Set[bytes]) -> Allocation | N
     blocks = POOLS[pool]
     ipv4 = _free_address(host, blocks.ipv4, taken)
     ipv6 = _free_address(host, blocks.ipv6, taken)
-    # With only one IP family, some clients could not resolve the name. So allocate nothing, which leads to a
-    # diagnostic.
+    # With only one IP family, some clients could not resolve the name. None leads to a diagnostic.
     return None if ipv4 is None or ipv6 is None else Allocation(ipv4, ipv6)
 
 

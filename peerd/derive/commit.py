@@ -17,10 +17,7 @@ from peerd.model.record import Record
 
 
 class Commit(Record, frozen=True):
-    """The changes since the previous commit, as pairs of key and record.
-
-    None in place of a record means that the record was removed.
-    """
+    """The changes since the previous commit, as pairs of key and record. None means that it was removed."""
 
     # The revision increases by 1 with each commit.
     revision: int
@@ -38,8 +35,7 @@ class Commit(Record, frozen=True):
     exports: tuple[tuple[str, FederatedService | None], ...] = ()
     # Our endpoints of global services, by uid, for peers on our own network (decision D31).
     flat_exports: tuple[tuple[str, Workload | None], ...] = ()
-    # Like `flat_exports`, but for peers of our own segment. It also has the endpoints of services with scope
-    # `segment`.
+    # Like `flat_exports`, plus the services with scope `segment`; for peers of our own segment.
     segment_flat_exports: tuple[tuple[str, Workload | None], ...] = ()
     # This cluster's description for peers; None if unchanged. The lineage is added later, outside derivation.
     info: PeerInfo | None = None

@@ -59,8 +59,7 @@ class AddressOwners:
         self._slices = engine.index("slice workloads by address", slices, lambda _uid, each: each.addresses)
         self._allocated = allocated
         self._gateways = engine.index("configured gateways by address", gateways.table, _configured)
-        # The claims are summed up, so a change has constant cost even if thousands of endpoints share one
-        # address.
+        # Claims are summed up, so a change has constant cost even if thousands of endpoints share an address.
         sums = engine.aggregate("sums of claimed addresses", (candidates, gateways.table), _claims)
         claims = engine.index(
             "claims by address",
@@ -89,10 +88,7 @@ class AddressOwners:
         )
 
     def claimants(self, ctx: Context, address: NetworkAddress) -> tuple[Claimant, ...]:
-        """Return the first two claimants of the address.
-
-        The first claimant owns the address. The second is returned so that both can get a diagnostic.
-        """
+        """Return the owner of the address and the next claimant, so that both can get a diagnostic."""
         return ctx.get(self._claimants, address) or ()
 
 

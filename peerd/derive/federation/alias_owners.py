@@ -34,7 +34,6 @@ class Claim(Record, frozen=True):
 
     @property
     def service(self) -> str:
-        """`<namespace>/<name>`."""
         return f"{self.definition.namespace}/{self.definition.name}"
 
 

@@ -53,7 +53,6 @@ def is_host(text: str) -> bool:
 
 
 def valid_templates(segment: Segment) -> tuple[AliasTemplate, ...]:
-    """Return the valid templates of a segment."""
     return tuple(
         AliasTemplate(alias.pattern, labels.freeze(alias.selector.match_labels))
         for alias in segment.spec.aliases
@@ -96,7 +95,6 @@ def accept_aliases(
 
 
 def _fill_in(pattern: str, service: TemplateValues) -> str | None:
-    """Return the host name that *pattern* makes, or None if it needs a missing label or annotation."""
     is_complete = True
 
     def value(placeholder: re.Match[str]) -> str:

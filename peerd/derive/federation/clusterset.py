@@ -16,7 +16,6 @@ TEMPLATE = AliasTemplate(f"{{service}}.{{namespace}}.{DOMAIN}", ())
 
 
 def clusterset_host(name: str, namespace: str) -> str:
-    """Return the clusterset host name of an exported service."""
     return f"{name}.{namespace}.{DOMAIN}"
 
 

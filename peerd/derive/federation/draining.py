@@ -17,15 +17,13 @@ _WEIGHT = re.compile(r"0|[1-9][0-9]?|100")
 def draining_weight(gateway: Gateway) -> int:
     """Return the percentage of traffic to move away, from 0 to 100. An invalid value counts as 0.
 
-    peerd does not fall back to the last valid value, because replicas that start at different times would
-    disagree.
+    The last valid value is not used, because replicas that start at different times would disagree.
     """
     text = gateway.metadata.annotations.draining_weight
     return int(text) if _WEIGHT.fullmatch(text) else 0
 
 
 def check_draining(gateway: Gateway) -> tuple[Diagnostic, ...]:
-    """Report an invalid weight."""
     text = gateway.metadata.annotations.draining_weight
     if not text or _WEIGHT.fullmatch(text):
         return ()
@@ -35,9 +33,6 @@ def check_draining(gateway: Gateway) -> tuple[Diagnostic, ...]:
 
 
 def remaining_share(gateway: Gateway, info: PeerInfo | None) -> int:
-    """Return a peer's share of traffic, out of WHOLE.
-
-    The peer can drain itself, and an annotation on our Gateway can drain it too.
-    """
+    """Return a peer's share of traffic, out of WHOLE. Both the peer and our Gateway can drain it."""
     own = 0 if info is None else min(100, info.draining)
     return (100 - own) * (100 - draining_weight(gateway))

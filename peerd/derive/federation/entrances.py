@@ -25,7 +25,6 @@ _Address = TypeVar("_Address")
 
 
 def hbone_port(gateway: Gateway) -> int:
-    """Return the port of the first HBONE listener, or 0."""
     return next((listener.port for listener in gateway.spec.listeners if listener.protocol == "HBONE"), 0)
 
 
@@ -43,7 +42,6 @@ def sidecar_port(gateway: Gateway) -> int:
 
 
 def status_addresses(gateway: Gateway, port: int) -> tuple[DataPlaneAddress, ...]:
-    """Return the addresses in the Gateway's status, each combined with *port*."""
     return tuple(
         DataPlaneAddress(address.type, address.value, port)
         for address in gateway.status.addresses
@@ -68,15 +66,13 @@ def select_addresses(addresses: Sequence[_Address], limit: int, home: str = "") 
 
 
 def xds_port(gateway: Gateway) -> int:
-    """Return the port of the listener `xds-tls`, or 15012."""
     return next((each.port for each in gateway.spec.listeners if each.name == XDS_LISTENER), XDS_PORT)
 
 
 class Entrances(Record, frozen=True):
     """The addresses of a peer's gateway.
 
-    In `used` and `spare`, each address has a flag. It is true if the address comes from the peer, not from
-    the link.
+    The flag in `used` and `spare` is true if the address comes from the peer, not from the link.
     """
 
     used: tuple[tuple[DataPlaneAddress, bool], ...] = ()
@@ -157,10 +153,7 @@ def _has_ports(address: DataPlaneAddress) -> bool:
 
 
 def recorded_entrances(gateway: Gateway) -> GatewayRecord:
-    """Return the GatewayRecord from the Gateway's status.
-
-    The result is empty if the status was written for other addresses than those that the Gateway has now.
-    """
+    """The result is empty if the status was written for other addresses than the Gateway has now."""
     dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
     addresses = gateway.status.addresses
     if dialled != tuple(address.value for address in addresses if address.type in _ORDINARY):

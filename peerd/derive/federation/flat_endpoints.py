@@ -115,11 +115,7 @@ class FlatEndpoints:
         return Candidate(workload, Claimant(created, peer, workload.cluster_id))
 
     def _import(self, ctx: Context, peer: str, entry: ServicePorts) -> Import | None:
-        """Return the import from *peer* for the service that *entry* names.
-
-        A service behind a waypoint is left out, because calls must go through the peer's gateway to the
-        waypoint.
-        """
+        """A service behind a waypoint is left out: its calls must go through the peer's gateway."""
         namespace, _, host = entry.service.partition("/")
         imported = ctx.get(self._global_services.imports, (peer, f"{namespace}/{host.partition('.')[0]}"))
         if (
@@ -156,20 +152,13 @@ class FlatEndpoints:
     def _gateway(
         self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
     ) -> dict[str, Workload]:
-        """Return the Workload of a gateway.
-
-        The result is empty if the gateway's address came from a peer that does not own that address.
-        """
         workload = gateway_workload(gateway)
         return {workload.uid: workload} if self._owns_gateway(ctx, gateway, workload) else {}
 
     def _old_gateways(
         self, ctx: Context, _network: str, replaced: tuple[tuple[NetworkGateway, ...], ...]
     ) -> dict[str, Workload]:
-        """Return the Workloads of replaced gateways that some endpoints still refer to.
-
-        A gateway is left out if its address now has another owner.
-        """
+        """Return replaced gateways that endpoints still refer to, unless their address has a new owner."""
         workloads = {}
         for gateway in chain.from_iterable(replaced):
             address = gateway.address.destination
@@ -187,7 +176,6 @@ class FlatEndpoints:
     def _check_gateway(
         self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
     ) -> dict[str, Diagnostic]:
-        """Report that a gateway is not used because the address that the peer sent has another owner."""
         workload = gateway_workload(gateway)
         if self._owns_gateway(ctx, gateway, workload):
             return {}
@@ -198,7 +186,6 @@ class FlatEndpoints:
         return keyed((warning(where, "spec.addresses", text, fix),), f"gateway {addresses}")
 
     def _owns(self, ctx: Context, claimant: Claimant, workload: Workload) -> bool:
-        """Return whether the claimant owns all addresses of its workload."""
         addresses = (NetworkAddress(workload.network, ip) for ip in workload.addresses)
         return all(
             not self._owners.is_ours(ctx, address, claimant)

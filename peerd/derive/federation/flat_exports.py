@@ -19,10 +19,7 @@ class ExportedName(Record, frozen=True):
 
 
 class FlatExports:
-    """The exported Workloads, by uid.
-
-    The table `everybody` is for all peers. The table `segment` is for peers of our own segment.
-    """
+    """Exported Workloads by uid: `everybody` is for all peers, `segment` for those of our own segment."""
 
     def __init__(
         self,
@@ -62,7 +59,6 @@ class FlatExports:
         )
 
     def _without_segment(self, ctx: Context, _uid: str, workload: Workload) -> Workload | None:
-        """Remove services of scope `segment`."""
         services = tuple(
             entry
             for entry in workload.services
@@ -75,10 +71,7 @@ class FlatExports:
 
 
 def _is_candidate(workload: Workload, local: str) -> bool:
-    """Return whether a workload has a global name, an address of its own, and HBONE.
-
-    Without HBONE, callers cannot check the workload's identity. The workload need not be ready.
-    """
+    """Without HBONE, callers cannot check the workload's identity. The workload need not be ready."""
     for entry in workload.services:
         if not entry.service.endswith(local):
             return workload.tunnel_protocol is TunnelProtocol.HBONE and bool(workload.addresses)
@@ -86,10 +79,7 @@ def _is_candidate(workload: Workload, local: str) -> bool:
 
 
 def _own_ports(workload: Workload, entry: ServicePorts, name: ExportedName) -> tuple[Port, ...]:
-    """Return the ports of our own Service.
-
-    The ports of the global name are not exported, because they may come from peers.
-    """
+    """Prefer the ports of our own Service, because the ports of the global name may come from peers."""
     local = (entry.ports for entry in workload.services if entry.service == name.local)
     return next(local, entry.ports)
 

@@ -47,16 +47,11 @@ from peerd.model.record import Record
 
 
 def is_own(gateway: Gateway) -> bool:
-    """Return whether peerd configures the Gateway."""
     return gateway.spec.gateway_class_name == EAST_WEST_CLASS
 
 
 def exposed_port(gateway: Gateway) -> int | None:
-    """Return the port on which other clusters reach our peer port (D37).
-
-    The port is the value of the label `labels.EXPOSE_ISTIOD`. Return 0 if the label is missing, and None if
-    its value is invalid.
-    """
+    """Return the port on which other clusters reach our peer port (D37); 0 if unset, None if invalid."""
     value = gateway.metadata.labels.get(labels.EXPOSE_ISTIOD)
     if value is None:
         return 0
@@ -66,10 +61,7 @@ def exposed_port(gateway: Gateway) -> int | None:
 
 
 def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
-    """Return a Gateway's listeners by name.
-
-    Each port has one listener for every address that a replica of the gateway may bind.
-    """
+    """Return a Gateway's listeners by name: one for each port and each address that a replica may bind."""
     addresses = [ANY_IPV4, ANY_IPV6]
     addresses += [
         address.value
@@ -123,10 +115,7 @@ def preference(distribution: str) -> tuple[Scope, ...]:
 
 
 class GatewayConfig:
-    """The tables that configure our own gateways.
-
-    Listeners, clusters and endpoints are keyed by name. Gateways are keyed by `<namespace>/<name>`.
-    """
+    """The tables that configure our gateways, by resource name. `gateways` is by `<namespace>/<name>`."""
 
     def __init__(
         self,

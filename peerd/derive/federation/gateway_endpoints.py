@@ -24,13 +24,11 @@ class Member(Record, frozen=True):
 
     @classmethod
     def of(cls, workload: Workload) -> "Member":
-        """Return a member with the workload's first address. Its weight is the workload's capacity."""
         capacity = 1 if workload.capacity is None else workload.capacity
         locality = workload.locality or shared(Locality())
         return cls(workload.addresses[0], HBONE_PORT, capacity, locality, workload.node)
 
     def times(self, factor: int) -> "Member":
-        """Return a copy whose weight is multiplied by *factor*."""
         return msgspec.structs.replace(self, weight=self.weight * factor)
 
 

@@ -56,10 +56,7 @@ def remote_network(gateway: Gateway, view: PeerView | None) -> str:
 
 
 def gateway_service_account(gateway: Gateway) -> str:
-    """Return the gateway's service account (wire-contract §4.6).
-
-    An annotation of the Gateway can name the account. Otherwise the default for the Gateway's class is used.
-    """
+    """Return the account that the Gateway's annotation names, or its class's default (wire-contract §4.6)."""
     account = gateway.metadata.annotations.gateway_service_account
     if account:
         return account
@@ -159,8 +156,7 @@ class NetworkGateways:
         self._own = own
         self._histories = histories
         self._beside_istiod = beside
-        # Gateways of all multicluster classes are checked here, so that no other file has to repeat the
-        # check.
+        # All multicluster classes are checked here, so that no other file has to repeat the check.
         wrong = engine.derive_many("wrong gateways", gateways, self._check)
         self.remote = engine.derive("remote gateways", gateways, self._remote)
         self.entrances = engine.derive(
@@ -188,7 +184,6 @@ class NetworkGateways:
         return ctx.ask(self._into, network)
 
     def _check(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """Report a Gateway that is untrusted or has an invalid draining weight."""
         is_ours = gateway.spec.gateway_class_name in {REMOTE_CLASS, *EAST_WEST_CLASSES}
         if not is_ours or not ctx.ask(self._mesh.selected, gateway.metadata.namespace):
             return {}
@@ -237,12 +232,9 @@ class NetworkGateways:
         return {(meta.namespace, meta.name, address_text(entry)): entry for entry in reversed(gateways)}
 
     def _find(self, ctx: Context, network: str) -> GatewayAddress | None:
-        """Prefer a Gateway labelled with *network*.
+        """Prefer a Gateway labelled with *network*, then the oldest Gateway whose peer announces it.
 
-        If there is none, use the oldest Gateway whose peer announces *network*.
-
-        A peer that announces our own network is ignored, because otherwise all our own workloads would get
-        that peer's gateway.
+        A peer that announces our own network is ignored, or all our workloads would get its gateway.
         """
         gateways = ctx.find(self.by_network, network)
         labelled = next((gateway for gateway in gateways if not gateway.network_from_peer), None)
@@ -258,12 +250,10 @@ def _same_links(old: tuple[NetworkGateway, ...], new: tuple[NetworkGateway, ...]
 
 
 def address_text(gateway: NetworkGateway) -> str:
-    """Return address and port of a gateway as text."""
     return host_port_text((gateway.value, gateway.address.hbone_mtls_port))
 
 
 def _check_entrances(_ctx: Context, key: str, entrances: Entrances) -> dict[str, Diagnostic]:
-    """Report a link's outdated addresses, and announced addresses that cannot belong to the peer."""
     where, field = f"Gateway/{key}", "spec.addresses"
     problems: dict[str, Diagnostic] = {}
     if entrances.outdated is not None:

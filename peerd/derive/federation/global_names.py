@@ -40,7 +40,6 @@ _CLUSTERSET = f".{DOMAIN}"
 
 
 def is_distribution(distribution: str) -> bool:
-    """Return whether a global name may have this traffic distribution."""
     return distribution.lower() in _DISTRIBUTIONS
 
 
@@ -50,12 +49,9 @@ def global_load_balancing(distribution: str) -> LoadBalancing | None:
 
 
 def with_service_policy(balancing: LoadBalancing | None, own: LoadBalancing | None) -> LoadBalancing | None:
-    """Apply our Service's traffic settings to *balancing*.
+    """Apply our Service's traffic settings, which in this cluster affect all names of the Service.
 
-    In this cluster, these settings affect all names of the Service.
-
-    `internalTrafficPolicy: Local` overrides any preference. `publishNotReadyAddresses` can be combined with
-    any preference.
+    `internalTrafficPolicy: Local` overrides any preference. `publishNotReadyAddresses` adds to it.
     """
     if own is None:
         return balancing
@@ -190,10 +186,7 @@ def _differing(
     describe: Callable[[Definition], str],
     expected: str,
 ) -> Iterable[tuple[Definition, str]]:
-    """Yield each definition whose description differs from *expected*, together with that description.
-
-    Consecutive definitions with the same value are described only once.
-    """
+    """Yield each definition whose description is not *expected*, together with that description."""
     last: object = None
     text = expected
     for definition in definitions:
@@ -239,13 +232,10 @@ _EXPORTS_MUST_AGREE: tuple[tuple[str, Callable[[Definition], object], Callable[[
 
 
 def shared_ports(ports: Iterable[Port], common: frozenset[int]) -> tuple[Port, ...]:
-    """Adjust *ports* for a Service that several clusters serve.
+    """Adjust *ports* for a Service that several clusters serve. Every cluster has the *common* ports.
 
-    *common* are the port numbers that every cluster has.
-
-    A port that only some clusters have gets no target port. ztunnel then uses only the endpoints that have
-    their own mapping for that port. With a target port, ztunnel would use every endpoint (wire-contract
-    §3.3).
+    Any other port gets no target port, so that ztunnel uses only the endpoints with their own mapping for
+    it. With a target port, ztunnel would use every endpoint (wire-contract §3.3).
     """
     return shared(
         tuple(
@@ -256,11 +246,7 @@ def shared_ports(ports: Iterable[Port], common: frozenset[int]) -> tuple[Port, .
 
 
 def target_port(port: FederatedPort, own: ServiceInfo | None) -> int:
-    """Return the target port for *port*.
-
-    Our own Service's target port is preferred, then the exporter's. If there is neither, the port number
-    itself is used.
-    """
+    """Prefer our own Service's target port, then the exporter's, then the port number itself."""
     ports = () if own is None else own.service.ports
     default = port.target or port.number
     return next((each.target_port for each in ports if each.service_port == port.number), default)

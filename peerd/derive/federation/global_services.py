@@ -93,9 +93,8 @@ class GlobalServices:
             hostnames=hostnames,
         )
         self.scoped = scoped.table  # by `<namespace>/<name>` of the service
-        # This index finds the Service of a waypoint that is given by its IP address. ServiceEntries are left
-        # out, because their authors can claim any address. The addresses of Services can be trusted, because
-        # Kubernetes allocates them.
+        # Finds the Service of a waypoint that is given by its IP address. ServiceEntries are left out,
+        # because their authors can claim any address; Kubernetes allocates those of Services.
         self.by_address = engine.index(
             "Services by address",
             hostnames.table,
@@ -111,8 +110,7 @@ class GlobalServices:
             imports=imports,
         )
         self.imports = accepted.table  # by the key of the Gateway and `<namespace>/<name>` of the service
-        # This view hides the most frequent changes of an import, such as its number of endpoints or whether
-        # its peer is stale.
+        # Hides the most frequent changes of an import, such as its number of endpoints or a stale peer.
         described = engine.view("descriptions of imports", self.imports, same_description)
         self._takeovers = Takeovers(
             engine,
@@ -222,10 +220,7 @@ class GlobalServices:
         return tuple(sorted((*services, *added), key=lambda entry: entry.service))
 
     def _is_defined_here(self, ctx: Context) -> bool:
-        """Return whether an object of this cluster already has the host name.
-
-        A global name does not replace such an object.
-        """
+        """A global name never replaces an object of this cluster that has the same host name."""
         return ctx.same(self._hostnames.table) is not None
 
     def _service(self, ctx: Context, _key: str, name: GlobalName) -> WireService | None:
@@ -292,7 +287,6 @@ class GlobalServices:
         return None
 
     def _check_service_entry(self, ctx: Context, _key: str, info: ServiceInfo) -> dict[str, Diagnostic]:
-        """Report that a ServiceEntry has the host of a global service."""
         if info.source == SERVICE:
             return {}
         host = info.service.hostname
@@ -333,7 +327,7 @@ def _own_definition(_ctx: Context, key: str, scoped: ScopedService) -> dict[tupl
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
-    """Report the conflicts of a name. Aliases are skipped, because they would repeat the same conflicts."""
+    """Aliases are skipped, because they would repeat the conflicts of their global name."""
     if name.is_alias:
         return {}
     return keyed(name.diagnostics, f"conflict {name.host}")

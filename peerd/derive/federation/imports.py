@@ -27,10 +27,7 @@ from peerd.model.record import Record, shared
 
 
 class Link(Record, frozen=True, order=True):
-    """An istio-remote Gateway whose peer is connected.
-
-    If several links lead to one cluster, the link that sorts first is used.
-    """
+    """An istio-remote Gateway with a connected peer. Per cluster, the link that sorts first is used."""
 
     stale: bool
     created: str
@@ -40,7 +37,7 @@ class Link(Record, frozen=True, order=True):
 
 
 class Links:
-    """Finds links that lead to the same cluster. Only the first of such links is used."""
+    """Finds links that lead to the same cluster."""
 
     def __init__(self, engine: Engine, *, gateways: NetworkGateways, views: Input[str, PeerView]) -> None:
         self._views = views
@@ -242,10 +239,7 @@ def accept(source: Source, service: FederatedService, system_namespace: str) -> 
 
 
 def _same_permissions(old: Source, new: Source) -> bool:
-    """Return whether two sources differ only in weight and locality.
-
-    Such a change may be applied to the imports over several batches.
-    """
+    """A change of only weight or locality may reach the imports over several batches."""
     origin = msgspec.structs.replace(
         old.origin, stale=new.origin.stale, share=new.origin.share, locality=new.origin.locality
     )
@@ -267,7 +261,6 @@ def same_description(old: Import, new: Import) -> bool:
 
 
 def definition_of(imported: Import) -> Definition:
-    """Return how a peer defines its global name."""
     service = imported.service
     return Definition(
         key=imported.key,

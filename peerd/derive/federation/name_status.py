@@ -12,8 +12,7 @@ from peerd.limits import STATUS_NAMES
 from peerd.model.address import Workload
 from peerd.model.federation import FederatedName
 
-# The key has three parts: the service's resource name, the owner of its Pods (such as a Deployment), and
-# whether the Pods have sidecars.
+# The service's resource name, the owner of its Pods (such as a Deployment), and whether they have sidecars.
 _OwnerKey = tuple[str, str, bool]
 
 

@@ -48,8 +48,7 @@ def find_outdated(
     if not usable:
         return None
     announced = announced_places(info)
-    # A peer with many nodes announces only some of them, and the choice can change. So its earlier
-    # announcements are ignored.
+    # A peer with many nodes announces a changing subset of them, so its earlier announcements are ignored.
     previous = history.previous if len(info.addresses) < TOLD_NODES.value else ()
     answering = [each for each in usable if host_port(each.value, each.port) in history.data.answering]
     written = {host_port(each.value, each.port): each for each in link.data}
@@ -83,10 +82,7 @@ def find_outdated(
 def _gone(
     places: Iterable[HostPort], announced: frozenset[HostPort], previous: Sequence[HostPort]
 ) -> frozenset[HostPort]:
-    """Return the outdated *places*, which are pairs of host and port.
-
-    A place is outdated if the peer has stopped announcing either that pair or the host.
-    """
+    """Return the *places* whose host, or whose pair of host and port, the peer no longer announces."""
     hosts, previous_hosts = {host for host, _ in announced}, {host for host, _ in previous}
     return frozenset(
         place

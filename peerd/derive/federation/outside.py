@@ -68,9 +68,7 @@ class Outside:
         services: Collection[str, Service],
         exports: Collection[str, FederatedService],
     ) -> Collection[str, Service]:
-        """Return the global *services*, extended for machines in other networks.
-
-        The result is empty if there are no such machines.
+        """Return the global *services* as machines in other networks need them; empty without machines.
 
         *exports* have the identities of our endpoints.
         """

@@ -64,7 +64,6 @@ class OwnPeerInfo:
         return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
 
     def _draining(self, ctx: Context, _key: str, _mesh: object) -> int:
-        """Return the percentage by which this cluster is drained: the highest value set on its gateways."""
         return max(map(draining_weight, ctx.find(self._gateways, ONLY)), default=0)
 
     def _sidecar_port(self, ctx: Context, _key: str, _mesh: object) -> int:
@@ -83,10 +82,7 @@ class OwnPeerInfo:
         return {port.port: port.node_port for service in services for port in service.spec.ports}
 
     def _check_network(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """Report a gateway whose network label differs from the cluster's network.
-
-        This is the most common configuration mistake.
-        """
+        """A network label that differs from the cluster's is the most common configuration mistake."""
         label, network = gateway.metadata.labels.get(labels.NETWORK, ""), self._mesh.of(ctx).network
         if not label or label == network:
             return {}
@@ -100,10 +96,7 @@ class OwnPeerInfo:
         return keyed((problem,), "own gateway")
 
     def _check_port(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """Report a gateway that has no sidecar port although another gateway has one.
-
-        Peers use that port on all our gateways.
-        """
+        """Peers use one sidecar port on all our gateways, so report a gateway that lacks it."""
         announced = ctx.get(self.sidecar_port, ONLY)
         if not announced or self._sidecar_port_of(ctx, gateway):
             return {}

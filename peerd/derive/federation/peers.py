@@ -26,10 +26,7 @@ _SHA256 = re.compile(r"[0-9a-f]{64}")
 
 
 def parse_expiry(text: str) -> int | None:
-    """Convert a duration such as `90`, `90s`, `10m`, `24h` or `7d` to seconds.
-
-    Return the default if *text* is empty, and None if it is invalid.
-    """
+    """Convert `90`, `90s`, `10m`, `24h` or `7d` to seconds. Empty gives the default; invalid gives None."""
     if not text:
         return EXPIRE_AFTER
     match = _DURATION.fullmatch(text)
@@ -45,7 +42,6 @@ def _issuer(gateway: Gateway) -> str:
 
 
 def check(gateway: Gateway) -> tuple[Diagnostic, ...]:
-    """Report errors that prevent or change the connection to a peer."""
     where = name_of("Gateway", gateway)
     problems: list[Diagnostic] = []
     if not _addresses(gateway):

@@ -34,10 +34,7 @@ from peerd.model.record import shared
 
 
 def split(capacity: int, gateways: int) -> tuple[int, ...]:
-    """Split *capacity* evenly over gateways (D27).
-
-    The remainder goes to the first gateways. Each gateway gets at least 1.
-    """
+    """Split *capacity* evenly (D27). The first gateways get the remainder, and each gets at least 1."""
     share, rest = divmod(capacity, gateways)
     return tuple(max(1, share + (position < rest)) for position in range(gateways))
 
@@ -170,10 +167,7 @@ class RemoteEndpoints:
         self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)
 
     def entrances(self, ctx: Context, peer: str, network: str) -> tuple[NetworkGateway, ...]:
-        """Return the peer's gateways into *network*.
-
-        If the peer has none, return the gateways of any cluster in that network.
-        """
+        """Return the peer's gateways into *network*; if it has none, those of any cluster in that network."""
         gateways = ctx.find(self._gateways.gradual, network)
         if self._beside_istiod:
             return gateways[:1]  # istiod uses one gateway for a network

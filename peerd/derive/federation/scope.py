@@ -58,10 +58,7 @@ def read_reach(
 
 
 def exported_labels(service: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the effective labels of a Service that has a ServiceExport.
-
-    A ServiceExport counts as the scope label `global`, unless the Service has a valid scope label of its own.
-    """
+    """A ServiceExport counts as the scope label `global`, unless the Service has a valid scope label."""
     return service if service.get(SCOPE) in _SCOPES else {**service, SCOPE: "global"}
 
 

@@ -48,10 +48,7 @@ class ScopedService(Record, frozen=True):
 
 
 class ScopedServices:
-    """ScopedService records under `<namespace>/<name>`.
-
-    If a Service and a ServiceEntry have the same name, the Service wins.
-    """
+    """ScopedService records under `<namespace>/<name>`. A Service wins over a ServiceEntry of its name."""
 
     def __init__(
         self,
@@ -289,10 +286,7 @@ def _federated_ports(info: ServiceInfo, ports: Iterable[tuple[int, str]]) -> tup
 
 
 def _waypoint_name(info: ServiceInfo) -> str:
-    """Return `<namespace>/<name>` of the waypoint's Service.
-
-    If the waypoint is given by its IP address, that address takes the place of the name.
-    """
+    """Return `<namespace>/<name>` of the waypoint's Service, or `<namespace>/<IP address>`."""
     waypoint = info.service.waypoint
     if waypoint is None:
         return ""

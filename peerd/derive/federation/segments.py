@@ -49,19 +49,16 @@ class Segments:
         )
 
     def of(self, ctx: Context) -> Segment:
-        """Return the segment of this cluster."""
         return ctx.get(self.table, ONLY) or Segment("", DEFAULT_DOMAIN)
 
     def templates(self, ctx: Context) -> tuple[AliasTemplate, ...]:
-        """Return the alias templates of this cluster's segment."""
         return ctx.get(self._templates, ONLY) or ()
 
     def peer_domains(self, ctx: Context, listed: str) -> frozenset[str]:
         """Return the domains in which a peer may name its services.
 
-        A peer may use the default domain, the domains of the Segments in our system namespace, and the
-        domains in *listed*. *listed* is a comma-separated list from the peer's Gateway. Other domains are
-        refused, because a name in them could belong to this cluster or to a public site.
+        These are the default domain, those of the Segments in our system namespace, and those that the
+        peer's Gateway has *listed*. A name in another domain could belong to this cluster or a public site.
         """
         return ctx.ask(self._peer_domains, listed)
 
@@ -91,7 +88,6 @@ class Segments:
         return () if segment is None else valid_templates(segment)
 
     def _check_membership(self, ctx: Context, _key: str, _mesh: MeshFacts) -> dict[str, Diagnostic]:
-        """Report an error on the system namespace if its Segment is missing or has no valid domain."""
         name, segment = self._own(ctx)
         problem = "" if segment is None else check_domain(segment.spec.domain, self._cluster_domain)
         if not name or (segment is not None and not problem):

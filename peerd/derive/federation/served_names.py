@@ -1,7 +1,6 @@
 """The clusters that serve each global name now. This is computed only on request, not at each change.
 
-`name_status.py` derives a Service's status. That status is derived separately because it must stay the same
-when Pods come and go, while the data here changes.
+A Service's status is derived separately (name_status.py), because it must not change when Pods come and go.
 """
 
 from collections.abc import Iterator

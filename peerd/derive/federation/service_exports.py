@@ -88,7 +88,6 @@ def _without_effect(where: str, export: ServiceExport, service: Service) -> Iter
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
-    """Report conflicts between the exporting clusters as warnings on our ServiceExport."""
     if not name.host.endswith(f".{DOMAIN}"):
         return {}
     where = f"ServiceExport/{name.namespace}/{name.name}"

@@ -1,8 +1,6 @@
-"""The routes from our gateway to Pods with a sidecar.
+"""The routes from our gateway to Pods with a sidecar, which use Istio's older mutual TLS.
 
-Sidecars use Istio's older mutual TLS, and the gateway chooses a route by the SNI.
-
-The gateway does not terminate this TLS. The caller's Envoy writes port and host into the SNI.
+The gateway does not terminate this TLS. It routes by the SNI, where the caller's Envoy writes port and host.
 """
 
 from collections.abc import Callable, Iterable
@@ -16,10 +14,7 @@ from peerd.model.gateway_config import SIDECAR_CLUSTERS, GatewayCluster, Gateway
 
 
 def cluster_name(host: str, port: int) -> str:
-    """Return the name of the Envoy cluster for calls to a host.
-
-    The name contains the SNI of these calls, in which the subset is empty.
-    """
+    """Return the Envoy cluster for calls to a host. Its name contains their SNI, with an empty subset."""
     return f"{SIDECAR_CLUSTERS}outbound_.{port}_._.{host}"
 
 
@@ -29,10 +24,7 @@ def has_only_sidecar(workload: Workload) -> bool:
 
 
 class SidecarEndpoints:
-    """Envoy clusters and endpoints for the exports that offer Pods with a sidecar.
-
-    Clusters are keyed by SNI, and endpoints are keyed by name.
-    """
+    """Envoy clusters (by SNI) and endpoints (by name) for the exports that offer Pods with a sidecar."""
 
     def __init__(
         self,

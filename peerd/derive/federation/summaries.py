@@ -52,10 +52,7 @@ def _capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, 
 
 
 def _accounts_of(_uid: str, workload: Workload) -> Iterable[tuple[_AccountKey, int]]:
-    """Return a workload's service account, once for each of its services.
-
-    A workload that is not ready counts too, because it may start to answer at any moment (D27).
-    """
+    """A workload that is not ready counts too, because it may start to answer at any moment (D27)."""
     account = workload.service_account or "default"
     if has_ztunnel(workload):
         return [((entry.service, workload.namespace, account, False), 1) for entry in workload.services]
@@ -72,10 +69,7 @@ def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, 
 
 
 def _unreachable_for(_uid: str, workload: Workload) -> Iterable[str]:
-    """Return the services for which the workload accepts no calls from a gateway.
-
-    For these services, other clusters can reach the workload only through a waypoint.
-    """
+    """Return the services in which other clusters can reach the workload only through a waypoint."""
     return [entry.service for entry in workload.services if not takes_names(workload, entry)]
 
 
@@ -183,8 +177,7 @@ class Summaries:
     def _has_working_waypoint(self, ctx: Context, scoped: ScopedService) -> bool:
         """Return whether a waypoint accepts calls from other clusters and has a healthy Pod.
 
-        If no Service has the waypoint's address, nothing is known about the waypoint, so it counts as
-        healthy.
+        A waypoint whose address belongs to no Service counts as healthy, because nothing is known about it.
         """
         if not self._waypoints_know_names:
             return False
@@ -212,7 +205,6 @@ class Summaries:
         return tuple(sorted(identities))
 
     def _waypoint_services(self, ctx: Context, waypoint: GatewayAddress) -> tuple[str, ...]:
-        """Return the Services behind a waypoint's host name or IP."""
         match waypoint.destination:
             case NamespacedHostname(namespace, hostname):
                 return (f"{namespace}/{hostname}",)
@@ -220,7 +212,6 @@ class Summaries:
                 return tuple(service.key for service in ctx.find(self._global_services.by_address, address))
 
     def _check_endpoints(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        """Report endpoints that other clusters cannot reach."""
         if scoped.definition is None:
             return {}
         where = f"{scoped.info.source}/{key}"

@@ -72,14 +72,10 @@ class Takeovers:
         return decided or _NO_TAKEOVER
 
     def to_record(self, engine: Engine, names: Collection[str, GlobalName]) -> Collection[str, Takeover]:
-        """Return the takeovers to record.
-
-        *names* includes a local name that is taken over for as long as a peer serves that name.
-        """
+        """*names* has a taken-over local name for as long as a peer serves that name."""
         return engine.derive_many("takeovers to record", names, self._to_record)
 
     def local_host(self, name: str, namespace: str) -> str:
-        """Return the local name of a service in our own cluster."""
         return hostname(name, namespace, self._settings.domain)
 
     def _of_service(self, ctx: Context, _key: str, own: ServiceInfo) -> dict[str, TakeoverPolicy]:

@@ -26,10 +26,7 @@ With this factor, even a quarter of one endpoint's weight is a whole number.
 
 
 def reduce_stale(capacity: int) -> int:
-    """Return a tenth of *capacity*, but at least 1 (D21).
-
-    A stale peer gets this lower capacity while other clusters are fresh.
-    """
+    """Return a stale peer's capacity while other clusters are fresh: a tenth, but at least 1 (D21)."""
     return max(1, capacity // STALE_DIVISOR) if capacity else 0
 
 
@@ -77,8 +74,7 @@ class RemoteCapacity:
                 yield imported.key, capacity(imported) * (WHOLE - imported.origin.share)
 
         self.fresh = engine.aggregate(f"fresh remote {name}", (imports,), fresh)
-        # The weight of a stale peer depends only on whether any fresh capacity exists. So this view hides all
-        # other changes of the sum.
+        # A stale peer's weight depends only on whether any fresh capacity exists, so hide other changes.
         self.any_fresh = engine.view(
             f"any fresh remote {name}", self.fresh, lambda old, new: bool(old.amount) == bool(new.amount)
         )
@@ -105,16 +101,12 @@ class Weights:
         imports = global_services.imports
         self._remote = RemoteCapacity(engine, imports, lambda service: service.capacity)
         drained = engine.aggregate("drained capacity", (imports,), _drained)
-        # The exports as peers receive them. They differ from `exports.table` only while this cluster is
-        # drained.
+        # The exports as peers receive them. They differ from `exports.table` only while we are drained.
         self.offers = engine.derive("offers", exports.table, self._offer)
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 
     def of(self, ctx: Context, imported: Import, sidecars: RemoteCapacity | None = None) -> Weight:
-        """Return the weight of an import's endpoints.
-
-        If *sidecars* is given, the weight is for the endpoints that have a sidecar.
-        """
+        """Return the weight of an import's endpoints; with *sidecars*, of those that have a sidecar."""
         remote = sidecars or self._remote
         stale, share = imported.origin.stale, imported.origin.share
         elsewhere = (stale or not share) and self._is_served_elsewhere(ctx, imported, remote)
@@ -151,11 +143,7 @@ class Weights:
         return fresh is not None and fresh.amount > 0
 
     def _serves(self, ctx: Context, service: str, key: str, *, to_all: bool = True) -> bool:
-        """Return whether this cluster can serve a global name.
-
-        If *to_all* is true, the cluster must be able to serve all callers. Otherwise only callers with a
-        sidecar matter.
-        """
+        """Return whether we can serve a global name. Without *to_all*, only callers with a sidecar count."""
         scoped = ctx.get(self._global_services.scoped, service)
         if scoped is None or scoped.definition is None or scoped.definition.key != key:
             return False

@@ -18,7 +18,6 @@ from peerd.model.kube.istio import AuthorizationPolicy
 
 
 def check_flags(flags: IstiodFlags, generate: Generate) -> dict[str, Diagnostic]:
-    """Report wrong flags on istiod's Deployment."""
     if flags.safe:
         return {}
     multi_network = "true" if generate is Generate.SPLIT else "false"
@@ -31,7 +30,6 @@ def check_flags(flags: IstiodFlags, generate: Generate) -> dict[str, Diagnostic]
 
 
 def check_takeover(_ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-    """Report a takeover that istiod cannot serve (`--mode=beside`)."""
     if not scoped.reach.takeover:
         return {}
     text = "beside istiod, the name of a Service is not taken over: istiod gives a Service no identities"
@@ -77,10 +75,7 @@ class PolicyTargets:
 
 
 class SidecarCallers:
-    """Reports namespaces that have sidecars, if this cluster imports any service.
-
-    The reason is that sidecars cannot call ambient Pods in other clusters.
-    """
+    """Reports namespaces with sidecars if there are imports: sidecars cannot call remote ambient Pods."""
 
     def __init__(
         self,

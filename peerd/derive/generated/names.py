@@ -8,17 +8,11 @@ import hashlib
 import re
 
 LOCAL = "svc"
-"""The *role* in the name of a ServiceEntry for a local host name.
-
-A local host name gets a separate ServiceEntry if only some peers may serve the name (D23).
-"""
+"""The *role* of a separate ServiceEntry for a local host name that only some peers may serve (D23)."""
 
 ENTRY_LABEL = "peering.peerd.io/entry"
 LOCAL_ENTRY_LABEL = "peering.peerd.io/entry-local"
-"""Private labels by which a ServiceEntry selects its WorkloadEntries.
-
-They are used to keep all other selectors from matching these WorkloadEntries.
-"""
+"""Private labels by which a ServiceEntry selects its WorkloadEntries, so that no other selector does."""
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LONGEST_NAME = 253
@@ -68,16 +62,11 @@ def label_value(name: str) -> str:
 
 
 def alias_label(alias: str) -> str:
-    """Return the private label for an alias with a ServiceEntry of its own.
-
-    Each alias has its own label key, because one endpoint may need the labels of several aliases as well as
-    ENTRY_LABEL.
-    """
+    """Each alias has its own label key: one endpoint may need those of several aliases, and ENTRY_LABEL."""
     return f"{ENTRY_LABEL}-{_digest(alias)}"
 
 
 def _with_hash(parts: list[str], exact: str) -> str:
-    """Join the parts without forbidden characters, and add a hash of the *exact* text."""
     valid = [re.sub(r"[^a-z0-9-]", "-", part.lower())[:_LONGEST_VALUE].strip("-") or "x" for part in parts]
     text = ".".join(valid)
     room = _LONGEST_NAME - 17  # for the dot and the hash

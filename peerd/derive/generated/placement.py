@@ -9,8 +9,8 @@ Several Services may select the same Pods, such as a headless Service beside an 
 clusters serve both Services with the same service accounts, only one Service gets WorkloadEntries, and these
 are the endpoints of both.
 
-peerd generates no WorkloadEntries for a user's global ServiceEntry. The reason is that they would also become
-endpoints of the hosts in the user's ServiceEntry, and these hosts do not list the peers' identities.
+A user's global ServiceEntry gets no WorkloadEntries. They would also become endpoints of the user's own
+hosts, which do not list the peers' identities.
 """
 
 from peerd.derive import labels
@@ -33,15 +33,12 @@ class Place(Record, frozen=True):
 
     namespace: str
     selector: labels.Labels = ()  # of the ServiceEntry; empty: it uses a private label
-    # Why local endpoints are missing. If `has_workload_entries` is false, this says why remote endpoints are
-    # missing.
+    # Why local endpoints are missing; if `has_workload_entries` is false, why remote ones are.
     problem: str = ""
     has_workload_entries: bool = True
 
 
 class _Selection(Record, frozen=True):
-    """A global Service of ours that selects Pods."""
-
     key: str
     namespace: str
     selector: labels.Labels
@@ -50,11 +47,7 @@ class _Selection(Record, frozen=True):
 
     @property
     def rank(self) -> tuple[int, str, str]:
-        """If selectors overlap, the smallest rank wins.
-
-        The selector with the fewest labels ranks first. Among equally long selectors, the oldest Service
-        ranks first.
-        """
+        """If selectors overlap, the smallest rank wins: the fewest labels, then the oldest Service."""
         return (len(self.selector), self.created or "~", self.key)
 
     def wins_over(self, other: "_Selection") -> bool:
@@ -92,10 +85,7 @@ class Placement:
         self._place = engine.memo("places of generated objects", self._find)
 
     def of(self, ctx: Context, service: str, *, own: bool) -> Place:
-        """Return the place for *service* (`<namespace>/<name>`).
-
-        *own* is true if our own Service is behind the global name.
-        """
+        """*service* is `<namespace>/<name>`. *own* is true if our own Service is behind the global name."""
         return ctx.ask(self._place, (service, own))
 
     def _istiod_flags(self, ctx: Context) -> IstiodFlags:

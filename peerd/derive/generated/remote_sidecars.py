@@ -49,10 +49,7 @@ class RemoteSidecars:
         self.diagnostics = engine.derive_many("remote sidecars without an address", peers, self._check)
 
     def _addresses(self, ctx: Context, peer: str, network: str) -> list[bytes]:
-        """Return the IP addresses of the peer's gateways.
-
-        Host names are left out, because istiod ignores an endpoint whose address is a host name.
-        """
+        """Host names are left out, because istiod ignores an endpoint whose address is a host name."""
         places = [gateway.address.destination for gateway in self._remote.entrances(ctx, peer, network)]
         return list(dict.fromkeys(place.address for place in places if isinstance(place, NetworkAddress)))
 

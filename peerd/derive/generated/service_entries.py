@@ -70,8 +70,6 @@ class Target(Record, frozen=True):
 
 
 class _Host(Record, frozen=True):
-    """A host name that needs a ServiceEntry."""
-
     service: str  # `<namespace>/<name>`
     # Tells the hosts of one service apart. It is empty for the global name in our own domain. Otherwise it is
     # LOCAL, an alias, or the domain of another segment.
@@ -81,8 +79,6 @@ class _Host(Record, frozen=True):
 
 
 class _Group(Record, frozen=True):
-    """The generated objects for one service."""
-
     entries: tuple[GeneratedServiceEntry, ...]
     targets: tuple[tuple[str, Target], ...]  # by the resource name of each host
     place: Place
@@ -165,7 +161,6 @@ class GeneratedServices:
         return _Group(tuple(entries), tuple(targets), place, source, tuple(separate))
 
     def _are_equal(self, ctx: Context, main: _Host, other: _Host) -> bool:
-        """Return whether two hosts have the same clusters, ports and traffic distribution."""
         names = main.name, other.name
         definitions = self._global_services.definitions
         peers, other_peers = ({each.peer for each in ctx.find(definitions, name.key)} for name in names)
@@ -205,10 +200,7 @@ class GeneratedServices:
         )
 
     def _distribution(self, ctx: Context, name: GlobalName, own: ServiceInfo | None) -> str:
-        """Return the value of the traffic-distribution annotation.
-
-        Every entry gets this annotation, because otherwise the Namespace's value would apply.
-        """
+        """Every entry gets this annotation, because otherwise the Namespace's value would apply."""
         if own is not None and own.service.load_balancing == LOCAL_NODE:
             return "PreferSameNode"
         return _DISTRIBUTIONS.get(self._global_services.distribution(ctx, name).lower(), "PreferClose")
@@ -232,10 +224,7 @@ class GeneratedServices:
         return labels.freeze(bound), {CANARY_WEIGHT: weight} if weight else {}
 
     def _diagnostics(self, ctx: Context, service: str, group: _Group) -> dict[str, Diagnostic]:
-        """Report where istiod behaves differently from peerd.
-
-        The problems are reported on our own Service, if there is one.
-        """
+        """Report where istiod behaves differently from peerd; on our own Service, if there is one."""
         if not self._settings.generate.for_istiod:
             return {}
         entry = group.entries[0]
@@ -274,10 +263,7 @@ class GeneratedServices:
         return keyed(problems, "generated")
 
     def _check_visibility(self, ctx: Context, where: str, entry: GeneratedServiceEntry) -> list[Diagnostic]:
-        """Warn if istiod hides the entry's host from other namespaces.
-
-        No field of the entry can change that.
-        """
+        """Warn if istiod hides the host from other namespaces. No field of the entry can change that."""
         visibility = self._mesh.visibility(ctx, entry.namespace)
         if visibility not in {"NAMESPACE", "NONE"}:
             return []

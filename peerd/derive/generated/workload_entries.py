@@ -24,8 +24,6 @@ _UNUSABLE_ADDRESS = "255.255.255.255"
 
 
 class _Origin(Record, frozen=True):
-    """Where the endpoints of an import come from."""
-
     cluster: str
     key: str  # the resource name of the global name
     gateway: str
@@ -45,7 +43,7 @@ class GeneratedWorkloads:
         workloads: Collection[str, Workload],
     ) -> None:
         self._services = services
-        # The key has two parts: the cluster, and the global service's resource name.
+        # By cluster and the global service's resource name.
         self._origins = engine.index(
             "origins of remote endpoints",
             engine.derive("origins of imports", imports, _origin),
@@ -121,7 +119,6 @@ def _has_all_ports(target: Target, ports: dict[int, int]) -> bool:
 
 
 def _locality(locality: Locality | None) -> str:
-    """Return `region/zone/subzone` without slashes at the end."""
     if locality is None:
         return ""
     return f"{locality.region}/{locality.zone}/{locality.subzone}".rstrip("/")

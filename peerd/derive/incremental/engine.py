@@ -17,8 +17,7 @@ function read.
     engine.commit()                                              # one revision
     out.take()                                                   # the changes, as (key, record or None)
 
-Each kind of collection has a method in `Engine` that makes it: `input`, `derive`, `derive_many`, `index`,
-`union`, `filter`, `view`, `gradual`, `memo` and `aggregate`. If a new record equals the old one, its
+Each kind of collection has a method in `Engine` that makes it. If a new record equals the old one, its
 dependents are not derived again.
 
 Results do not depend on the order of changes. Dirty keys are kept in insertion order, so that the same
@@ -202,9 +201,7 @@ class Engine:
         return self._steps is None and not self._queue and not any(self._dirty)
 
     def work(self, should_yield: Callable[[], bool] = lambda: False) -> bool:
-        """Run the batch, and return True when it is done.
-
-        If *should_yield* returns true first, return False. The caller must then call `work` again.
+        """Run the batch. Return True when it is done, or False if *should_yield* asked for a pause.
 
         *should_yield* is called after every eighth step. A step takes microseconds.
         """
@@ -237,12 +234,9 @@ class Engine:
                 yield
 
     def commit(self) -> int:
-        """Close the batch and return its revision.
+        """Close the batch and return its revision. After that, `Output.take` may be called.
 
-        The batch's changes are now final, and `Output.take` may be called.
-
-        Raises:
-            RuntimeError: `work` has not finished the batch.
+        Raises RuntimeError: `work` has not finished the batch.
         """
         if self._steps is None or not self._finished:
             raise RuntimeError("commit() was called before work() finished the batch")

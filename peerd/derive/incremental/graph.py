@@ -1,7 +1,4 @@
-"""The kinds of collection: inputs, derived ones, indexes, unions, filters, memos, aggregates.
-
-engine.py makes and runs them.
-"""
+"""The kinds of collection. engine.py makes and runs them."""
 
 from __future__ import annotations
 
@@ -47,11 +44,9 @@ class Derived(Tracked[K, V2], Generic[K, V, V2]):
             table.follow(self)
 
     def redo(self) -> None:
-        """Derive everything again."""
         self.dirty.update(dict.fromkeys(self._source.values))
 
     def run(self, key: K) -> None:
-        """Re-derive the record of *key*."""
         record = self._source.values.get(key)
         if record is None:
             self._drop(key)
@@ -91,11 +86,9 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
         return (self._givers[key],) if key in self._givers else ()
 
     def redo(self) -> None:
-        """Derive everything again."""
         self.dirty.update(dict.fromkeys(self._source.values))
 
     def run(self, key: Any) -> None:
-        """Derive all records of the source record *key* again."""
         record = self._source.values.get(key)
         given: Mapping[K2, V2] = {}
         if record is None:
@@ -139,10 +132,7 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
 
 
 class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
-    """Records grouped under keys that a function returns. Each group is a tuple in key order.
-
-    Records from different sources must have different keys if they are in the same group.
-    """
+    """Records grouped under keys that a function returns. Each group is a tuple in key order."""
 
     def __init__(
         self,
@@ -152,8 +142,7 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         keys: Callable[[Any, V], Iterable[K2]],
     ) -> None:
         super().__init__(engine, name)
-        # A group with one member stores only the member's key, because `_join` puts the record into `values`
-        # at once.
+        # A group with one member stores only its key, because `_join` puts the record into `values` at once.
         self._groups: dict[K2, Any] = {}
         # A changed member keeps its place, so only groups with a new member are sorted again.
         self._unsorted: set[K2] = set()
@@ -184,8 +173,7 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         members = self._groups.setdefault(group, key)
         if type(members) is not dict:
             if members == key:
-                # A shortcut, because most groups have one member. For example, an address usually has one
-                # Pod.
+                # A shortcut: most groups have one member, as an address has one Pod.
                 self.set(group, (new,))
                 return
             members = self._groups[group] = {members: self.values[group][0]}
@@ -195,7 +183,6 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         self.dirty[group] = None
 
     def run(self, key: Any) -> None:
-        """Build the tuple of one group again."""
         members = self._groups.get(key)
         if members is None:
             self.set(key, None)
@@ -218,7 +205,6 @@ class Union(Collection[K, V]):
             source.follow(self)
 
     def run(self, key: K) -> None:
-        """Take the record of the first source that has the key."""
         for source in self._sources:
             record = source.values.get(key)
             if record is not None:
@@ -280,10 +266,7 @@ class Gradual(View[K, V]):
         self.replaced.set(key, None)
 
     def run(self, _key: Any) -> None:
-        """Mark some readers dirty.
-
-        This collection stays dirty if more readers are waiting. Keys are handled round-robin.
-        """
+        """Mark some readers dirty, round-robin by key. Stay dirty while more readers are waiting."""
         room = GRADUAL_READERS.value
         while room and self._readers:
             key = next(iter(self._readers))
@@ -325,7 +308,6 @@ class Filter(Collection[K, V]):
             self.dirty[key] = None
 
     def run(self, key: K) -> None:
-        """Store the record of *key* if it passes the filter."""
         for source in self._sources:
             record = source.values.get(key)
             if record is not None and self._keeps(record):
@@ -352,8 +334,7 @@ class Memo(Tracked[K, V]):
         return value
 
     def _evaluate(self, argument: K) -> V:
-        # A memo may ask only memos made before it, never itself. So no other call is using this memo's
-        # context now.
+        # A memo may ask only memos made before it, so no other call is using this memo's context now.
         try:
             return self._function(self._begin(argument), argument)
         finally:
@@ -431,6 +412,6 @@ class Aggregate(Collection[K2, Total], Generic[K2]):
         sums[1] += amount
 
     def run(self, key: Any) -> None:
-        """Publish the sum of one group; a group without contributions has no record."""
+        """A group without contributions has no record."""
         records, amount = self._sums.pop(key)
         self.set(key, Total(records, amount) if records else None)

@@ -46,7 +46,6 @@ class _Edge:
             self.watchers[key] = {watchers: None, watcher: None}
 
     def of(self, key: Any) -> Iterable[Any]:
-        """Return the watchers of *key*."""
         watchers = self.watchers.get(key, {})
         return watchers if type(watchers) is dict else (watchers,)
 
@@ -135,7 +134,6 @@ class Collection(Generic[K, V]):
             listener(key, old, record)
 
     def watched(self, key: K) -> bool:
-        """Whether anything depends on *key*."""
         return any(key in edge.watchers for edge in self._edges.values())
 
     def redo(self) -> None:
@@ -143,7 +141,7 @@ class Collection(Generic[K, V]):
         raise NotImplementedError
 
     def unwatched(self, key: K) -> None:
-        """React when *key* loses its last watcher in one edge. Subclasses may override this."""
+        """A hook that runs when *key* loses its last watcher in one edge."""
 
     def run(self, key: Any) -> None:
         """Update one dirty key."""
@@ -161,10 +159,7 @@ class Context:
         self._key: Any = None
 
     def get(self, table: Collection[K, V], key: K) -> V | None:
-        """Return the record of *key* in *table*, or None.
-
-        If *table* is an index, the record is a tuple of the group's members.
-        """
+        """Return the record of *key* in *table*, or None. For an index, that is a tuple of the members."""
         edge = table._edges.get(self._owner) or table.edge(self._owner)  # noqa: SLF001 - the hot path
         if not edge.everyone:
             self._lookups += (edge, key)
@@ -208,10 +203,7 @@ class Tracked(Collection[K, V]):
         return context
 
     def _guarded(self, key: Any, function: Callable[..., Any], record: Any, nothing: Any) -> Any:
-        """Run *function*.
-
-        If it raises an exception, record a fault for *key* alone and return the argument *nothing*.
-        """
+        """Run *function*. If it raises, record a fault for *key* alone and return *nothing*."""
         faults = self.engine.faults
         try:
             result = function(self._begin(key), key, record)
@@ -227,12 +219,10 @@ class Tracked(Collection[K, V]):
         return result
 
     def _drop(self, key: Any) -> None:
-        """Forget *key*, which the source does not have any more."""
         self._forget(key)
         self.engine.faults.pop((self.name, key), None)
 
     def _remember(self, key: Any) -> None:
-        """Store the look-ups of the last run of *key*."""
         before, lookups = self._lookups.get(key, ()), tuple(self._context._lookups)  # noqa: SLF001
         if before == lookups:
             return
