@@ -25,8 +25,6 @@ class Limit(NamedTuple):
     """For a limit that a gateway's Envoy enforces: the Envoy metric that shows when the limit is reached."""
 
 
-# The first line of each limit has its name, value and unit. The effect, the reason and any Envoy metric
-# follow, each on its own line.
 # fmt: off
 
 # -- derivation -------------------------------------------------------------------------------------------

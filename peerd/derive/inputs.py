@@ -115,7 +115,6 @@ class Inputs:
         }
 
     def puts(self, changes: Iterable[Change]) -> Iterator[_Put]:
-        """Yield the engine's input changes for *changes*."""
         for change in changes:
             if isinstance(change, ObjectChange):
                 if not has_valid_name(change.kind, change.key):
@@ -168,10 +167,7 @@ class Inputs:
                 yield self.problems, f"{kind}/{name}", _typos(kind, obj)
 
     def _allocation(self, host: str, allocation: Allocation | None) -> Iterator[_Put]:
-        """Yield an allocation and the owner of each of its addresses.
-
-        If several hosts share an address, the first host in alphabetical order owns it.
-        """
+        """If several hosts share an address, the first host in alphabetical order owns it."""
         before, now = (_addresses(each) for each in (self.allocations.values.get(host), allocation))
         yield self.allocations, host, allocation
         for address in [each for each in before if each not in now]:

@@ -38,7 +38,6 @@ Labels = tuple[tuple[str, str], ...]
 
 
 def freeze(labels: Mapping[str, str]) -> Labels:
-    """Return a label map as sorted pairs."""
     return tuple(sorted(labels.items()))
 
 
@@ -48,13 +47,13 @@ def labelled_name(labels: Mapping[str, str]) -> str | None:
 
 
 def canonical_name(labels: Mapping[str, str], workload_name: str) -> str:
-    """Return the canonical name that a label gives, else the workload's name (wire-contract §4.2)."""
+    """The rule is in wire-contract §4.2."""
     name = labelled_name(labels)
     return workload_name if name is None else name
 
 
 def canonical_revision(labels: Mapping[str, str]) -> str:
-    """Return the canonical revision that a label gives, else `latest` (wire-contract §4.2)."""
+    """The rule is in wire-contract §4.2."""
     revision = _first(labels, _CANONICAL_REVISION)
     return "latest" if revision is None else revision
 
@@ -82,7 +81,6 @@ def in_revision(labels: Mapping[str, str], revision: str) -> bool:
 
 
 def contains(labels: Mapping[str, str], selector: Iterable[tuple[str, str]]) -> bool:
-    """Whether *labels* contain all pairs of *selector*."""
     return all(labels.get(key) == value for key, value in selector)
 
 
@@ -100,10 +98,8 @@ Selection = tuple[str, Labels]
 class SelectorIndex(Generic[V]):
     """Finds the records (Services, policies) that select the labels of a workload.
 
-    The index never compares a workload with all selectors, because a namespace may have thousands of
-    workloads and selectors. Instead it relies on the fact that selectors use few different sets of label
-    keys. If the workload has all keys of a set, one look-up with the workload's values for these keys finds
-    the matching selectors.
+    A namespace may have thousands of workloads and selectors, but selectors use few different sets of label
+    keys. So the index does one look-up for each set of keys, with the workload's values for these keys.
     """
 
     def __init__(

@@ -42,17 +42,13 @@ def has_valid_name(kind: str, key: ObjectKey) -> bool:
 
 
 def invalid_name(kind: str, key: ObjectKey) -> Diagnostic:
-    """Return the problem of an object without a valid name."""
     field = "metadata.name" if not key.name or "/" in key.name else "metadata.namespace"
     text = "is missing or contains a slash"
     return error(f"{kind}/{key}", field, text, "use a DNS label; the object is not served until then")
 
 
 def fault(table: str, key: object, problem: Exception) -> Diagnostic:
-    """Return the problem of an object whose derivation raised an exception.
-
-    Other objects are still served.
-    """
+    """Report an exception in the derivation of one object. Other objects are still served."""
     return error(
         f"{table}/{key}",
         "(whole object)",

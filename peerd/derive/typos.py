@@ -20,8 +20,6 @@ from peerd.model.record import Record
 
 
 class _Values(Record, frozen=True):
-    """The valid values of a label."""
-
     words: tuple[str, ...]
     case_sensitive: bool = False
 
@@ -54,7 +52,6 @@ _SIMILARITY = 0.92
 
 
 def find_typos(where: str, obj: KubeObject) -> tuple[Diagnostic, ...]:
-    """Return the problems with names and values of labels and annotations; *where* names the object."""
     known = obj.metadata.annotations
     annotations = known if isinstance(known, dict) else dict(zip(_ANNOTATIONS, astuple(known), strict=True))
     return (

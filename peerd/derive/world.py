@@ -363,7 +363,6 @@ class World:
 
     @property
     def transformations(self) -> int:
-        """Return how many transformations have run."""
         return self.engine.runs
 
     @property
@@ -376,18 +375,11 @@ class World:
         self.engine.submit(self.inputs.puts(tuple(changes)))
 
     def work(self, should_yield: Callable[[], bool] = lambda: False) -> bool:
-        """Derive the batch, and return True when it is done.
-
-        If *should_yield* returns true first, return False. The caller must then call `work` again.
-        """
+        """Derive the batch. Return True when it is done, or False if *should_yield* asks for a pause."""
         return self.engine.work(should_yield)
 
     def commit(self) -> Commit:
-        """Return the changes of the batch that `work` finished, as one revision.
-
-        Raises:
-            RuntimeError: `work` has not finished the batch.
-        """
+        """Return the batch's changes as one revision. Raises RuntimeError if `work` has not finished it."""
         revision = self.engine.commit()
         facts = self.mesh.facts.values[ONLY]
         taken: dict[str, list[Any]] = {"diagnostics": list(self._faults())}
@@ -399,10 +391,7 @@ class World:
         return Commit(revision=revision, info=info, network=facts.network, **changes)
 
     def _faults(self) -> Iterator[tuple[str, Diagnostic | None]]:
-        """Yield the faults that appeared or disappeared.
-
-        A fault is an exception in derivation, and so a bug in peerd.
-        """
+        """Yield the faults (exceptions in derivation, so bugs in peerd) that appeared or disappeared."""
         faults = self.engine.faults
         for name in [name for name in self._reported if name not in faults]:
             del self._reported[name]

@@ -16,7 +16,6 @@ _SET_PARENT_DEATH_SIGNAL = 1  # PR_SET_PDEATHSIG of prctl(2)
 
 
 def command(program: str, arguments: Sequence[str]) -> list[str]:
-    """Return the command line that runs *program* as a child of this process."""
     return [sys.executable, "-I", "-S", __file__, str(os.getpid()), program, *arguments]
 
 

@@ -29,11 +29,7 @@ _LOOK = 10.0  # seconds between two checks of the root certificate files
 
 
 class Companion:
-    """One replica's companion.
-
-    Args:
-        look: seconds between two checks of the root certificate files.
-    """
+    """One replica's companion. It checks the root certificate files every *look* seconds."""
 
     def __init__(
         self, settings: GatewaySettings, ask: Ask, clock: Clock, random: Random, *, look: float = _LOOK

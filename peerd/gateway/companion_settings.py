@@ -49,7 +49,6 @@ class GatewaySettings(Record, frozen=True):
 
     @property
     def own_bind(self) -> str:
-        """Return `bind`. If it is empty, return the wildcard address for the replica's IP families."""
         return self.bind or self._any
 
     def listening(self, address: str, usual_port: int) -> str:

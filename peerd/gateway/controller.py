@@ -79,7 +79,6 @@ class GatewayController:
         self._wake.set()
 
     def join(self, trust_domain: str) -> None:
-        """Run the gateways with the mesh's *trust_domain* from now on."""
         if trust_domain != self._installation.trust_domain:
             self._installation = msgspec.structs.replace(self._installation, trust_domain=trust_domain)
             self._wake.set()
@@ -94,7 +93,6 @@ class GatewayController:
         return self._facts.get(key)
 
     async def run(self) -> None:
-        """Check all gateways at regular intervals, until cancelled."""
         await keep_working(self._work, self._wake)
 
     async def _work(self) -> float:
@@ -145,10 +143,7 @@ class GatewayController:
                 self._writer.ensure(ref, None, order=RESOURCES.index(ref.resource))
 
     def _miss(self, namespace: str, objects: Mapping[Resource, Sequence[Mapping[str, Any]]]) -> None:
-        """Tell the writer about the objects that a user deleted in *namespace*.
-
-        These are the wanted objects that are missing from *objects*.
-        """
+        """Tell the writer which wanted objects are missing from *objects*, because a user deleted them."""
         names = {
             (resource, tree["metadata"]["name"]) for resource, trees in objects.items() for tree in trees
         }

@@ -25,7 +25,6 @@ class GatewayPlaces:
         self._nodes: dict[str, Locality] = {}
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply changes of gateways' Pods and of Nodes, and ignore all others."""
         for change in changes:
             if not isinstance(change, ObjectChange):
                 continue
@@ -43,7 +42,6 @@ class GatewayPlaces:
                     self._nodes[change.key.name] = place
 
     def of(self, node: Node) -> GatewayLocation:
-        """Return the location of the gateway replica that *node* describes."""
         name = self._pods.get(ObjectKey(node.text("NAMESPACE"), node.text("NAME")), "")
         place = node.text(PLACE)
         if place:
@@ -69,7 +67,6 @@ class GatewayViews:
         return len(self._views)
 
     def put(self, name: str, endpoints: GatewayEndpoints | None) -> None:
-        """Set the endpoints of *name*, or remove them (None)."""
         if endpoints is not None and endpoints.prefers:
             self._endpoints[name] = endpoints
         else:
@@ -87,8 +84,6 @@ class GatewayViews:
 
 
 class _View:
-    """The endpoints, ordered by their distance from one place. All replicas in that place share this view."""
-
     def __init__(self, here: GatewayLocation, endpoints: dict[str, GatewayEndpoints]) -> None:
         self._here = here
         self._endpoints = endpoints

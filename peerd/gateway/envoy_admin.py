@@ -16,10 +16,7 @@ class AdminError(Exception):
 
 
 async def ask(directory: Path, method: str, path: str) -> str:
-    """Send a request, and return the body of Envoy's answer.
-
-    Raises AdminError: Envoy does not answer within a few seconds, or the HTTP status is not 200.
-    """
+    """Return the body of Envoy's answer. Raises AdminError after a timeout or a status other than 200."""
     import aiohttp  # imported late: only the shutdown of a gateway needs it
     from yarl import URL
 
@@ -66,5 +63,5 @@ async def active(directory: Path) -> int:
 
 
 async def end(directory: Path) -> None:
-    """Tell Envoy to exit. Raises AdminError if Envoy does not answer."""
+    """Tell Envoy to exit."""
     await ask(directory, "POST", "/quitquitquit")

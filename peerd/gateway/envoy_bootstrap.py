@@ -86,7 +86,6 @@ def bootstrap(settings: GatewaySettings) -> str:
 
 
 def _xds_cluster(settings: GatewaySettings) -> dict[str, Any]:
-    """Return the Envoy cluster for peerd's xDS. The server must have the control plane's identity."""
     source = {"resource_api_version": "V3"}
     tls = {
         "@type": f"{_TYPES}extensions.transport_sockets.tls.v3.UpstreamTlsContext",
@@ -159,10 +158,7 @@ def _connection_limit() -> dict[str, Any]:
 
 
 def _health_listener(settings: GatewaySettings) -> dict[str, Any]:
-    """Return the health listener.
-
-    It reports ready once Envoy has a complete configuration, and until the drain begins.
-    """
+    """The listener reports ready once Envoy has a complete configuration, and until the drain begins."""
     check = {
         "name": "envoy.filters.http.health_check",
         "typed_config": {

@@ -65,7 +65,6 @@ _ENDPOINT_TYPE = any_header(ENDPOINT)
 
 
 def encode_cluster(cluster: GatewayCluster) -> Resource:
-    """Return the cluster as a resource, which is named after the cluster's authority."""
     own = pb.Cluster(
         name=cluster.authority,
         # Without this field, Envoy uses the text before the first dot as the cluster's name in statistics.
@@ -78,10 +77,7 @@ def encode_cluster(cluster: GatewayCluster) -> Resource:
 
 
 def encode_endpoints(endpoints: GatewayEndpoints) -> Resource:
-    """Return the endpoints as a resource.
-
-    Envoy waits for this resource, so it is needed even if there are no endpoints.
-    """
+    """Envoy waits for this resource, so it is needed even if there are no endpoints."""
     merged: dict[tuple[int, Locality], list[GatewayEndpoint]] = {}
     for place in endpoints.places:
         merged.setdefault((place.priority, place.locality), []).extend(place.endpoints)

@@ -24,10 +24,7 @@ from peerd.xds.core.protobuf import any_header, frame, version_of
 
 ROUTE_NAME = "hbone"
 PEERS_CLUSTER = "peerd-peers"
-"""The Envoy cluster for peerd's peer port, defined in the gateway's bootstrap.
-
-This name is not a valid authority, so no CONNECT request can select the cluster.
-"""
+"""The bootstrap's cluster for peerd's peer port. The name is no authority, so CONNECT cannot select it."""
 
 IDENTITY_FILE = "sds/identity.yaml"
 TRUST_FILE = "sds/trust.yaml"
@@ -37,10 +34,7 @@ IDENTITY_SECRET = "identity"  # noqa: S105 (a name)
 TRUST_SECRET = "trust"  # noqa: S105 (a name)
 
 AUTHORITY = "[a-z0-9][a-z0-9.-]*[.][a-z][a-z0-9-]*:[1-9][0-9]*"
-"""Matches `host:port`.
-
-The host has several lower-case labels and no trailing dot. The host cannot be an IP address.
-"""
+"""Matches `host:port`, where the host has several lower-case labels, no trailing dot, and is not an IP."""
 
 # Names of routes. They appear in the access log and say what happened to a request.
 EXPORTED, MALFORMED, NOT_CONNECT, REVOKED = "exported", "malformed-authority", "not-connect", "revoked"
@@ -267,7 +261,6 @@ def _hbone_chain() -> pb.FilterChain:
 
 
 def _serials_header() -> pb.TypedExtensionConfig:
-    """Put the serial numbers of the caller's certificates into a header. Overwrite any existing value."""
     value = pb.HeaderValue(key=_SERIALS, value=",%DOWNSTREAM_PEER_CHAIN_SERIALS%,")
     append = pb.HeaderValueOption(header=value, append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD)
     mutations = pb.HeaderMutations(mutations=[pb.HeaderMutations.HeaderMutation(append=append)])
@@ -323,10 +316,7 @@ _CHAINS = {
 
 
 def _log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
-    """Write one JSON object per line to standard output.
-
-    JSON escapes the text that a caller sends, so that text cannot forge other fields.
-    """
+    """Log to standard output as JSON, which escapes a caller's text, so that it cannot forge other fields."""
     json = Struct()
     json.update(fields)
     log = pb.StdoutAccessLog(log_format=pb.SubstitutionFormatString(json_format=json, omit_empty_values=True))

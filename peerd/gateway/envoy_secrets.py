@@ -46,10 +46,7 @@ def identity_secret(identity: Identity) -> str:
 
 
 def trust_secret(roots_by_trust_domain: Mapping[str, str]) -> str:
-    """Return the secret that lists the accepted trust domains.
-
-    Only a domain's own roots verify its callers.
-    """
+    """Only a trust domain's own roots verify its callers."""
     validator = {
         "@type": f"{_TLS}.SPIFFECertValidatorConfig",
         "trust_domains": [
@@ -110,7 +107,6 @@ def read_secret(settings: GatewaySettings) -> tuple[str, str, str] | None:
 
 
 def merged(*texts: str) -> str:
-    """Return all certificates in the PEM *texts*, without duplicates."""
     certificates = dict.fromkeys(
         certificate for text in texts for certificate in pem.read_certificates(text.encode())
     )

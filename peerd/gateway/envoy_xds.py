@@ -89,7 +89,6 @@ class Gateways:
 
     @property
     def types(self) -> tuple[str, ...]:
-        """Return the types that the store has for gateways."""
         return TYPES if self._active else ()
 
     @property
@@ -97,7 +96,6 @@ class Gateways:
         return gateway_rules(self._views.view) if self._active else {}
 
     def resources(self, commit: Commit) -> Iterator[ResourceChange]:
-        """Yield the changes of one commit, encoded."""
         if not self._active:
             return
         from peerd.gateway import envoy_clusters, envoy_listeners  # imported late: for gateways only
@@ -120,7 +118,6 @@ class Gateways:
             yield ResourceChange(LISTENER, name, resource)
 
     def committed(self, commit: Commit) -> None:
-        """Update the list of our gateways."""
         for key, gateway in commit.gateways:
             if gateway is None:
                 self._own.pop(key, None)
@@ -128,7 +125,6 @@ class Gateways:
                 self._own[key] = gateway
 
     def check(self, node: Node | None, caller: Caller) -> None:
-        """Raise StreamClosed if the caller is not the gateway that *node* names."""
         if caller.kind is CallerKind.GATEWAY:
             check_gateway(node, caller, self._own)
         else:

@@ -143,10 +143,7 @@ def workloads(
 
 
 def merge(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
-    """Merge *over* into *base*.
-
-    Maps are merged by key, and lists of named objects are merged by name. Other values are replaced.
-    """
+    """Merge maps by key and lists of named objects by name. For any other value, *over* wins."""
     merged = dict(base)
     for key, value in over.items():
         before = merged.get(key)
@@ -182,10 +179,7 @@ def _check(gateway: Gateway) -> None:
 
 
 def _furnished(gateway: Gateway, tree: dict[str, Any]) -> dict[str, Any]:
-    """Add the labels and annotations of `spec.infrastructure` to *tree*.
-
-    In a conflict, our value wins for a label, and the user's value wins for an annotation.
-    """
+    """Add `spec.infrastructure` to *tree*. In a conflict, our labels and the user's annotations win."""
     wanted = gateway.spec.infrastructure
     if not wanted.labels and not wanted.annotations:
         return tree
@@ -223,10 +217,7 @@ def _metadata(gateway: Gateway, name: str) -> dict[str, Any]:
 
 
 def _ports(gateway: Gateway) -> dict[str, int]:
-    """Return the listeners' ports by name.
-
-    A Gateway without an HBONE listener forwards only the connections of peers.
-    """
+    """Return the ports by name. A Gateway without an HBONE listener forwards only connections of peers."""
     ports = {
         "hbone": hbone_port(gateway),
         "peers": exposed_port(gateway) or 0,
@@ -250,10 +241,7 @@ def _service(gateway: Gateway) -> dict[str, Any]:
 
 
 def _trust(installation: Installation, other_roots: Mapping[str, bytes]) -> list[dict[str, str]]:
-    """Return the environment variable that gives the companion the roots of other trust domains.
-
-    The list is empty if there are no such roots.
-    """
+    """Return the environment variable with the roots of other trust domains, if there are any."""
     roots = {name: pem.decode("ascii") for name, pem in sorted(other_roots.items())}
     roots.pop(installation.trust_domain, None)
     text = json.dumps(roots)

@@ -18,10 +18,7 @@ from peerd.limits import GATEWAY_PARAMETER_BYTES, hit
 _DEPTH = 50  # the maximum nesting of maps and lists; Kubernetes objects have about fifteen levels
 
 Allowed = bool | Mapping[str, Any] | Callable[[Any], bool]
-"""True allows any value.
-
-A map lists the allowed fields of an object, or of each object in a list. A function tests the value.
-"""
+"""True allows any value, a map lists the allowed fields (also of a list's items), a function tests it."""
 
 
 def _not_root(value: Any) -> bool:

@@ -43,7 +43,6 @@ class ProbeError(Exception):
 
 
 def tls_probe(source: TlsSource) -> Probe:
-    """Return a probe that uses *source*, which has the certificate of our control plane."""
 
     async def probe(host: str, port: int) -> tuple[str, ...]:
         material = source.current()
@@ -57,8 +56,6 @@ def tls_probe(source: TlsSource) -> Probe:
 
 
 class _State:
-    """The state of one address."""
-
     def __init__(self, gateway: NetworkGateway, due: float) -> None:
         self.gateway = gateway
         self.due = due
@@ -144,7 +141,6 @@ class GatewayProbes:
             self._changed(key)
 
     def facts(self, key: ObjectKey) -> PathFacts:
-        """Return the known state of the gateways behind an istio-remote Gateway."""
         states = [each for each in self._states_of(key) if not each.gateway.spare]
         if not states:
             return PathFacts(
@@ -187,7 +183,6 @@ class GatewayProbes:
                 task.cancel()
 
     def start_due(self) -> None:
-        """Start the probes that are due now."""
         now = self._clock.monotonic()
         for way, state in nsmallest(
             _AT_ONCE + 1, self._states.items(), key=lambda each: (each[1].due, each[0])

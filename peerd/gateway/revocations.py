@@ -34,7 +34,6 @@ class Revocations:
     the last undamaged text also stay revoked.
 
     Args:
-        system_namespace: the namespace of the ConfigMap.
         table: keeps the serial numbers from the last undamaged text across restarts. If it is None, a restart
             loses these numbers.
         report: called with the current problem, or with an empty tuple if there is none.
@@ -56,7 +55,6 @@ class Revocations:
         """The serial numbers of revoked certificates, sorted and in Envoy's format."""
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply changes of the ConfigMap, and ignore all other changes."""
         for change in changes:
             if isinstance(change, ObjectChange) and (change.kind, change.key) == ("ConfigMap", self._key):
                 config_map = change.object

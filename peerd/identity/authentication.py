@@ -57,16 +57,12 @@ def chain(*steps: Step) -> Authenticate:
 
 
 class Refusals:
-    """Logs why callers are refused.
-
-    For each host, only a few refusals per second are logged. The rest are only counted.
-    """
+    """Logs why callers are refused. Beyond a few refusals per host and second, it only counts them."""
 
     def __init__(self) -> None:
         self._hosts: dict[str, tuple[float, int]] = {}  # by host: when counting began, and the refusals since
 
     def log(self, call: Call, reason: str) -> None:
-        """Log that *call* is refused for *reason*, unless its host was refused too often in this second."""
         now, host = asyncio.get_running_loop().time(), host_of(call.remote)
         since, count = self._hosts.pop(host, (now, 0))
         unlogged = {}

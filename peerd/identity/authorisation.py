@@ -36,10 +36,7 @@ TABLE: dict[Role, frozenset[str]] = {
     Role.LOOPBACK: _MESH | _DEBUG,
 }
 GOVERNED = frozenset[str]({resource.SECRET}).union(*TABLE.values())
-"""All types in the table, plus secrets.
-
-No role may request secrets, because gateways read their secrets from files (decision D37).
-"""
+"""All types in the table, plus secrets, which no role may request (decision D37)."""
 
 
 class Authorisation:
@@ -76,7 +73,6 @@ class Authorisation:
         return type_url in TABLE[self.role(caller)]
 
     def refusal(self, caller: Caller, type_url: str) -> str:
-        """Return the message for a caller that is refused, with the fix if there is one."""
         role = self.role(caller)
         who = f"{caller.identity or caller.kind} ({role.name.lower()})"
         if role in {Role.WORKLOAD, Role.OPERATOR} and type_url in _MESH:

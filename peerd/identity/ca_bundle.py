@@ -85,7 +85,6 @@ class CaBundle:
 
 
 def present_files(directory: Path) -> tuple[str, ...]:
-    """Return the names of all CA files in *directory*, of either layout."""
     return tuple(name for name in (*CACERTS, *TLS_SECRET, CRL) if (directory / name).exists())
 
 
@@ -131,10 +130,7 @@ def load_bundle(directory: Path, now: float, *, at_start: bool = False) -> CaBun
 
 
 def _changed(directory: Path) -> float:
-    """Return the latest ctime of the CA's files.
-
-    The mtime is not used, because a copied file may keep the mtime of its original.
-    """
+    """Use ctime, because a copied file may keep the mtime of its original."""
     try:
         return max(((directory / name).stat().st_ctime for name in present_files(directory)), default=0.0)
     except OSError:
@@ -224,11 +220,7 @@ def _path_to_root(
     above: tuple[x509.Certificate, ...],
     roots: tuple[x509.Certificate, ...],
 ) -> tuple[x509.Certificate, ...]:
-    """Return the signing certificate and the CAs above it. Omit the root unless it is the signer.
-
-    All other certificates in the chain file are left out. An example is a copy of the root, which clients
-    already have.
-    """
+    """Return the signing certificate and the CAs above it. Omit the root unless it is the signer."""
     path = [certificate]
     while not anchored(path[-1], roots):
         issuer = next((each for each in above if each not in path and issued(each, path[-1])), None)
@@ -239,7 +231,6 @@ def _path_to_root(
 
 
 def anchored(certificate: x509.Certificate, roots: tuple[x509.Certificate, ...]) -> bool:
-    """Whether *certificate* is one of *roots*, or was issued by one."""
     return certificate in roots or any(issued(root, certificate) for root in roots)
 
 

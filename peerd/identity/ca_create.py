@@ -1,7 +1,4 @@
-"""Make root CAs, and one intermediate CA per cluster in the `cacerts` layout.
-
-`peerd certs` and the demo use this module.
-"""
+"""Make root CAs, and one intermediate CA per cluster in the `cacerts` layout."""
 
 import os
 import shutil
@@ -99,7 +96,7 @@ def load_root(directory: Path) -> Issuer:
 
 
 def load_root_certificate(directory: Path) -> x509.Certificate:
-    """Return the one root certificate in *directory*. Raises BundleError with the file's name."""
+    """Raises BundleError with the file's name."""
     path = directory / ROOT_FILES[0]
     try:
         certificates = pem.read_certificates(_read(path, _MADE_BY))
@@ -111,10 +108,7 @@ def load_root_certificate(directory: Path) -> x509.Certificate:
 
 
 def read_key_file(path: Path, fix: str) -> CaKey:
-    """Read a private key from a file.
-
-    Raises BundleError with the file's name. If the file cannot be read, the message also contains *fix*.
-    """
+    """Raises BundleError with the file's name, and with *fix* if the file cannot be read."""
     try:
         return pem.read_key(_read(path, fix))
     except PemError as error:
@@ -188,10 +182,8 @@ def _subject(organization: str, role: str, locality: str = "") -> x509.Name:
 def ensure_self_signed(directory: Path, organization: str, now: float) -> Path:
     """Make *directory* hold a self-signed CA in the `cacerts` layout, unless it holds a CA already.
 
-    The files are made in another directory, which is then renamed. So a reader sees all files or none. If two
-    processes do this at the same time, both use the CA of the faster process. Only the owner can read the
-    keys: the files have mode 0600, and the directory has mode 0700. *now* is in Unix seconds. Returns
-    *directory*.
+    The files are made in another directory, which is then renamed. So a reader sees all files or none, and
+    two racing processes use the same CA. Only the owner can read the keys. Returns *directory*.
 
     Raises BundleError: the directory cannot be created, is not writable, or contains other files.
     """

@@ -77,7 +77,6 @@ class CaDirectory:
 
 
 def expiry_warnings(bundle: CaBundle, now: float) -> tuple[str, ...]:
-    """Return a warning for each certificate in *bundle* that expires soon."""
     warnings = []
     for certificate in dict.fromkeys((bundle.certificate, *bundle.intermediates, *bundle.roots)):
         end = certificate.not_valid_after_utc
@@ -94,10 +93,7 @@ def expiry_warnings(bundle: CaBundle, now: float) -> tuple[str, ...]:
 
 
 def root_expiry(bundle: CaBundle) -> float:
-    """Return the earliest expiry time of the roots, in Unix seconds.
-
-    This is the value of the metric `citadel_server_root_cert_expiry_timestamp`.
-    """
+    """Return the metric `citadel_server_root_cert_expiry_timestamp`, in Unix seconds."""
     return min(each.not_valid_after_utc.timestamp() for each in bundle.roots)
 
 
@@ -121,10 +117,7 @@ log = structlog.get_logger("peerd")
 
 
 class WatchedCa(Protocol):
-    """A CA that is kept up to date.
-
-    `bundle` is the CA in use. `problem` says why newer files are not used.
-    """
+    """A CA that is kept up to date. `bundle` is in use, and `problem` says why newer files are not."""
 
     bundle: CaBundle
     problem: str
@@ -154,10 +147,7 @@ def from_files(config: ServeConfig, clock: Clock) -> WatchedCa:
 
 
 async def follow(authority: WatchedCa, clock: Clock, changed: Callable[[CaBundle], None]) -> None:
-    """Watch *authority* until cancelled, and call *changed* now and after each change.
-
-    At the start and once a day, log the certificates that expire soon. Also log files that cannot be used.
-    """
+    """Call *changed* now and after each change, until cancelled. Warn of expiry at least once a day."""
 
     def tell(bundle: CaBundle) -> None:
         warn_of_expiry(bundle, clock)
@@ -172,6 +162,5 @@ async def follow(authority: WatchedCa, clock: Clock, changed: Callable[[CaBundle
 
 
 def warn_of_expiry(bundle: CaBundle, clock: Clock) -> None:
-    """Log each certificate of *bundle* that expires soon."""
     for warning in expiry_warnings(bundle, clock.time()):
         log.warning("certificate_ends_soon", problem=warning)

@@ -34,7 +34,6 @@ class Identity:
 
     @property
     def renew_at(self) -> float:
-        """Return when to renew the certificate: after half of its lifetime."""
         return self.not_before + (self.not_after - self.not_before) / 2
 
 

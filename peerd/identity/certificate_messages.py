@@ -13,7 +13,7 @@ _SIGNER = "CertSigner"
 
 
 def decode_certificate_request(message: bytes) -> CertificateRequest:
-    """Decode an IstioCertificateRequest. Raises DecodeError: the bytes are not such a message."""
+    """Raises DecodeError if *message* is invalid."""
     try:
         request = pb.IstioCertificateRequest.FromString(message)
     except ProtobufDecodeError as error:
@@ -27,7 +27,6 @@ def decode_certificate_request(message: bytes) -> CertificateRequest:
 
 
 def encode_certificate_request(request: CertificateRequest) -> bytes:
-    """Encode an IstioCertificateRequest, as ztunnel sends it."""
     message = pb.IstioCertificateRequest(csr=request.csr, validity_duration=request.validity_seconds)
     if request.impersonated:
         message.metadata[_IMPERSONATED] = request.impersonated
@@ -42,7 +41,7 @@ def encode_certificate_response(chain: Sequence[str]) -> bytes:
 
 
 def decode_certificate_response(message: bytes) -> tuple[str, ...]:
-    """Return the chain of an IstioCertificateResponse. Raises DecodeError if *message* is invalid."""
+    """Raises DecodeError if *message* is invalid."""
     try:
         return tuple(pb.IstioCertificateResponse.FromString(message).cert_chain)
     except ProtobufDecodeError as error:

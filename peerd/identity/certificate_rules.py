@@ -30,7 +30,6 @@ class PodIndex:
         self._running: dict[tuple[str, str, str], int] = {}
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply changes of Pods, and ignore all other changes."""
         for change in changes:
             if isinstance(change, ObjectChange) and change.kind == "Pod":
                 pod = change.object
@@ -67,10 +66,7 @@ def _facts(pod: Pod) -> PodAccount:
 
 
 class ImpersonationRefusedError(Exception):
-    """The caller may not have this identity.
-
-    The message is only logged. The caller gets a generic message.
-    """
+    """The caller may not have this identity. The message is only logged, never sent to the caller."""
 
 
 def check_impersonation(caller: Caller, wanted: str, trusted: Collection[str], pods: PodIndex) -> str:

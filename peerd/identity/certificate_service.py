@@ -1,7 +1,4 @@
-"""The `CreateCertificate` call (wire-contract §5.4).
-
-It authenticates and authorises the caller, and then signs the certificate outside the event loop.
-"""
+"""The `CreateCertificate` call: authenticate, authorise, and sign (wire-contract §5.4)."""
 
 import asyncio
 from collections import Counter

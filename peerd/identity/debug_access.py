@@ -55,10 +55,7 @@ class DebugAccess:
         self._loopback = loopback
 
     async def __call__(self, headers: Mapping[str, str], address: str) -> Refusal | None:
-        """Return why the caller is refused, or None if the caller is allowed.
-
-        If the request has a token, the result depends only on that token.
-        """
+        """Return None if the caller is allowed. If the request has a token, only the token decides."""
         with_token = bool(headers.get("authorization"))
         is_forwarded = any(name in headers for name in _FORWARDED)  # a proxy in our Pod forwarded it
         if self._loopback and not with_token and is_loopback(address) and not is_forwarded:

@@ -56,7 +56,6 @@ class FairQueue:
             raise
 
     def _pass_on(self) -> None:
-        """End a turn, and give it to the next caller."""
         while self._queues:
             caller, queue = next(iter(self._queues.items()))
             turn = queue[0]

@@ -83,10 +83,7 @@ class Holders:
         return float(self.longest.seconds if self.longest.until > now else MAX_TTL_FOR_OTHERS)
 
     def older(self, than: float, now: float) -> tuple[Outdated, ...]:
-        """Return the holders of valid certificates that were issued before the time *than*.
-
-        The holder with the most such certificates comes first.
-        """
+        """Return the holders of valid certificates issued before *than*, those with the most first."""
         outdated = []
         for (holder, is_pod), held in self._ends.items():
             ends = [end for issued, end in held.values() if issued < than and end > now]

@@ -60,10 +60,7 @@ class IstiodIdentity:
         self.problem = "no certificate has been asked for yet"
 
     async def run(self, own: Callable[[], SpiffeId]) -> None:
-        """Keep a valid certificate for the identity *own*, until cancelled.
-
-        Request a new certificate at half of the old one's lifetime, and whenever *own* changes.
-        """
+        """Keep a valid certificate for *own* until cancelled. Request a new one whenever *own* changes."""
         while True:
             try:
                 self._roots = await asyncio.to_thread(Path(self._config.istiod_root_file).read_bytes)
@@ -88,7 +85,6 @@ class IstiodIdentity:
 
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
-        """Return a diagnostic if istiod does not issue a new certificate for peerd."""
         if not self.problem:
             return ()
         text = f"peerd is not certified by istiod: {self.problem}"
@@ -125,7 +121,6 @@ class IstiodIdentity:
             return ()
 
     def _all_roots(self) -> bytes:
-        """Return the mounted roots and those that came with the certificate, as PEM."""
         received = b"" if self._identity is None else self._identity.roots.encode()
         return b"\n".join(dict.fromkeys((self._roots, received)))
 

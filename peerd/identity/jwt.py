@@ -63,7 +63,7 @@ def verify(token: str, keys: Keys) -> dict[str, Any]:
 
 
 def sign(claims: dict[str, Any], key: ec.EllipticCurvePrivateKey) -> str:
-    """Return an ES256 token with *claims*. *key* is on P-256."""
+    """Return an ES256 token. *key* must be on P-256."""
     header = {"alg": "ES256", "typ": "JWT", "kid": key_id(key.public_key())}
     signed = f"{_encode(_json(header))}.{_encode(_json(claims))}"
     r, s = utils.decode_dss_signature(key.sign(signed.encode("ascii"), ec.ECDSA(hashes.SHA256())))
@@ -72,9 +72,7 @@ def sign(claims: dict[str, Any], key: ec.EllipticCurvePrivateKey) -> str:
 
 
 def read_jwks(content: bytes) -> Keys:
-    """Return the usable keys of a JWKS document, by key id.
-
-    Only RSA and P-256 keys for signatures are usable. Other keys are ignored.
+    """Return the RSA and P-256 signature keys of a JWKS document, by key id. Other keys are ignored.
 
     Raises JwtError: *content* is not a JWKS, or none of its keys can verify RS256 or ES256.
     """
@@ -94,7 +92,6 @@ def read_jwks(content: bytes) -> Keys:
 
 
 def write_jwks(key: ec.EllipticCurvePublicKey) -> bytes:
-    """Return a JWKS document with one P-256 key."""
     numbers = key.public_numbers()
     entry = {
         "kty": "EC",
@@ -109,7 +106,6 @@ def write_jwks(key: ec.EllipticCurvePublicKey) -> bytes:
 
 
 def key_id(key: PublicKey) -> str:
-    """Return a key id that is computed from the key."""
     numbers = key.public_numbers()
     return sha256(repr(numbers).encode("ascii")).hexdigest()[:16]
 

@@ -38,7 +38,6 @@ class OnDisk:
             holders.extend(self._recorded)
 
     async def run(self) -> None:
-        """Record changes, until cancelled."""
         while True:
             await self._holders.extended.wait()
             self._holders.extended.clear()
@@ -62,7 +61,6 @@ class InCluster:
         holders.complete = False
 
     async def run(self) -> None:
-        """Read and extend the Lease, until cancelled."""
         await keep_working(self._work, self._holders.extended)
 
     async def _work(self) -> float:

@@ -39,7 +39,6 @@ class Machines:
         self._accounts: Counter[tuple[str, str]] = Counter()
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply changes of WorkloadEntries and Namespaces, and ignore all other changes."""
         for change in changes:
             if not isinstance(change, ObjectChange):
                 continue
@@ -52,7 +51,7 @@ class Machines:
                 self._put(change.key, entry.spec.service_account if isinstance(entry, WorkloadEntry) else "")
 
     def has(self, caller: Caller) -> bool:
-        """Return whether *caller* is a machine. A caller whose token is bound to a Pod is not a machine."""
+        """A caller whose token is bound to a Pod is not a machine."""
         identity = caller.identity
         return (
             caller.kind is CallerKind.WORKLOAD

@@ -31,7 +31,6 @@ class OtherRoots:
         return self._roots
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply changes of the mesh configuration, and ignore all other changes."""
         touched = False
         for change in changes:
             if not isinstance(change, ObjectChange) or change.kind != "ConfigMap":

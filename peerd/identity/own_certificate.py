@@ -39,7 +39,6 @@ class OwnCertificate:
 
 
 def server_names(system_namespace: str, revision: str = "", extra: tuple[str, ...] = ()) -> tuple[str, ...]:
-    """Return the names for the server certificate: *extra*, the control plane's Services and localhost."""
     names = (*_SERVICE_NAMES, f"istiod-{revision}") if revision else _SERVICE_NAMES
     in_cluster = tuple(f"{name}.{system_namespace}.svc" for name in names)
     return tuple(dict.fromkeys((*extra, *in_cluster, *_LOCAL_NAMES)))
@@ -58,9 +57,7 @@ def server_certificate(
 
 
 def identity_certificate(bundle: CaBundle, identity: str, now: float, ttl: int = OWN_TTL) -> OwnCertificate:
-    """Issue a certificate for a SPIFFE identity.
-
-    On peer streams, peerd uses such a certificate both as client and as server.
+    """Issue the certificate that peerd uses on peer streams, both as client and as server.
 
     Raises SigningError: the CA has expired.
     """
@@ -70,11 +67,7 @@ def identity_certificate(bundle: CaBundle, identity: str, now: float, ttl: int =
 def name_faults(
     bundle: CaBundle, trust_domain: str, system_namespace: str = "istio-system"
 ) -> tuple[str, ...]:
-    """Return a message for each of our names that the CA's name constraints exclude.
-
-    Verifiers would refuse certificates for such names. Our names are the identities of *trust_domain* and the
-    host names of the control plane.
-    """
+    """Return a message for each of the mesh's names that the CA's name constraints exclude."""
     names = [
         x509_builder.uri_san(f"spiffe://{trust_domain}/ns/{system_namespace}/sa/ztunnel"),
         *(x509_builder.host_san(name) for name in server_names(system_namespace)),
@@ -166,7 +159,6 @@ class CaIdentity:
         self._ca_problems: tuple[Diagnostic, ...] = ()
 
     def ca_problems(self, own: SpiffeId) -> tuple[Diagnostic, ...]:
-        """Return a diagnostic for each name that the mesh needs but the CA's name constraints exclude."""
         bundle = self._ca.bundle
         if self._checked is None or self._checked[0] is not bundle or self._checked[1] != own:
             self._checked = bundle, own
@@ -191,11 +183,7 @@ class CaIdentity:
     async def tls(
         self, own: Callable[[], SpiffeId], other_roots: Callable[[], Mapping[str, bytes]] = dict
     ) -> TlsSource:
-        """Return the TLS material of *own*.
-
-        *own* changes when the mesh's trust domain changes; the next handshake then uses a new certificate.
-        *other_roots* are the roots of other trust domains.
-        """
+        """When *own* changes with the mesh's trust domain, the next handshake uses a new certificate."""
         return OwnTls(
             lambda: self._ca.bundle,
             lambda bundle, now: identity_certificate(bundle, str(own()), now),

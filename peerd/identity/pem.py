@@ -1,7 +1,4 @@
-"""Read certificates and keys as PEM.
-
-A truncated file raises an error. It is never read as a shorter list of certificates.
-"""
+"""Read certificates and keys as PEM. A truncated file is an error, never a shorter list."""
 
 import binascii
 import codecs
@@ -27,9 +24,7 @@ class PemError(ValueError):
 
 
 def read_certificates(text: bytes) -> tuple[x509.Certificate, ...]:
-    """Return all certificates of *text*, in order.
-
-    An empty *text* gives an empty result. Anything outside the certificate blocks is ignored.
+    """Return all certificates of *text*, in order; none if it is empty. Text between them is ignored.
 
     Raises PemError: no PEM, a truncated block, or a certificate that cannot be parsed.
     """
@@ -126,19 +121,16 @@ def _instead(text: bytes) -> str:
 
 
 def write_certificates(*certificates: x509.Certificate) -> bytes:
-    """Return *certificates* as PEM, in order."""
     return b"".join(each.public_bytes(serialization.Encoding.PEM) for each in certificates)
 
 
 def write_key(key: CaKey) -> bytes:
-    """Return the key as unencrypted PKCS #8 PEM."""
     return key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
 
 
 def new_key(*, use_rsa: bool = False) -> CaKey:
-    """Make a private key: EC P-256, or RSA 2048."""
     if use_rsa:
         return rsa.generate_private_key(public_exponent=65537, key_size=2048)
     return ec.generate_private_key(ec.SECP256R1())
@@ -152,11 +144,9 @@ def spki(owner: x509.Certificate | CaKey) -> bytes:
 
 
 def subject_part(certificate: x509.Certificate, kind: x509.ObjectIdentifier) -> str:
-    """Return a part of a certificate's subject, such as the organization; empty if that part is missing."""
     names = certificate.subject.get_attributes_for_oid(kind)
     return str(names[0].value) if names else ""
 
 
 def name_of(certificate: x509.Certificate) -> str:
-    """Return a certificate's subject for messages, or its serial number if it has no subject."""
     return certificate.subject.rfc4514_string() or f"serial {certificate.serial_number:x}"

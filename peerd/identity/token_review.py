@@ -78,7 +78,6 @@ class TokenReviewVerifier:
         self._turns = FairQueue(limits.TOKEN_REVIEWS_AT_ONCE.value)
 
     async def verify(self, token: str) -> VerifiedToken:
-        """Return the account that *token* proves. Raises TokenRefusedError with the reason."""
         check_size(token)
         digest = sha256(token.encode()).digest()  # the token itself is not stored
         kept = self._good.get(digest) or self._bad.get(digest)
@@ -156,7 +155,7 @@ def _left(token: str, now: float) -> float:
 
 
 def read_status(status: _Status, audiences: Sequence[str]) -> VerifiedToken:
-    """Return the account that a review names (wire-contract §5.3). Raises TokenRefusedError."""
+    """Read a review as in wire-contract §5.3. Raises TokenRefusedError."""
     if not status.authenticated:
         raise TokenRefusedError(f"the API server refuses the token: {status.error or 'no reason given'}")
     if not set(status.audiences) & set(audiences):

@@ -53,7 +53,6 @@ class TokenRefusedError(Exception):
 
 
 def check_size(token: str) -> None:
-    """Raise TokenRefusedError if a token is larger than any real one."""
     if len(token) > limits.TOKEN_BYTES.value:
         limits.hit(limits.TOKEN_BYTES)
         raise TokenRefusedError(f"the token is larger than {limits.TOKEN_BYTES.value} bytes")
@@ -108,7 +107,6 @@ class JwksVerifier:
     """Why the file cannot be used now; empty if it can. During a problem, the last good keys stay in use."""
 
     async def verify(self, token: str) -> VerifiedToken:
-        """Return the account that *token* proves. Raises TokenRefusedError with the reason."""
         check_size(token)
         self._refresh()
         now, digest = self._clock.time(), sha256(token.encode()).digest()

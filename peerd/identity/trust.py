@@ -1,7 +1,4 @@
-"""What a cluster announces about its roots (decision D52).
-
-It announces which roots it trusts, since when it trusts them, and which root is above its signing CA.
-"""
+"""What a cluster announces: the roots it trusts, since when, and which is above its CA (decision D52)."""
 
 from collections.abc import Iterable, Mapping
 
@@ -17,10 +14,7 @@ from peerd.transport.tls import public_key_sha256
 def trusted_roots(
     trust_domain: str, own: Iterable[x509.Certificate], others: Mapping[str, bytes]
 ) -> list[tuple[str, x509.Certificate]]:
-    """Return each trusted root together with its trust domain.
-
-    *own* are the roots of *trust_domain*. *others* maps other trust domains to their roots, as PEM.
-    """
+    """Return each trusted root with its trust domain. *others* has PEM roots by trust domain."""
     roots = [(trust_domain, root) for root in own]
     for domain, content in others.items():
         roots += [(domain, root) for root in read_certificates(content) if domain != trust_domain]

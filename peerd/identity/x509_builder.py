@@ -46,12 +46,10 @@ _NO_CA = x509.BasicConstraints(ca=False, path_length=None)
 
 
 def uri_san(identity: str) -> x509.GeneralName:
-    """Return a SPIFFE identity as subject alternative name."""
     return x509.UniformResourceIdentifier(identity)
 
 
 def host_san(host: str) -> x509.GeneralName:
-    """Return a host as subject alternative name: an IP address, or else a DNS name."""
     try:
         return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:
@@ -118,7 +116,6 @@ def _builder(
 
 
 def authority_key(issuer: x509.Certificate) -> x509.AuthorityKeyIdentifier:
-    """Return the identifier of the issuer's key: copied from *issuer* if it has one, otherwise computed."""
     own = extension(issuer, x509.SubjectKeyIdentifier)
     if own is None:
         return x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer.public_key())  # type: ignore[arg-type]
@@ -126,7 +123,6 @@ def authority_key(issuer: x509.Certificate) -> x509.AuthorityKeyIdentifier:
 
 
 def hash_for(key: CaKey) -> hashes.SHA256 | hashes.SHA384 | hashes.SHA512:
-    """Return the hash that fits the strength of the signing key."""
     if isinstance(key, ec.EllipticCurvePrivateKey):
         if key.curve.key_size > 384:
             return hashes.SHA512()

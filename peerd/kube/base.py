@@ -16,7 +16,6 @@ import msgspec
 
 from peerd.model.record import Record
 
-# HTTP statuses that peerd handles in a special way.
 UNAUTHORIZED = 401
 FORBIDDEN = 403
 NOT_FOUND = 404
@@ -26,10 +25,7 @@ TOO_MANY_REQUESTS = 429
 
 
 class ApiUnreachableError(Exception):
-    """The API server gave no response.
-
-    The message gives the cause: a failed connection attempt, a TLS error, a broken connection, or a timeout.
-    """
+    """The API server gave no response: a failed or broken connection, a TLS error, or a timeout."""
 
 
 class Response(Record, frozen=True):
@@ -70,7 +66,6 @@ class _Status(Record, frozen=True):
 
 
 def _read_status(response: Response) -> _Status:
-    """Return the Status in the body. If the body is not a Status, use its beginning as the message."""
     try:
         return msgspec.json.decode(response.body, type=_Status)
     except msgspec.DecodeError:
@@ -80,9 +75,8 @@ def _read_status(response: Response) -> _Status:
 class ApiError(Exception):
     """The API server refused a request.
 
-    `status` is the HTTP status. `reason` is the reason of the Status object (`NotFound`, `Conflict`, ...). It
-    is empty if the body was not a Status. `retry_after` is how many seconds the server asks the client to
-    wait.
+    `status` is the HTTP status. `reason` is that of the Status object (`NotFound`, `Conflict`, ...), or empty
+    if the body was not a Status. `retry_after` is in seconds.
     """
 
     def __init__(self, request: str, response: Response) -> None:
@@ -94,9 +88,5 @@ class ApiError(Exception):
 
 
 def is_absent(response: Response) -> bool:
-    """Return whether *response* says that the object does not exist.
-
-    The status 404 is not enough, because it may also come from a proxy, or from an API server that is still
-    starting.
-    """
+    """The status 404 is not enough: it may also come from a proxy, or from an API server that is starting."""
     return response.status == NOT_FOUND and _read_status(response).reason == "NotFound"

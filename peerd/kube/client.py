@@ -19,7 +19,6 @@ class KubeClient:
         self._transport = transport
 
     async def get(self, resource: Resource, namespace: str, name: str) -> dict[str, Any] | None:
-        """Return the object, or None if it does not exist."""
         response = await self._transport.request("GET", resource.path(namespace, name))
         return None if is_absent(response) else _decode(f"get {resource.kind} {name}", response)
 
@@ -111,10 +110,7 @@ class KubeClient:
         )
 
     async def delete(self, resource: Resource, namespace: str, name: str, *, uid: str = "") -> bool:
-        """Delete an object, and return False if it did not exist.
-
-        If *uid* is given, the object is deleted only if it has that uid.
-        """
+        """Return False if the object did not exist. With *uid*, delete it only if it has that uid."""
         body = msgspec.json.encode({"preconditions": {"uid": uid}}) if uid else b""
         response = await self._transport.request(
             "DELETE", resource.path(namespace, name), body=body, timeout=_WRITE_SECONDS
@@ -134,7 +130,6 @@ class KubeClient:
         query: Mapping[str, str],
         content_type: str = "application/json",
     ) -> dict[str, Any]:
-        """Send *body* and return the object that results; *request* names the request in errors."""
         response = await self._transport.request(
             method,
             path,

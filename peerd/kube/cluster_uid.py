@@ -17,8 +17,7 @@ class ClusterUid:
     async def read(self) -> str:
         """Return the uid, or an empty string if the Namespace does not exist.
 
-        Raises:
-            ApiError, ApiUnreachableError, MalformedResponseError: the uid could not be read.
+        Raises ApiError, ApiUnreachableError and MalformedResponseError.
         """
         if self._reading is None:
             self._reading = asyncio.ensure_future(self._read())

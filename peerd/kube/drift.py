@@ -68,10 +68,7 @@ def _annotations(tree: Tree) -> Mapping[str, Any]:
 
 
 def with_transition_times(desired: Tree, live: Tree | None, now: str) -> dict[str, Any]:
-    """Return *desired* with a `lastTransitionTime` in each condition.
-
-    If a condition's status is unchanged, the time is copied from *live*. Otherwise the time is *now*.
-    """
+    """Give each condition a `lastTransitionTime`: that of *live* if its status is unchanged, else *now*."""
     status = desired.get("status")
     if not isinstance(status, Mapping) or not isinstance(status.get("conditions"), list):
         return dict(desired)
@@ -87,10 +84,7 @@ def with_transition_times(desired: Tree, live: Tree | None, now: str) -> dict[st
 
 
 def transitions(desired: Tree, live: Tree | None) -> Iterator[tuple[Tree | None, Tree]]:
-    """Yield (live, desired) for each condition whose status or reason changes.
-
-    For a new condition, the first item is None.
-    """
+    """Yield (live or None, desired) for each condition that is new or changes its status or reason."""
     previous = {condition.get("type"): condition for condition in _conditions(live)}
     for condition in (desired.get("status") or {}).get("conditions") or ():
         before = previous.get(condition["type"])
@@ -105,11 +99,7 @@ def _conditions(tree: Tree | None) -> list[Tree]:
 
 
 def _differences(live: Any, desired: Any, path: str, *, exact: bool) -> Iterator[str]:
-    """Return the paths at which *live* lacks a field of *desired* or has a different value.
-
-    With *exact*, lists must be equal. Otherwise the list items in *live* may have extra fields, such as
-    defaults.
-    """
+    """Without *exact*, list items in *live* may have extra fields, such as defaults."""
     if isinstance(desired, Mapping):
         fields = live if isinstance(live, Mapping) else {}
         for key, value in desired.items():

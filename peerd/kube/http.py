@@ -200,7 +200,6 @@ class Credentials:
         return socket
 
     async def _prepare(self, options: dict[str, Any]) -> tuple[aiohttp.ClientSession, dict[str, Any]]:
-        """Return the session, and the request *options* with token, proxy and server name added."""
         rest = self._rest
         if rest is None:
             raise ApiUnreachableError(f"{self._origin}: not loaded")
@@ -226,9 +225,7 @@ class Credentials:
 
 
 def _check(kubeconfig: str) -> None:
-    """Raise an error if the file is missing or is not a kubeconfig.
-
-    kubernetes_asyncio would only log these problems.
+    """Refuse a file that is missing or is not a kubeconfig, because kubernetes_asyncio would only log it.
 
     As in kubectl, *kubeconfig* may be a list of files. Some of them may be missing.
     """
@@ -279,7 +276,6 @@ class HttpTransport:
             return Response(response.status, b"".join(pieces), _retry_after(response))
 
     async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
-        """`ApiTransport.stream`."""
         limits = aiohttp.ClientTimeout(total=None, sock_connect=_CONNECT_SECONDS)
         headers = {**_HEADERS, "Accept": f"{PROTOBUF},application/json"} if path == _PODS else _HEADERS
         async with self._open("GET", path, query, headers, limits=limits) as response:

@@ -29,7 +29,6 @@ _FAILED = re.compile(r'failed calling webhook "(?:[a-z]+\.)?validation\.istio\.i
 
 
 def explain(refusal: str) -> str:
-    """Return the API server's message *refusal*. Append the fix if this webhook caused the refusal."""
     if not _FAILED.search(refusal):
         return refusal
     return f"{refusal}; ValidatingWebhookConfiguration/{CONFIGURATION} sends the object to istiod: {FIX}"
@@ -58,7 +57,6 @@ async def find_problem(client: KubeClient, system_namespace: str) -> Diagnostic 
 
 
 async def _is_served(client: KubeClient, service: dict[str, Any]) -> bool:
-    """Return whether the Service exists and has the port that the webhook uses."""
     port = service.get("port") or 443
     services = await client.list(SERVICE, service["namespace"], fields=f"metadata.name={service['name']}")
     return any(entry["port"] == port for tree in services for entry in tree["spec"].get("ports") or ())

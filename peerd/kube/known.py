@@ -43,12 +43,10 @@ class KnownObjects:
     # -- lists -------------------------------------------------------------------------------------------
 
     def begin_list(self) -> None:
-        """Start to read a list."""
         self._listed = set()
         self.version = ""
 
     def add_listed(self, head: ObjectVersion) -> News:
-        """Record an object of the list."""
         assert self._listed is not None  # noqa: S101 (between `begin_list` and `end_list`)
         self._listed.add(head.key)
         number, known = _number(head), self._numbers.get(head.key)
@@ -88,7 +86,6 @@ class KnownObjects:
     # -- watches -----------------------------------------------------------------------------------------
 
     def put(self, head: ObjectVersion) -> News:
-        """Record that an object was added or modified."""
         number, known = _number(head), self._numbers.get(head.key)
         version = number >> _UID_BITS
         if known is not None and (number == known or (version and version <= known >> _UID_BITS)):
@@ -101,7 +98,6 @@ class KnownObjects:
         return News.CHANGED
 
     def delete(self, head: ObjectVersion) -> News:
-        """Record that an object was deleted."""
         known = self._numbers.get(head.key)
         version = version_number(head.version)
         if known is not None and version and version < known >> _UID_BITS:
@@ -124,10 +120,7 @@ _UID_MASK = (1 << _UID_BITS) - 1
 
 
 def _number(head: ObjectVersion) -> int:
-    """Pack the version and the uid into one integer, to save memory.
-
-    The high bits hold the version, and the low bits hold a hash of the uid.
-    """
+    """Pack the version (high bits) and a hash of the uid (low bits) into one integer, to save memory."""
     version = version_number(head.version)
     # A version that is not a number cannot be ordered, but its hash still distinguishes two states.
     state = hash(head.uid) if version else hash((head.uid, head.version))

@@ -49,8 +49,7 @@ class AlwaysAllowed:
 async def while_held(permit: Permit, seconds: float) -> AsyncIterator[None]:
     """Run the `async with` block for at most *seconds*, and only while *permit* is held.
 
-    Each renewal of the permit extends the deadline, so the block may run longer than the time that
-    `permit.remaining()` returns at the start.
+    Each renewal of the permit extends the deadline.
 
     Raises:
         TimeoutError: the time is over, or the permit is lost. The block was cancelled.
@@ -78,7 +77,6 @@ class Lease:
     """Allows writing while this replica holds the Lease. `run` takes and renews the Lease.
 
     Args:
-        client: the API server.
         namespace, name: identify the Lease. It is created if it does not exist.
         identity: the unique name of this replica.
         clock: monotonic time for durations, wall time for the timestamps in the Lease.
@@ -114,7 +112,6 @@ class Lease:
         """The last known holder; empty if there is none."""
 
     def remaining(self) -> float:
-        """Return how many more seconds this replica is sure to hold the Lease; 0 if it is not the holder."""
         return max(0.0, self._until - self._clock.monotonic())
 
     async def run(self) -> None:
@@ -192,7 +189,6 @@ class Lease:
         return True
 
     def _other_may_write(self, now: float) -> bool:
-        """Return whether the last known holder is another replica and may still rely on the Lease."""
         holder = self._seen[0] if self._seen is not None else ""
         return holder not in {"", self.identity} and now < self._seen_at + self._seen_duration
 
@@ -230,7 +226,6 @@ class Lease:
 
 
 def lease_name(revision: str) -> str:
-    """Return the name of the Lease that replicas of one revision of peerd share."""
     return f"{LEASE_NAME}-{revision}" if revision else LEASE_NAME
 
 

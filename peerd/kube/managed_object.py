@@ -139,7 +139,6 @@ class ManagedObject:
         return Step.WRITE
 
     def read(self, live: LiveObject | None) -> Step:
-        """Receive the state that the writer read."""
         matches = self._compare(live)
         return self.sync(self.manifest) if matches else Step.NOTHING
 
@@ -158,7 +157,6 @@ class ManagedObject:
         return self.sync(manifest)
 
     def deleted(self) -> Step:
-        """Receive the answer to a deletion."""
         if self.manifest is None:
             return Step.FORGET
         self.live, self.is_read = None, False
@@ -168,7 +166,6 @@ class ManagedObject:
 
     @property
     def is_synced(self) -> bool:
-        """Whether the live object matches the requested state."""
         return self.manifest is not None and self._synced == self.manifest
 
     def decode(self, manifest: bytes, live: Mapping[str, Any] | None) -> dict[str, Any]:
@@ -211,7 +208,6 @@ class ManagedObject:
         return not self.drift(live.tree, self.manifest)
 
     def _take(self, live: LiveObject | None) -> Step:
-        """Process a state that a watch reported, and return the next step."""
         if not self.requested:
             self.live, self.is_read = live, True
             return Step.FORGET if live is None else Step.NOTHING
@@ -241,7 +237,6 @@ class ManagedObject:
         return False
 
     def sync(self, manifest: bytes | None) -> Step:
-        """Record that the live object matches *manifest*."""
         self._synced = manifest
         if self.live is not None and self.exact and not self.ref.subresource:
             # Drop the tree to save memory. peerd owns the whole object, so the manifest has the same data.
@@ -255,17 +250,13 @@ class ManagedObject:
 
 
 def _late_until(last: _LastWrite, version: str) -> float:
-    """Return until when an event with *version* is treated as older than the last write.
-
-    Return 0 if *version* shows that the event is not older.
-    """
+    """Return until when an event with *version* counts as older than the last write; 0 if it is not older."""
     if version.isdigit() and last.version.isdigit() and int(version) >= int(last.version):
         return 0.0
     return last.expires if version else last.expires - _ECHO_SECONDS + _BLIND_ECHO_SECONDS
 
 
 def _select(tree: Any, desired: Any) -> Any:
-    """Return the fields of *tree* that *desired* names."""
     if isinstance(desired, Mapping) and isinstance(tree, Mapping):
         return {key: _select(tree.get(key), value) for key, value in desired.items()}
     return tree

@@ -37,11 +37,7 @@ class Event(Record, frozen=True):
 
 
 class Page(Record, frozen=True):
-    """One page of a list.
-
-    `version` is the version of the list. `next` is the token for the next page, and is empty on the last
-    page.
-    """
+    """One page of a list. `next` is the token for the next page, and is empty on the last page."""
 
     version: str
     next: str

@@ -26,7 +26,6 @@ class Ref(Record, frozen=True):
 
     @property
     def sort_key(self) -> SortKey:
-        """A fixed order."""
         return self.resource.plural, self.namespace, self.name, self.subresource
 
 
@@ -56,7 +55,6 @@ class LiveObject(Record, frozen=True):
 
 
 def live_object(tree: Mapping[str, Any]) -> LiveObject:
-    """Return the live state of a decoded object."""
     meta = tree.get("metadata") or {}
     return LiveObject(meta.get("uid", ""), meta.get("resourceVersion", ""), tree, is_generated(meta))
 
@@ -65,10 +63,7 @@ _T = TypeVar("_T")
 
 
 class ObjectRequests:
-    """Sends requests under peerd's field manager, and counts them.
-
-    Every method may raise ApiError and ApiUnreachableError.
-    """
+    """Sends and counts requests as peerd's field manager. All may raise ApiError and ApiUnreachableError."""
 
     def __init__(self, client: KubeClient) -> None:
         self._client = client
@@ -76,7 +71,6 @@ class ObjectRequests:
         """Request counts by kind, verb (`get`, `apply`, `merge`, `delete`) and outcome (`ok`, `error`)."""
 
     async def get(self, ref: Ref) -> LiveObject | None:
-        """Return the object, or None if it does not exist."""
         tree = await self._count(ref, "get", self._client.get(ref.resource, ref.namespace, ref.name))
         return None if tree is None else live_object(tree)
 
@@ -86,7 +80,6 @@ class ObjectRequests:
         return await self._client.list(resource, namespace, labels=label)
 
     async def apply(self, ref: Ref, manifest: Mapping[str, Any]) -> dict[str, Any]:
-        """Apply *manifest* to the object, or to its subresource."""
         request = self._client.apply(
             ref.resource, manifest, manager=FIELD_MANAGER, subresource=ref.subresource
         )

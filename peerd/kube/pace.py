@@ -1,8 +1,4 @@
-"""Controls how fast peerd writes.
-
-This module has a rate limit for each object, a pause for an overloaded API server, and a loop that repeats a
-piece of work.
-"""
+"""How fast peerd writes: a rate limit for each object, and a pause for an overloaded API server."""
 
 import asyncio
 import random
@@ -31,12 +27,10 @@ class ObjectLimits(Generic[_Key]):
         return len(self._buckets)
 
     def wait(self, key: _Key, now: float) -> float:
-        """Return the seconds until the object may be written, or 0 if it may be written now."""
         bucket = self._buckets.get(key)
         return 0.0 if bucket is None else bucket.wait(now)
 
     def take(self, key: _Key, now: float) -> None:
-        """Count one write."""
         bucket = self._buckets.pop(key, None) or TokenBucket(self._rate, self._burst, now)
         # Each write drops up to two buckets that are full again, so that unused buckets do not pile up.
         for old in [old for old, unused in islice(self._buckets.items(), 2) if unused.is_full(now)]:
@@ -61,7 +55,6 @@ class Overload:
         self._until = 0.0
 
     def succeeded(self) -> None:
-        """Count a successful request."""
         self._rejected.clear()
 
     def failed(self, key: Hashable, error: Exception) -> float:
@@ -76,16 +69,11 @@ class Overload:
         return requested
 
     def wait(self) -> float:
-        """Return the seconds until the next request may begin."""
         return max(0.0, self._until - self._clock.monotonic())
 
 
 async def keep_working(work: Callable[[], Awaitable[float | None]], wake: asyncio.Event) -> None:
-    """Call *work* in a loop.
-
-    After each call, wait until *wake* is set, but at most for the seconds that *work* returned. If *work*
-    returned None, wait without a time limit.
-    """
+    """Call *work* in a loop. In between, wait for *wake*, at most the seconds that *work* returned."""
     while True:
         wake.clear()
         wait = await work()

@@ -131,10 +131,7 @@ def _ports(ports: tuple[bytes, ...]) -> tuple[core.ContainerPort, ...]:
 
 
 def _type_and_status(condition: bytes) -> bytes:
-    """Cut an encoded condition down to its type and status, because its timestamps change often.
-
-    If the type or the status is very long, return the condition unchanged.
-    """
+    """Cut an encoded condition down to its type and status, because its timestamps change often."""
     end = 4 + condition[1]
     is_short = condition[1] < 128 and condition[end - 1] < 128  # a length below 128 is encoded in one byte
     return condition[: end + condition[end - 1]] if is_short else condition
@@ -168,13 +165,12 @@ def _owners(references: tuple[bytes, ...]) -> tuple[OwnerReference, ...]:
 
 
 def _pair(entry: bytes) -> tuple[str, str]:
-    """Decode an entry of a map."""
     decoded = pb.Entry.FromString(entry)
     return _text(decoded.key), _text(decoded.value)
 
 
 def _text(value: str | bytes) -> str:
-    """Return *value* as a string. Protobuf returns bytes for a text that is not valid UTF-8."""
+    """Protobuf returns bytes for a text that is not valid UTF-8."""
     return value.decode(errors="replace") if isinstance(value, bytes) else value
 
 

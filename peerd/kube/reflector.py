@@ -66,10 +66,7 @@ ABSENT_SECONDS = (5.0, 10.0)
 """How often to look for the CustomResourceDefinition of an absent kind."""
 _CANNOT_STREAM = frozenset({400, 422})  # how servers refuse `sendInitialEvents`
 _PAGED_AFTER = 3
-"""After this many failures in a row, a list is read in pages and not streamed.
-
-The reason is that the stream may contain an unreadable event.
-"""
+"""After this many failures in a row, read a list in pages: the stream may have an unreadable event."""
 _REPORTED_AFTER = 3  # the handler is told of a problem after this many failures in a row
 
 
@@ -96,11 +93,7 @@ class Handler(Protocol):
     """Receives the changes that a reflector finds. Calls must not block."""
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        """Receive a changed object.
-
-        If *event* is true, *raw* is the JSON of the whole watch event. Otherwise it is the JSON of the
-        object.
-        """
+        """Receive a changed object. *raw* is its JSON, or with *event* that of the whole watch event."""
 
     def delete(self, key: ObjectKey) -> None: ...
 
@@ -119,9 +112,6 @@ class Reflector:
     """Follows *target* for *handler*.
 
     Args:
-        transport: the API server.
-        target: what to follow.
-        handler: receives the changes.
         cluster_uid: shows whether a list comes from the same cluster; all reflectors of a cluster share it.
         random: randomises timeouts and the waits between retries.
         events: counts what changed (`peerd.kube.known.KnownObjects`).
@@ -191,7 +181,6 @@ class Reflector:
         await self._wait(problem, error.retry_after)
 
     async def _wait(self, problem: str, at_least: float = 0.0) -> None:
-        """Wait before the next attempt."""
         if self._backoff.failures >= _REPORTED_AFTER:
             self._report(problem)
         await asyncio.sleep(self._backoff.next(at_least))
@@ -281,10 +270,7 @@ class Reflector:
         self._handler.listed()
 
     async def _wait_for_kind(self, uid: str) -> None:
-        """Handle a kind that the server does not serve.
-
-        If the kind has no CustomResourceDefinition, wait until one exists.
-        """
+        """Handle a kind that the server does not serve. Without a CustomResourceDefinition, wait for one."""
         if not self._target.defined:
             raise MalformedResponseError(
                 f"the API server does not know {self._target.name}, which every API server has"
@@ -443,11 +429,9 @@ class Reflector:
 
     @staticmethod
     def _slice_end() -> float:
-        """Return the end of a time slice that begins now. At that time, other tasks must get a turn."""
         return asyncio.get_running_loop().time() + SLICE_MS.value / 1000
 
 
 def _api_error(kind: str, event: Event) -> ApiError:
-    """Turn an ERROR event into an ApiError with the event's status code."""
     body = msgspec.json.encode({"message": event.message})
     return ApiError(f"watch {kind}", Response(event.code, body, event.retry_after))

@@ -15,7 +15,6 @@ class Resource(Record, frozen=True):
 
     @property
     def api_version(self) -> str:
-        """`apiVersion` of its objects."""
         return f"{self.group}/{self.version}" if self.group else self.version
 
     def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:
@@ -28,7 +27,6 @@ class Resource(Record, frozen=True):
 
 
 def resource_of(kind: kinds.Kind, version: str = "") -> Resource:
-    """Return the resource of *kind*, in *version* or else in the preferred one."""
     return Resource(kind.group, version or kind.versions[0], kind.plural, kind.name, kind.namespaced)
 
 
@@ -71,7 +69,4 @@ CRL_CONFIG_MAP = "istio-ca-crl"
 """The ConfigMap with the CA's revocation list. If the CA has such a list, every namespace has a copy."""
 
 LEASE_NAME = "peerd"
-"""The Lease that names the writing replica.
-
-It is in the system namespace. If peerd has a revision, the Lease is called `peerd-<revision>`.
-"""
+"""The Lease in the system namespace that names the writing replica. A revision adds `-<revision>`."""

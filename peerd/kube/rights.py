@@ -45,7 +45,6 @@ class MissingRight(Record, frozen=True, order=True):
 
 
 def refused_right(message: str) -> MissingRight | None:
-    """Return the missing right that the message of a 403 names, or None."""
     match = _REFUSAL.search(message)
     if match is None:
         return None
@@ -63,7 +62,6 @@ class Rights:
         self._refused: dict[Right, dict[str, float]] = {}
 
     def missing(self) -> tuple[MissingRight, ...]:
-        """Return every missing right once, sorted."""
         oldest = self._clock.monotonic() - _FORGET_SECONDS
         for right, times in list(self._refused.items()):
             for namespace in [namespace for namespace, time in times.items() if time < oldest]:
@@ -71,7 +69,6 @@ class Rights:
         return tuple(sorted(MissingRight(right, next(iter(times))) for right, times in self._refused.items()))
 
     def refused(self, error: ApiError) -> None:
-        """Record the missing right, if *error* names one."""
         missing = refused_right(str(error)) if error.status == FORBIDDEN else None
         if missing is not None:
             self._refused.setdefault(missing.right, {})[missing.namespace] = self._clock.monotonic()
@@ -118,7 +115,6 @@ class RightsTransport:
         return response
 
     async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
-        """`ApiTransport.stream`."""
         try:
             async with aclosing(self._transport.stream(path, query=query)) as stream:
                 async for lines in stream:

@@ -39,7 +39,6 @@ class WriteQueue:
 
     @property
     def pending(self) -> int:
-        """How many objects are queued."""
         return len(self._turns)
 
     def add(self, item: ManagedObject, now: float, wait: float) -> None:
@@ -58,7 +57,6 @@ class WriteQueue:
             self.wake.set()
 
     def forget(self, item: ManagedObject) -> None:
-        """Drop the object's queued write, and any check that `check_at` has scheduled."""
         self.remove(item)
         self._checks.pop(item, None)
 
@@ -97,7 +95,6 @@ class WriteQueue:
         return item
 
     def done(self, ref: Ref) -> None:
-        """Record that the write has ended, for an object that `pop` returned."""
         self._in_lane[self._writing.pop(ref)] -= 1
         turn, item = self._deferred.pop(ref, (0, None))
         if item is not None and self._turns.get(item) == turn:
@@ -110,7 +107,6 @@ class WriteQueue:
 
     @property
     def is_ready(self) -> bool:
-        """Whether `pop` may find something."""
         return bool(self._ready)
 
     def _push_ready(self, item: ManagedObject, turn: int) -> None:

@@ -46,7 +46,6 @@ class Writer:
     """Call `run` in a task. All other methods may be called at any time from the same event loop.
 
     Args:
-        client: the API server.
         clock: monotonic time for rate limits, wall time for the timestamps of conditions.
         source: random numbers for the jitter of retries.
         permit: returns how long writes are allowed; call `wake` when this replica gets the permit.
@@ -100,10 +99,7 @@ class Writer:
         self._follow(item, item.request(encoded, order=order, exact=exact))
 
     def observe(self, ref: Ref, live: LiveObject | None) -> None:
-        """Record the state of *ref* that a watch reports.
-
-        Call this method in the order of the watch's events. *live* is None if the object does not exist.
-        """
+        """Record what a watch reports, in the order of its events. None: the object does not exist."""
         item = self._item(ref)
         self._follow(item, item.observe(live, self._clock.monotonic()))
 
@@ -127,20 +123,15 @@ class Writer:
         return None if item is None else item.live
 
     def problems(self) -> tuple[Notice, ...]:
-        """Return the current problems.
-
-        A problem is a write that the API server refuses, or a name that someone else's object has taken.
-        """
+        """Return the writes that the API server refuses, and the names that other objects have taken."""
         return self._notices.problems(self._items)
 
     @property
     def counts(self) -> Counter[tuple[str, str, str]]:
-        """Counts requests by kind, verb (`get`, `apply`, `merge`, `delete`) and outcome (`ok`, `error`)."""
         return self._requests.counts
 
     @property
     def pending(self) -> int:
-        """How many objects wait for a write."""
         return self._queue.pending
 
     async def load(self, resource: Resource, *, namespace: str = "") -> list[dict[str, Any]]:
@@ -166,14 +157,10 @@ class Writer:
         await self._queue.idle.wait()
 
     async def run(self) -> None:
-        """Write until cancelled."""
         await keep_working(self.work, self._queue.wake)
 
     async def work(self) -> float | None:
-        """Do the writes that are due and allowed.
-
-        Return the seconds until more work is due, or None if nothing is scheduled.
-        """
+        """Do the writes that are due and allowed. Return the seconds until more is due, or None."""
         writes: set[asyncio.Task[None]] = set()
         try:
             while True:
@@ -193,10 +180,7 @@ class Writer:
             await asyncio.gather(*writes, return_exceptions=True)
 
     def _begin(self, writes: set[asyncio.Task[None]]) -> float | None:
-        """Begin all writes that may begin now.
-
-        Return the seconds until the next write may begin, or None to wait for `wake`.
-        """
+        """Begin the allowed writes. Return the seconds until the next one, or None to wait for `wake`."""
         queue = self._queue
         while True:
             now = self._clock.monotonic()
@@ -223,7 +207,6 @@ class Writer:
     # -- one object --------------------------------------------------------------------------------------
 
     async def _write(self, item: ManagedObject) -> None:
-        """Bring the object to its requested state, or queue a retry."""
         try:
             async with while_held(self._permit, KUBE_WRITE_S.value):
                 done = await self._reconcile(item)
@@ -325,7 +308,6 @@ class Writer:
     # -- bookkeeping -------------------------------------------------------------------------------------
 
     def _follow(self, item: ManagedObject, step: Step) -> None:
-        """Take the next step for an object."""
         if step is Step.WRITE:
             self._enqueue(item)
         elif step is Step.DONE:

@@ -10,7 +10,6 @@ from peerd.model.record import Record
 
 
 def parse_ip(text: str) -> bytes | None:
-    """Return the 4 or 16 bytes of an IP address, or None if *text* is not one."""
     try:
         return ipaddress.ip_address(text).packed
     except ValueError:
@@ -18,16 +17,11 @@ def parse_ip(text: str) -> bytes | None:
 
 
 def is_loopback(address: bytes | None) -> bool:
-    """Return whether the packed *address* is a loopback address; False for None."""
     return address is not None and ipaddress.ip_address(address).is_loopback
 
 
 def ip_text(address: bytes) -> str:
-    """Return an IP address as text.
-
-    Raises:
-        ValueError: *address* does not have 4 or 16 bytes.
-    """
+    """Raises ValueError if *address* does not have 4 or 16 bytes."""
     if len(address) == 4:
         return ".".join(map(str, address))  # this runs for every Pod; ipaddress is ten times slower
     return str(ipaddress.ip_address(address))

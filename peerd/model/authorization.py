@@ -1,7 +1,4 @@
-"""Authorization policies as ztunnel receives them: `istio.security.Authorization`.
-
-wire-contract §2.3, §4.7, §4.8.
-"""
+"""Policies as ztunnel receives them: `istio.security.Authorization` (wire-contract §2.3, §4.7, §4.8)."""
 
 from enum import IntEnum
 

@@ -1,8 +1,7 @@
 """The settings of `peerd serve`: each annotated field of `ServeConfig` is one setting.
 
-A field and its `Setting` define the flag, the variable `PEERD_...` and the key in the configuration file.
-The field and its `Setting` also give the text of `--help` and the row in docs/settings.md (`make docs`).
-peerd/cli/config.py reads the values.
+A field and its `Setting` define the flag, the variable `PEERD_...`, the key in the configuration file, the
+text of `--help` and the row in docs/settings.md (`make docs`). peerd/cli/config.py reads the values.
 """
 
 from typing import Annotated, Literal
@@ -42,7 +41,6 @@ class Setting(Record, frozen=True):
 
     @property
     def variable(self) -> str:
-        """The environment variable."""
         return f"PEERD_{self.field.upper()}"
 
 
@@ -454,7 +452,6 @@ class ServeConfig(Record, frozen=True):
 
     @property
     def links_itself(self) -> bool:
-        """Whether this cluster links to others automatically."""
         return self.peering and self.linking == "automatic"
 
     @property

@@ -97,10 +97,7 @@ def read_settings(raw: bytes) -> Any:
 
 
 def write_yaml(documents: Iterable[Any], *, marked: bool = True) -> str:
-    """Return documents as YAML, with all non-ASCII characters escaped.
-
-    If *marked* is true, each document begins with `---`.
-    """
+    """Return YAML with non-ASCII characters escaped. With *marked*, each document begins with `---`."""
     return str(yaml.dump_all(documents, Dumper=_Dumper, sort_keys=False, explicit_start=marked, width=110))
 
 
@@ -164,10 +161,7 @@ _BLANK = re.compile(r"[ \t\r\n\ufeff]*")
 
 
 def _has_all_fields(value: Any, raw: bytes) -> bool:
-    """Return whether *value* certainly has all fields of *raw*.
-
-    If two fields have the same name, msgspec drops one of them.
-    """
+    """Whether *value* certainly has all fields of *raw*. Of two fields with one name, msgspec drops one."""
     return msgspec.json.encode(value).count(b'":') == raw.count(b'":') and _SPACED_COLON.search(raw) is None
 
 

@@ -12,7 +12,6 @@ DEFAULT_DOMAIN = "mesh.internal"
 
 
 HostPort = tuple[str, int]
-"""A pair of a host and a port. The host is an IP address or a host name."""
 
 
 class FederationScope(StrEnum):
@@ -140,10 +139,7 @@ class GatewayNamespaces(Record, frozen=True, rename="camel"):
 
 
 class Trust(Record, frozen=True):
-    """Which roots a cluster trusts, and which root is above its own CA (decision D52).
-
-    Times are Unix seconds.
-    """
+    """Which roots a cluster trusts, and which is above its own CA (decision D52). Times are Unix seconds."""
 
     roots: tuple[Root, ...] = ()
     issuer: str = ""  # the key_sha256 of the root above the cluster's CA
@@ -212,10 +208,7 @@ class Answers(Record, frozen=True):
 
 
 class GatewayHistory(Record, frozen=True):
-    """The addresses at which a peer's gateway was reached (decision D46).
-
-    The history is stored with the imports.
-    """
+    """The addresses at which a peer's gateway was reached, stored with the imports (decision D46)."""
 
     link: tuple[str, ...] = ()
     """The addresses of the istio-remote Gateway when the peer last connected.

@@ -140,10 +140,7 @@ class Claims:
         return bool(nodes or self._far_gateway(ctx, created, place.address))
 
     def owner_of_vip(self, ctx: Context, namespace: str, host: str, address: bytes) -> str:
-        """Return who else owns *address*, or empty.
-
-        The owner is either a Service outside *namespace* or a host other than *host*.
-        """
+        """Return who else owns *address*: a Service outside *namespace*, another host, or empty."""
         for info in ctx.find(self._own.services, address):
             if info.service.namespace != namespace:
                 return f"Service {info.object}"
@@ -162,7 +159,6 @@ def _places(_key: str, entry: WorkloadEntry) -> tuple[bytes, ...]:
 
 
 def _with_prefixes(address: bytes) -> tuple[bytes, ...]:
-    """Return an address and its prefixes, for the search by block."""
     return (address, *(address[:length] for length in _PREFIXES[len(address)]))
 
 
@@ -191,10 +187,7 @@ def _is_used(_ctx: Context, prefix: bytes, total: Total) -> bytes | None:
 
 
 def _covered(address: bytes, length: int) -> Iterable[bytes]:
-    """Return the counted prefixes in the block.
-
-    If there are too many, return one prefix that contains the whole block.
-    """
+    """Return the counted prefixes in the block, or, if there are too many, one prefix around the block."""
     lengths = _PREFIXES[len(address)]
     inner = next((each for each in lengths if 8 * each >= length), lengths[-1])
     free = 8 * inner - length

@@ -141,11 +141,10 @@ class Endpoints:
         return (self._gateways.into(ctx, network) or self.outside.gateway(ctx, network),)
 
     def services(self, ctx: Context, namespace: str, frozen: labels.Labels) -> list[ServiceInfo]:
-        """Return the services of *namespace* that select the labels *frozen*, in the order of their names."""
         return sorted(self.hostnames.selecting.find(ctx, namespace, dict(frozen)), key=lambda info: info.key)
 
     def routes(self, ctx: Context, namespace: str, all_labels: Mapping[str, str]) -> Routes:
-        """Return how traffic enters a workload. A waypoint's own Pod has no waypoint (§4.5)."""
+        """A waypoint's own Pod has no waypoint (wire-contract §4.5)."""
         own = self._waypoints.instance(ctx, namespace, all_labels)
         if own is not None:
             return Routes(tunnel=own.tunnel)

@@ -35,7 +35,6 @@ class NamespaceFacts(Record, frozen=True):
 
 
 def namespace_facts(namespace: Namespace) -> NamespaceFacts:
-    """Return the parts of *namespace* that derivation reads."""
     meta = namespace.metadata
     return NamespaceFacts(
         name=meta.name,
@@ -62,10 +61,7 @@ class MeshFacts(Record, frozen=True):
 
 
 class ParsedMesh(Record, frozen=True):
-    """A mesh configuration and its problems.
-
-    If `config` is None, the last good configuration stays in force.
-    """
+    """A mesh configuration and its problems. If `config` is None, the last good one stays in force."""
 
     config: MeshConfig | None
     diagnostics: tuple[Diagnostic, ...] = ()
@@ -106,7 +102,6 @@ def parse_mesh(config_map: ConfigMap) -> ParsedMesh:
 
 
 def _check_names(where: str, tree: dict[Any, Any]) -> Iterator[Diagnostic]:
-    """Yield a diagnostic for each field that is written twice or misspelt."""
     known = {name.lower(): name for name in _FIELDS}
     for name in tree:
         if isinstance(name, DuplicateField):
@@ -118,7 +113,6 @@ def _check_names(where: str, tree: dict[Any, Any]) -> Iterator[Diagnostic]:
 
 
 def _check_values(where: str, config: MeshConfig) -> Iterator[Diagnostic]:
-    """Yield a diagnostic for each unknown value."""
     visibility = config.service_entry_visibility
     for word in (visibility.default_visibility, *(policy.visibility for policy in visibility.policies)):
         if word not in {"", "UNSPECIFIED", "PUBLIC", "NAMESPACE", "NONE"}:
@@ -131,7 +125,7 @@ def _check_values(where: str, config: MeshConfig) -> Iterator[Diagnostic]:
 
 
 def _without_nulls(tree: Any) -> Any:
-    """Return *tree* without null values and without the `DuplicateField` keys, which mark repeated fields."""
+    """Drop null values, and the `DuplicateField` keys that mark repeated fields."""
     if isinstance(tree, dict):
         return {
             key: _without_nulls(value)
@@ -169,7 +163,6 @@ class Mesh:
         self.diagnostics = engine.derive_many("mesh diagnostics", self.anchor, self._diagnostics)
 
     def of(self, ctx: Context) -> MeshFacts:
-        """Return the mesh-wide values."""
         facts = ctx.get(self.facts, ONLY)
         if facts is None:
             raise LookupError("the mesh is read before the first batch")
@@ -198,10 +191,7 @@ class Mesh:
         )
 
     def _network_label(self, ctx: Context) -> str | None:
-        """Return the network label of the system namespace (wire-contract §4.2).
-
-        peerd's own network setting is used only if this label is missing (decision D6).
-        """
+        """Our own network setting applies only without this label (wire-contract §4.2, decision D6)."""
         system = ctx.get(self._namespaces, self._settings.system_namespace)
         return None if system is None else system.labels.get(labels.NETWORK)
 

@@ -64,15 +64,11 @@ class OwnAddresses:
 
 
 def _unmapped(address: bytes) -> bytes:
-    """Return the IPv4 address that an IPv6 address stands for, else *address*."""
     return address.removeprefix(_MAPPED) if len(address) == 16 else address
 
 
 def _special(address: bytes) -> str:
-    """Return why no other machine can have *address*.
-
-    The check for link-local addresses also covers the metadata services of clouds.
-    """
+    """Return why no other machine can have *address*. "Link-local" covers the metadata services of clouds."""
     ip = ip_address(address)
     kinds = {
         "this machine itself": ip.is_loopback or ip.is_unspecified,

@@ -28,10 +28,7 @@ _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
 
 
 def node_locality(node: Node) -> Locality | None:
-    """Return region, zone and subzone from the labels of *node*, or None if it has none of the three.
-
-    Pods depend on nothing else of their Node, so the Node's heartbeats cause no derivation.
-    """
+    """Pods depend on nothing else of their Node, so the Node's heartbeats cause no derivation."""
     node_labels = node.metadata.labels
     locality = Locality(
         *(node_labels.get(label, "") for label in (labels.REGION, labels.ZONE, labels.SUBZONE))
@@ -78,10 +75,7 @@ def pod_uid(cluster: str, namespace: str, name: str) -> str:
 def workload_name(pod: Pod) -> str:
     """Return the name of the controller that created the Pod, unless a label overrides it.
 
-    The controller is used only if the Pod's name is generated. For a ReplicaSet, the template hash is
-    removed, which leaves the name of the Deployment or Rollout. For a Job, a suffix of 8 to 10 digits is
-    removed, which leaves the name of the CronJob. For a ReplicationController, the name comes from the Pod's
-    label `deploymentconfig`.
+    A ReplicaSet gives the name of its Deployment or Rollout, and a Job gives the name of its CronJob.
     """
     meta = pod.metadata
     override = meta.labels.get(labels.WORKLOAD_NAME)
@@ -110,10 +104,7 @@ def _controller_name(kind: str, name: str, pod_labels: dict[str, str]) -> str:
 
 
 def named_ports(pod: Pod) -> tuple[tuple[str, int], ...]:
-    """Return the named TCP ports of the containers, then those of native sidecars.
-
-    A native sidecar is an init container that always restarts.
-    """
+    """Return the named TCP ports of the containers, then those of native sidecars."""
     spec = pod.spec
     sidecars = (container for container in spec.init_containers if container.restart_policy == "Always")
     return tuple(
@@ -125,7 +116,6 @@ def named_ports(pod: Pod) -> tuple[tuple[str, int], ...]:
 
 
 def is_ready(pod: Pod) -> bool:
-    """Whether the condition Ready is True and the Pod is not being deleted."""
     if pod.metadata.deletion_timestamp:
         return False
     for condition in pod.status.conditions:
@@ -142,10 +132,7 @@ def pod_shape(pod: Pod) -> PodShape:
 def pod_facts(
     pod: Pod, shape_of: Callable[[Pod], PodShape] = pod_shape
 ) -> tuple[PodFacts | None, tuple[Diagnostic, ...]]:
-    """Return a Pod's facts and its problems. The facts are None if the Pod is not a workload.
-
-    A Pod that has finished (Succeeded, Failed) or has no valid IP address is not a workload.
-    """
+    """The facts are None if the Pod is not a workload: it has finished, or has no valid IP address."""
     status, meta = pod.status, pod.metadata
     if status.phase in {"Succeeded", "Failed"}:
         return None, ()

@@ -42,7 +42,6 @@ PASSTHROUGH = LoadBalancing((), Mode.PASSTHROUGH, HealthPolicy.ALLOW_ALL)
 
 
 def is_wildcard(host: str) -> bool:
-    """Whether *host* begins with a star."""
     return host.startswith("*")
 
 
@@ -52,7 +51,7 @@ def resolution_of(entry: ServiceEntry) -> str:
 
 
 def may_allocate(entry: ServiceEntry) -> bool:
-    """True if spec has no addresses, resolution is not NONE, and no label opts out (wire-contract §4.4)."""
+    """The conditions are in wire-contract §4.4."""
     return (
         not entry.spec.addresses
         and resolution_of(entry) != "NONE"
@@ -61,12 +60,10 @@ def may_allocate(entry: ServiceEntry) -> bool:
 
 
 def allocatable(entry: ServiceEntry, host: str) -> bool:
-    """Whether *host* gets allocated addresses. A wildcard needs resolution DYNAMIC_DNS."""
     return may_allocate(entry) and (not is_wildcard(host) or resolution_of(entry) == "DYNAMIC_DNS")
 
 
 def status_addresses(entry: ServiceEntry, host: str) -> tuple[bytes, ...]:
-    """Return the valid addresses that the entry's status lists for *host*."""
     addresses = (parse_address(address.value) for address in entry.status.addresses if address.host == host)
     return tuple(address for address in addresses if address is not None)
 
@@ -77,10 +74,7 @@ def _usable_host(host: str) -> bool:
 
 
 def most_endpoints(entry: ServiceEntry) -> int:
-    """Return the maximum number of endpoints that peerd serves for *entry*.
-
-    The maximum depends on the entry, because each endpoint is sent with all ports of all hosts.
-    """
+    """Return how many endpoints peerd serves at most. Each endpoint is sent with all ports of all hosts."""
     spec = entry.spec
     return ENTRY_PORTS.value // max(1, len(spec.hosts) * len(spec.ports))
 
@@ -114,7 +108,6 @@ def _check_endpoints(where: str, entry: ServiceEntry) -> list[Diagnostic]:
 
 
 def check(entry: ServiceEntry) -> tuple[Diagnostic, ...]:
-    """Return the problems of a ServiceEntry itself."""
     where = name_of("ServiceEntry", entry)
     spec = entry.spec
     problems: list[Diagnostic] = []
@@ -137,7 +130,6 @@ def check(entry: ServiceEntry) -> tuple[Diagnostic, ...]:
 
 
 def _text(place: NetworkAddress) -> str:
-    """Return an address or block as users write it."""
     return ip_text(place.address) + ("" if place.length is None else f"/{place.length}")
 
 
@@ -197,10 +189,7 @@ class ServiceEntries:
     def _addresses(
         self, ctx: Context, entry: ServiceEntry, host: str, own: tuple[NetworkAddress, ...], network: str
     ) -> tuple[NetworkAddress, ...]:
-        """Return the addresses of *host* (decision D28).
-
-        They come from the first source that has any: the entry's spec, its status, or the host's allocation.
-        """
+        """Take the addresses from the spec, else the status, else the allocation (decision D28)."""
         if own or not allocatable(entry, host):
             return own
         ips = status_addresses(entry, host)
@@ -241,10 +230,7 @@ class ServiceEntries:
         return msgspec.structs.replace(info, contested=True) if contested else info
 
     def _owner(self, ctx: Context, service: Service, created: str) -> tuple[str, str]:
-        """Return who else owns the host or an address of *service*, and the affected field.
-
-        Both strings are empty if there is no other owner.
-        """
+        """Return who else owns the host or an address, and the affected field; both empty if nobody does."""
         owner = self._claims.owner_of_host(ctx, service.namespace, service.hostname)
         if owner:
             return owner, f"spec.hosts[{service.hostname}]"

@@ -68,15 +68,10 @@ _WELL_KNOWN_TCP = {25, 53, 3306, 27017}
 
 
 def declared(protocol: str) -> AppProtocol:
-    """Return the protocol of a ServiceEntry port. *protocol* may be in upper or lower case."""
     return _NAMES.get(protocol.lower(), AppProtocol.UNKNOWN)
 
 
 def of_service_port(port: ServicePort) -> AppProtocol:
-    """Return the protocol that `appProtocol` names.
-
-    Without that field, use the port's name up to its first hyphen. For a UDP port, return UNKNOWN.
-    """
     if port.protocol == "UDP":
         return AppProtocol.UNKNOWN
     if port.app_protocol in _KUBERNETES:
@@ -116,25 +111,19 @@ class ServiceInfo(Record, frozen=True):
 
     @property
     def key(self) -> str:
-        """Return `<namespace>/<hostname>`, the resource name."""
         return self.service.resource_name
 
 
 def age(info: ServiceInfo) -> tuple[str, str, str]:
-    """Return a sort key that puts the oldest service first.
-
-    Objects created in the same second are sorted by name.
-    """
+    """Return a sort key that puts the oldest service first."""
     return (info.created, info.object.namespace, info.object.name)
 
 
 def hostname(name: str, namespace: str, domain: str) -> str:
-    """`<name>.<namespace>.svc.<domain>`."""
     return f"{name}.{namespace}.svc.{domain}"
 
 
 def valid_port(number: int) -> bool:
-    """Whether *number* is a valid port. Invalid ports are never sent."""
     return 0 < number < 65536
 
 
@@ -168,7 +157,6 @@ def _ports(where: str, service: Service) -> tuple[list[Port], list[tuple[str, st
 
 
 def _load_balancing(service: Service, inherited: str) -> LoadBalancing | None:
-    """Return the ranking of endpoints. `internalTrafficPolicy: Local` wins over any distribution."""
     spec = service.spec
     if spec.internal_traffic_policy == "Local":
         balancing: LoadBalancing | None = LOCAL_NODE

@@ -52,7 +52,6 @@ def slice_ports(slice_: EndpointSlice, info: ServiceInfo) -> ServicePorts:
 
 
 def check(slice_: EndpointSlice) -> tuple[Diagnostic, ...]:
-    """Return a problem for each invalid address of an endpoint."""
     if slice_.address_type == "FQDN":
         return ()
     where = name_of("EndpointSlice", slice_)
@@ -68,11 +67,7 @@ def check(slice_: EndpointSlice) -> tuple[Diagnostic, ...]:
 
 
 class Slices:
-    """The endpoints that slices list.
-
-    `wire` has the workloads that are not Pods, by uid. `of_pod` has the references to each Pod, by the Pod's
-    key.
-    """
+    """The endpoints that slices list: `wire` has those that are not Pods, `of_pod` the references to Pods."""
 
     def __init__(
         self,
@@ -98,7 +93,6 @@ class Slices:
         self.diagnostics = engine.derive_many("slice diagnostics", slices, self._diagnostics)
 
     def _service(self, ctx: Context, slice_: EndpointSlice) -> ServiceInfo | None:
-        """Return the Service that label `kubernetes.io/service-name` names; None for a slice of type FQDN."""
         meta = slice_.metadata
         name = meta.labels.get(labels.SLICE_SERVICE)
         if name is None or slice_.address_type == "FQDN" or not ctx.ask(self._mesh.selected, meta.namespace):
@@ -129,7 +123,6 @@ class Slices:
         return f"{self._cluster}//Pod/{target.namespace or slice_.metadata.namespace}/{target.name}"
 
     def _diagnostics(self, ctx: Context, _key: str, slice_: EndpointSlice) -> dict[str, Diagnostic]:
-        """Return the problems of a slice. A hand-written slice may name things that do not exist."""
         problems = list(check(slice_))
         by_hand = not _is_made_by_kubernetes(slice_) and slice_.address_type != "FQDN"
         if by_hand and ctx.ask(self._mesh.selected, slice_.metadata.namespace):
@@ -171,8 +164,7 @@ class Slices:
         """Return one workload for each endpoint that is not a Pod.
 
         Such a workload has no identity, no policies and no locality. It may share its address with other
-        workloads, so it is treated like a Pod on the host network. It is healthy if `ready` is true or
-        absent.
+        workloads, so it is treated like a Pod on the host network.
         """
         info = self._service(ctx, slice_)
         if info is None:

@@ -62,7 +62,6 @@ _UNBOUND = Binding()
 
 
 def gateway_address(gateway: Gateway, network: str) -> GatewayAddress | None:
-    """Return the first host name of a waypoint, else its first IP address, with port 15008."""
     for address in gateway.status.addresses:
         if address.type == "Hostname" and address.value:
             return GatewayAddress(NamespacedHostname(gateway.metadata.namespace, address.value), HBONE_PORT)
@@ -74,10 +73,7 @@ def gateway_address(gateway: Gateway, network: str) -> GatewayAddress | None:
 
 
 def inbound_binding(gateway: Gateway, gateway_class: GatewayClass | None) -> ApplicationTunnel | None:
-    """Parse `PROTOCOL` or `PROTOCOL/port` of annotation `ambient.istio.io/waypoint-inbound-binding`.
-
-    The Gateway's annotation wins over the annotation of its GatewayClass. An invalid port becomes port 0.
-    """
+    """Parse `PROTOCOL` or `PROTOCOL/port` of annotation `ambient.istio.io/waypoint-inbound-binding`."""
     text = gateway.metadata.annotations.waypoint_inbound_binding
     if not text and gateway_class is not None:
         text = gateway_class.metadata.annotations.waypoint_inbound_binding
@@ -89,11 +85,7 @@ def inbound_binding(gateway: Gateway, gateway_class: GatewayClass | None) -> App
 
 
 def attachment(gateway: Gateway, tunnel: ApplicationTunnel | None) -> tuple[str, LabelSelector | None]:
-    """Return which namespaces may use the waypoint, from `allowedRoutes` of its listener.
-
-    This uses the listener that the inbound binding names, or else the HBONE listener on port 15008. If
-    neither exists, only the Gateway's own namespace may use the waypoint.
-    """
+    """Return which namespaces may use the waypoint, from `allowedRoutes` of its listener."""
     listener = _bound_listener(gateway, tunnel)
     if listener is None:
         return "Same", None
@@ -123,10 +115,6 @@ def _bound_listener(gateway: Gateway, tunnel: ApplicationTunnel | None) -> Liste
 def _waypoint_name(
     object_labels: Mapping[str, str], name_label: str, namespace_label: str, namespace: str
 ) -> str | None:
-    """Return `<namespace>/<name>` of the waypoint that two labels name.
-
-    If the label *namespace_label* is missing, the waypoint is in *namespace*.
-    """
     if name_label not in object_labels:
         return None
     return f"{object_labels.get(namespace_label, namespace)}/{object_labels[name_label]}"
@@ -150,11 +138,7 @@ class Waypoints:
         self.diagnostics = engine.derive_many("waypoint diagnostics", gateways, self._diagnostics)
 
     def _waypoint(self, ctx: Context, _key: str, gateway: Gateway) -> Waypoint | None:
-        """Convert a Gateway. Every Gateway with status addresses can be a waypoint.
-
-        The label `istio.io/waypoint-for` says which traffic the waypoint handles. It is read from the
-        Gateway, or else from the GatewayClass. The default is `service`.
-        """
+        """Every Gateway with status addresses can be a waypoint."""
         meta = gateway.metadata
         if not gateway.status.addresses or not ctx.ask(self._mesh.selected, meta.namespace):
             return None
@@ -199,10 +183,7 @@ class Waypoints:
         return waypoint.namespace == namespace
 
     def _target(self, ctx: Context, namespace: str, object_labels: Mapping[str, str]) -> Binding:
-        """Return the waypoint that the label `istio.io/use-waypoint` names on the object or its namespace.
-
-        The object's own label wins, even if it names a missing waypoint. The value `none` opts out.
-        """
+        """The object's own label wins over its namespace's label, even if it names a missing waypoint."""
         if object_labels.get(labels.USE_WAYPOINT) == "none":
             return _UNBOUND
         label_names = (labels.USE_WAYPOINT, labels.USE_WAYPOINT_NAMESPACE)
@@ -241,24 +222,16 @@ class Waypoints:
         return binding
 
     def for_workload(self, ctx: Context, namespace: str, workload_labels: Mapping[str, str]) -> Binding:
-        """Return the waypoint of a workload.
-
-        If the namespace's waypoint is for services only, the workload has no waypoint, and no problem is
-        reported.
-        """
+        """If the namespace's waypoint is for services only, report no waypoint and no problem."""
         binding = _if_serves(self._target(ctx, namespace, workload_labels), _WORKLOAD_TRAFFIC, "workloads")
         return binding if labels.USE_WAYPOINT in workload_labels or binding.waypoint is not None else _UNBOUND
 
     def instance(self, ctx: Context, namespace: str, workload_labels: Mapping[str, str]) -> Waypoint | None:
-        """If this workload is a replica of a waypoint, return that waypoint.
-
-        The label `gateway.networking.k8s.io/gateway-name` names that waypoint.
-        """
+        """If this workload is a replica of a waypoint, return that waypoint."""
         name = workload_labels.get(labels.GATEWAY_NAME)
         return ctx.get(self.table, f"{namespace}/{name}") if name else None
 
     def ingress(self, ctx: Context, namespace: str, service_labels: Mapping[str, str]) -> bool:
-        """Return `istio.io/ingress-use-waypoint` of the service, else of its namespace."""
         value = service_labels.get(labels.INGRESS_USE_WAYPOINT)
         if value is None:
             facts = ctx.get(self._namespaces, namespace)
@@ -310,7 +283,6 @@ class Waypoints:
 
 
 def _if_serves(binding: Binding, traffic: set[str], clients: str) -> Binding:
-    """Return *binding* if its waypoint handles one of the kinds of *traffic*, else a problem."""
     waypoint = binding.waypoint
     if waypoint is None or waypoint.traffic in traffic:
         return binding
@@ -329,7 +301,6 @@ def _weight(text: str) -> int | None:
 
 
 def binding_diagnostics(where: str, *bindings: Binding) -> tuple[Diagnostic, ...]:
-    """Return a diagnostic for each binding with a problem; *where* names the object."""
     fix = "fix the label or the waypoint; until then, traffic bypasses the waypoint"
     return tuple(
         warning(where, binding.field, binding.problem, fix) for binding in bindings if binding.problem

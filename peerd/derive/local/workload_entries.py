@@ -36,13 +36,11 @@ def merged_labels(entry: WorkloadEntry) -> dict[str, str]:
 
 
 def split_locality(text: str) -> Locality | None:
-    """Parse `region/zone/subzone`. Missing parts are empty. Return None if all parts are missing."""
     locality = parse_locality(text)
     return locality if locality != Locality() else None
 
 
 def usable_ports(spec: WorkloadEntrySpec) -> dict[str, int]:
-    """Return the port map without invalid ports."""
     return {name: number for name, number in spec.ports.items() if valid_port(number)}
 
 
@@ -52,7 +50,6 @@ def capacity(spec: WorkloadEntrySpec) -> int | None:
 
 
 def check(entry: WorkloadEntry) -> tuple[Diagnostic, ...]:
-    """Return the problems of a WorkloadEntry itself."""
     where = name_of("WorkloadEntry", entry)
     spec = entry.spec
     problems = [
@@ -76,7 +73,6 @@ class Written(Record, frozen=True):
 
     @property
     def places(self) -> tuple[NetworkAddress, ...]:
-        """Return the addresses by which the workload can be found."""
         return tuple(NetworkAddress(self.workload.network, address) for address in self.workload.addresses)
 
 
@@ -178,10 +174,7 @@ class WorkloadEntries:
         return {uid: Written(workload, meta.creation_timestamp)}
 
     def _inline(self, _ctx: Context, key: str, entry: ServiceEntry) -> dict[str, Inline]:
-        """Return inline endpoints by uid.
-
-        A DNS entry without endpoints or selector gets one endpoint for each host.
-        """
+        """Return endpoints by uid. A DNS entry without endpoints or selector gets one for each host."""
         meta, spec = entry.metadata, entry.spec
         most = most_endpoints(entry)
         if len(spec.endpoints) > most:
@@ -290,6 +283,5 @@ class WorkloadEntries:
 
 
 def _first(_ctx: Context, _place: NetworkAddress, entries: tuple[Written, ...]) -> tuple[str, str]:
-    """Return the creation time and the namespace of the oldest entry that uses an address."""
     oldest = min(entries, key=lambda each: (each.created, each.workload.uid))
     return oldest.created, oldest.workload.namespace

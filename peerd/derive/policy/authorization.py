@@ -293,7 +293,6 @@ def _string(value: str) -> StringMatch:
 
 
 def _accounts(values: Iterable[str], namespace: str) -> tuple[ServiceAccountMatch, ...]:
-    """Parse `<namespace>/<account>`, or the name of an account in the policy's own namespace."""
     pairs = [value.split("/", 1) if "/" in value else (namespace, value) for value in values]
     return tuple([ServiceAccountMatch(owner, account) for owner, account in pairs])
 

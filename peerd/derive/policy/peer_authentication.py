@@ -40,16 +40,12 @@ class MtlsMode(StrEnum):
     STRICT = "STRICT"
 
 
-# The modes, by the text that users write. A missing value means UNSET.
 _MODES = {"": MtlsMode.UNSET, **{mode.value: mode for mode in MtlsMode}}
 _EXEMPT = (MtlsMode.PERMISSIVE, MtlsMode.DISABLE)
 
 
 def static_strict_policy(root_namespace: str) -> Authorization:
-    """Return the policy that denies callers without a principal.
-
-    It is sent if any PeerAuthentication exists.
-    """
+    """This policy denies callers without a principal. It is sent if any PeerAuthentication exists."""
     return Authorization(
         STATIC_STRICT,
         root_namespace,
@@ -86,10 +82,7 @@ def convert_peer_authentication(
 
 
 def refuse_plaintext(policy: PeerAuthentication, root_namespace: str) -> Authorization:
-    """Return a replacement for a policy that cannot be read in full.
-
-    The replacement enforces STRICT, whatever other policies say.
-    """
+    """Replace a policy that cannot be read in full with STRICT, whatever other policies say."""
     scope = PolicyScope.GLOBAL if policy.metadata.namespace == root_namespace else PolicyScope.NAMESPACE
     return Authorization(
         f"{CONVERTED_PREFIX}{policy.metadata.name}",

@@ -104,10 +104,7 @@ class Policies:
         return policy if ours and not policy.spec.doubtful else None
 
     def _doubtful(self, ctx: Context, _key: str, policy: PeerAuthentication) -> dict[str, PolicyInfo]:
-        """Convert a PeerAuthentication that cannot be read in full.
-
-        The result refuses plaintext, whatever other policies say.
-        """
+        """A PeerAuthentication that cannot be read in full refuses plaintext, whatever other policies say."""
         if not policy.spec.doubtful or not self._is_ours(
             ctx, policy.metadata.namespace, policy.metadata.labels
         ):
