@@ -95,12 +95,10 @@ PATH = Form(r"[^\0\r\n]+", "is not a path", "name a file or directory", 4096)
 
 
 def fits(form: Form, text: str) -> bool:
-    """Return whether *text* matches *form*."""
     return len(text) <= form.longest and re.fullmatch(form.pattern, text) is not None
 
 
 def check(form: Form, setting: str, text: str) -> str:
-    """Return *text* if it matches *form*. Otherwise raise a ConfigError that names *setting*."""
     if not text:
         raise ConfigError(
             setting, "", "is empty", f"{form.fix}, or leave the setting out (is a shell variable unset?)"

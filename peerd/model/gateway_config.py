@@ -11,10 +11,8 @@ ANY_IPV6 = "::"  # includes IPv4
 HEALTH_PORT, STATS_PORT = 15021, 15020
 
 READY_PATH = "/healthz/ready"
-"""The path of a gateway's readiness probe, on `HEALTH_PORT`."""
 
 BOOTSTRAP_FILE = "envoy.json"
-"""The file with Envoy's bootstrap configuration, in Envoy's working directory."""
 
 # A gateway's replica sends these keys in its xDS node metadata, in addition to NAMESPACE:
 GATEWAY_NAME = "GATEWAY_NAME"
@@ -52,18 +50,12 @@ class GatewayListener(Record, frozen=True):
 
 
 def gateway_group(gateway: str, bind: str) -> str:
-    """Return the group name for those replicas of *gateway* that listen on the address *bind*.
-
-    *gateway* is `<namespace>/<name>`.
-    """
+    """*gateway* is `<namespace>/<name>`."""
     return f"gateway/{gateway}/{bind or ANY_IPV4}"
 
 
 SIDECAR_CLUSTERS = "sidecars/"
-"""The name prefix of the Envoy clusters that callers choose by SNI.
-
-Because of the prefix, an SNI cannot match any other Envoy cluster.
-"""
+"""Starts the name of each Envoy cluster that callers choose by SNI, so that no SNI matches other clusters."""
 
 
 class GatewayCluster(Record, frozen=True):
@@ -76,11 +68,7 @@ class GatewayCluster(Record, frozen=True):
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):
-    """A Pod to which the gateway forwards traffic.
-
-    The Pod of a service or of a waypoint accepts HBONE. For a Pod with a sidecar, the endpoint is one port of
-    that Pod.
-    """
+    """A Pod to which the gateway forwards: its HBONE port or, if the Pod has a sidecar, one of its ports."""
 
     address: bytes
     port: int

@@ -14,7 +14,6 @@ def host_port(address: str, port: int) -> HostPort:
 
 
 def host_port_text(place: HostPort) -> str:
-    """Return the host and the port as text, with brackets around an IPv6 address."""
     host, port = place
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
@@ -30,7 +29,6 @@ def announced_places(info: PeerInfo) -> frozenset[HostPort]:
 
 
 def remember(history: GatewayHistory, before: PeerInfo, now: PeerInfo) -> GatewayHistory:
-    """Return the history after a peer's PeerInfo has changed from *before* to *now*."""
     present = announced_places(now)
     if now.addresses and not any(each.control_port for each in now.addresses):
         # An older version of peerd does not announce control ports. So a missing control port does not mean

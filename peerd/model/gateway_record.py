@@ -20,10 +20,7 @@ Entry = tuple[str, str]
 
 
 def write_record(record: GatewayRecord, others: int) -> tuple[Entry, ...]:
-    """Return as many entries of *record* as fit into `status.addresses`.
-
-    *others* is the number of ordinary entries that are already there.
-    """
+    """Return as many entries of *record* as fit into `status.addresses` beside *others* ordinary entries."""
     space = max(0, _MOST - others)
     texts = (f"{host_port_text((each.value, each.port))},{each.control_port}" for each in record.current)
     current = [(_CURRENT, text) for text in texts if len(text) <= _LONGEST]

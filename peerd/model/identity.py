@@ -20,11 +20,7 @@ class SpiffeId(Record, frozen=True, order=True):
 
 
 def parse_spiffe_id(uri: str) -> SpiffeId:
-    """Parse a SPIFFE id.
-
-    Raises:
-        ValueError: *uri* is not `spiffe://<td>/ns/<ns>/sa/<sa>` with three non-empty parts.
-    """
+    """Raises ValueError unless *uri* is `spiffe://<td>/ns/<ns>/sa/<sa>` with three non-empty parts."""
     if uri.startswith(_SCHEME):
         match uri.removeprefix(_SCHEME).split("/"):
             case [trust_domain, "ns", namespace, "sa", account] if trust_domain and namespace and account:
@@ -35,10 +31,7 @@ def parse_spiffe_id(uri: str) -> SpiffeId:
 
 
 class CallerKind(StrEnum):
-    """How a caller authenticated.
-
-    The kind decides what the caller may request (identity/authorisation.py).
-    """
+    """How a caller authenticated. This decides what it may request (identity/authorisation.py)."""
 
     WORKLOAD = "workload"  # has the token of a service account; ztunnels are recognised by their account
     GATEWAY = "gateway"  # an east-west gateway of our own trust domain, with a client certificate
@@ -67,10 +60,7 @@ class CertificateRequest(Record, frozen=True):
 
 
 class PeerRefusedError(Exception):
-    """The other end is not an accepted control plane.
-
-    The message gives the identity of the other end, and the identities that are accepted.
-    """
+    """The other end is not an accepted control plane."""
 
     def __init__(self, shown: str, accepted: str = "") -> None:
         super().__init__(f"{shown}{accepted}")
@@ -80,19 +70,11 @@ class PeerRefusedError(Exception):
 def check_peer(
     uris: Sequence[str], issuer: str, accepted: Collection[SpiffeId], pins: Collection[str] = ()
 ) -> SpiffeId:
-    """Return the identity of a peer's control plane from its verified certificate.
+    """Return the identity of a peer's control plane from its verified certificate, or raise PeerRefusedError.
 
-    Args:
-        uris: the URI names of the certificate.
-        issuer: SHA-256 (hex) of the public key of the CA that issued the certificate.
-        accepted: the identities of the allowed control planes. For an outgoing connection, only the identity
-            that the Gateway names is allowed.
-        pins: the accepted issuers. If there are no pins, every issuer is accepted. Pins distinguish clusters
-            that share a trust domain.
-
-    Raises:
-        PeerRefusedError: the certificate does not have exactly one URI name, or that name is not a SPIFFE
-            id. Also raised if the identity or the issuer is not accepted.
+    *issuer* is the SHA-256 (hex) of the issuing CA's public key. *pins* are the accepted issuers; without
+    pins, every issuer is accepted. Pins distinguish clusters that share a trust domain. For an outgoing
+    connection, *accepted* has only the identity that the Gateway names.
     """
     if len(uris) != 1:
         names = ", ".join(uris) or "none"

@@ -34,10 +34,7 @@ class ScopeRule(KubeRecord, frozen=True):
 
 
 class VisibilityRule(KubeRecord, frozen=True):
-    """An entry of `matchingRules`.
-
-    If `namespace_selector` is None, the rule is of a kind that peerd does not know, and it matches nothing.
-    """
+    """An entry of `matchingRules`. A rule of an unknown kind has no selector, and matches nothing."""
 
     namespace_selector: LabelSelector | None = None
 

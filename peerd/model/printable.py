@@ -28,7 +28,6 @@ def printable_json(body: bytes) -> bytes:
 
 
 def json_lines(value: object) -> bytes:
-    """Return *value* as indented JSON in which all characters that control a terminal are escaped."""
     import msgspec  # imported late, so that `peerd --help` needs only click
 
     return printable_json(msgspec.json.format(msgspec.json.encode(value), indent=2)) + b"\n"

@@ -52,10 +52,7 @@ CREATE_CERTIFICATE_METHOD = "/istio.v1.auth.IstioCertificateService/CreateCertif
 RENEW_TOKEN_METHOD = "/peerd.machines.v1.Machines/RenewToken"  # noqa: S105 (a method)
 
 Alias = str | NetworkAddress
-"""Another name of a resource.
-
-For a NetworkAddress, the name is the result of `key()`, which is computed only when needed.
-"""
+"""Another name of a resource. A NetworkAddress stands for its `key()`, which is computed only when needed."""
 
 
 class Resource(Record, frozen=True):
@@ -76,7 +73,6 @@ class Resource(Record, frozen=True):
     resend_group: str = ""
 
     def alias_keys(self) -> tuple[str, ...]:
-        """Return the aliases as clients write them."""
         return tuple([alias if isinstance(alias, str) else alias.key() for alias in self.aliases])
 
 
@@ -101,11 +97,7 @@ class Frame(Record, frozen=True):
 
 
 def digest(versions: Iterable[tuple[str, str]]) -> str:
-    """Return a digest of (name, version) pairs that does not depend on their order.
-
-    The digest is an XXH3-128 hash, written as 32 hex digits. The input of the hash is `name NUL version NUL`
-    for each pair, in ascending order of names (api/peering/v1/README.md §3).
-    """
+    """Return the XXH3-128 digest of (name, version) pairs in any order (api/peering/v1/README.md §3)."""
     return digest_of_lines(digest_lines(versions))
 
 
@@ -115,7 +107,6 @@ def digest_lines(versions: Iterable[tuple[str, str]]) -> list[str]:
 
 
 def digest_of_lines(lines: Iterable[str]) -> str:
-    """Return the digest for the result of `digest_lines`."""
     return xxhash.xxh3_128_hexdigest("".join(sorted(lines)).encode())
 
 

@@ -13,11 +13,9 @@ class Random(Protocol):
 def retry_wait(
     failures: int, random: Random, *, first: float = 1.0, longest: float = 60.0, least: float = 0.5
 ) -> float:
-    """Return the seconds to wait before the next attempt, after *failures* earlier failures in a row.
+    """Return the seconds to wait after *failures* earlier failures in a row.
 
-    The longest possible wait starts at *first* seconds and doubles with each failure, up to *longest*
-    seconds. The actual wait is a random fraction of it, between *least* and 1. The wait is random so that
-    clients of a restarted server do not all return at once.
+    The wait is random so that the clients of a restarted server do not all return at once.
     """
     bound = min(longest, first * 2.0 ** min(failures, 10))
     return random.uniform(bound * least, bound)
@@ -36,10 +34,7 @@ class Backoff:
         self.failures = 0
 
     def next(self, at_least: float = 0.0) -> float:
-        """Count a failure and return the seconds to wait.
-
-        *at_least* is the `Retry-After` of a server.
-        """
+        """Count a failure and return the seconds to wait. *at_least* is a server's `Retry-After`."""
         wait = retry_wait(
             self.failures, self._random, first=self._first, longest=self._longest, least=self._least
         )
@@ -47,15 +42,11 @@ class Backoff:
         return max(at_least, wait)
 
     def reset(self) -> None:
-        """Start again with the shortest wait, after a success."""
         self.failures = 0
 
 
 class TokenBucket:
-    """A rate limiter that holds up to *burst* tokens and gains *rate* tokens a second.
-
-    Times are monotonic seconds.
-    """
+    """Holds up to *burst* tokens and gains *rate* tokens a second. Times are monotonic seconds."""
 
     __slots__ = ("_burst", "_level", "_rate", "_updated")
 
@@ -66,16 +57,12 @@ class TokenBucket:
         self._updated = now
 
     def wait(self, now: float, tokens: float = 1.0) -> float:
-        """Return the seconds until the bucket holds *tokens* tokens, or 0 if it already holds that many."""
+        """Return the seconds until the bucket holds *tokens* tokens."""
         missing = tokens - self._filled(now)
         return missing / self._rate if missing > _ROUNDING else 0.0
 
     def take(self, now: float, tokens: float = 1.0) -> None:
-        """Take *tokens*.
-
-        The number of tokens in the bucket may go below 0. `wait(now, 0)` then returns the time until the
-        number is 0 again.
-        """
+        """The level may go below 0. `wait(now, 0)` then returns the time until it is 0 again."""
         self._level = self._filled(now) - tokens
         self._updated = now
 

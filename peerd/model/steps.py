@@ -1,7 +1,4 @@
-"""Long computations written as generators.
-
-Such a generator yields wherever other tasks may run, and returns its result at the end.
-"""
+"""Long computations written as generators, which yield wherever other tasks may run."""
 
 from collections.abc import Generator
 from typing import TypeVar

@@ -54,4 +54,3 @@ ADVICE: dict[str, Advice] = {
     "clients": Advice("Correct the object that the reason names, or update the client."),
     "clients-stale": Advice("If the client stays stale, look at its log and restart the client."),
 }
-"""By topic."""

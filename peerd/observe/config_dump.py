@@ -46,10 +46,7 @@ def _named(resource: Resource, record: msgspec.Struct) -> dict[str, Any]:
 
 
 def _plain(value: Any) -> Any:
-    """Return *value* in readable form.
-
-    Addresses become text, and enums become their names. Fields that have their default value are left out.
-    """
+    """Turn addresses into text and enums into names, and leave out fields that have their default value."""
     if isinstance(value, msgspec.Struct):
         kept = zip(value.__struct_fields__, _defaults(type(value)), strict=True)
         pairs = ((name, getattr(value, name), default) for name, default in kept)
@@ -62,6 +59,5 @@ def _plain(value: Any) -> Any:
 
 
 def _defaults(kind: type[msgspec.Struct]) -> tuple[Any, ...]:
-    """Return the default of each field; NODEFAULT stands for a required field."""
     missing = len(kind.__struct_fields__) - len(kind.__struct_defaults__)
     return (msgspec.NODEFAULT,) * missing + kind.__struct_defaults__

@@ -160,14 +160,9 @@ _DATA_PLANE = {
     Path.UNREACHABLE: "unreachable",
     Path.SAME_NETWORK: "not needed",
 }
-"""The text that says whether a peer's gateway answers. For any other Path, the answer is unknown."""
 
 
 def peers(snapshot: Snapshot) -> list[dict[str, Any]]:
-    """Return the address, state and imports of each peer that we connect to.
-
-    Each state comes with its start time and its reason.
-    """
     return [
         {
             "gateway": str(peer.key),
@@ -199,7 +194,7 @@ def peers(snapshot: Snapshot) -> list[dict[str, Any]]:
 
 
 def syncz(snapshot: Snapshot) -> list[dict[str, Any]]:
-    """Return the sync status of each stream, in istiod's format. Types are named by their type URLs."""
+    """Return the sync status of each stream, in istiod's format."""
     return [
         {
             "cluster_id": stream.cluster,
@@ -248,12 +243,10 @@ def connections(snapshot: Snapshot) -> dict[str, Any]:
 
 
 def diagnostics(snapshot: Snapshot) -> tuple[Diagnostic, ...]:
-    """Return the current problems in users' objects."""
     return snapshot.diagnostics
 
 
 def overview(snapshot: Snapshot) -> dict[str, Any]:
-    """Return the identity of this peerd, its readiness and what it serves."""
     return {
         "cluster": snapshot.cluster,
         "network": snapshot.network,
@@ -291,7 +284,6 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
 
 
 def _gateway(info: PeerInfo | None) -> dict[str, Any]:
-    """Return the gateway through which peers reach this cluster, as announced to them."""
     if info is None:
         return {"namespace": "", "serviceAccount": "", "addresses": []}
     return {
@@ -314,10 +306,7 @@ def _certificate(view: CertificateView) -> dict[str, str]:
 
 
 def _writer(view: PublishingView | None) -> dict[str, Any] | None:
-    """Return which replica writes, and how many writes wait in this replica.
-
-    Return None if there is no API server.
-    """
+    """Return None if there is no API server."""
     if view is None:
         return None
     return {
@@ -338,10 +327,7 @@ def sync_status(view: TypeView) -> str:
 
 
 def time_text(seconds: float) -> str:
-    """Format a time for `/debug`.
-
-    Return the empty string if *seconds* is 0 or is not a valid time. A peer may send an invalid time.
-    """
+    """Return "" if *seconds* is 0 or invalid. A peer may send an invalid time."""
     try:
         moment = dt.datetime.fromtimestamp(seconds, dt.UTC)
     except (OverflowError, ValueError, OSError):

@@ -44,25 +44,16 @@ Returns the status and text of the refusal, or None if the caller is allowed.
 Query = Mapping[str, str]
 """The parameters of the query string. If a parameter is repeated, the last value wins."""
 Page = Callable[[Query], Awaitable[Answer]]
-"""Returns the page at `/`."""
 Views = Mapping[str, Callable[[Query], object]]
-"""Functions for `/debug/<name>`, by name.
-
-Each function returns a value that is sent as JSON. If the value is large, it returns an awaitable instead.
-"""
+"""The functions for `/debug/<name>`. Each returns a value for JSON, or an awaitable if the value is large."""
 
 
 def text(status: HTTPStatus, message: str) -> Answer:
-    """Return a response with one line of plain text."""
     return Answer(status, "text/plain; charset=utf-8", f"{printable(message)}\n".encode())
 
 
 class HttpServer:
-    """Serves health, metrics and debug views on one address.
-
-    Args:
-        host: the address to bind; empty for all interfaces.
-    """
+    """Serves health, metrics and debug views. An empty *host* means all interfaces."""
 
     def __init__(
         self,
@@ -94,7 +85,6 @@ class HttpServer:
         return join_address(*address)
 
     async def close(self) -> None:
-        """Stop accepting connections, and close the open ones."""
         await self._server.close()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -182,7 +172,6 @@ def _json(value: object) -> Answer:
 
 
 def _parse(raw: bytes) -> tuple[str, str, dict[str, str]]:
-    """Return method, target and headers of a request; raises ValueError."""
     lines = raw[:-4].decode("latin-1").split("\r\n")
     parts = lines[0].split(" ")
     if len(parts) != 3 or not parts[2].startswith("HTTP/1.") or not parts[1].startswith("/"):

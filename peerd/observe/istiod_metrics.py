@@ -48,7 +48,6 @@ def istiod_metrics(snapshot: Snapshot) -> Iterator[Metric]:
 
 
 def short(type_url: str) -> str:
-    """Return the short name of a resource type, for use in metric labels."""
     return SHORT_NAMES.get(type_url, type_url).lower()
 
 
@@ -128,10 +127,7 @@ def _counter(name: str, help_text: str, value: int) -> Iterator[Metric]:
 def _counters(
     name: str, help_text: str, labels: list[str], counts: Iterable[tuple[list[str], int]]
 ) -> Iterator[Metric]:
-    """Yield a counter twice: without and with the suffix `_total`.
-
-    Each item of *counts* is a pair: the label values, and the count.
-    """
+    """Yield a counter twice: without and with the suffix `_total`."""
     ordered = sorted(counts)
     for make in (UnknownMetricFamily, CounterMetricFamily):
         family = make(name, help_text, labels=labels)

@@ -20,10 +20,7 @@ _NOT_KNOWN = "an unknown cluster"  # if a link has never worked, the name of its
 
 
 class MeshCluster(Member, frozen=True):
-    """One cluster, as it describes itself.
-
-    `unknown_since` is the time of its last heartbeat, or None while the cluster is connected.
-    """
+    """One cluster, as it describes itself. `unknown_since` is its last heartbeat, or None while connected."""
 
     state: str = ""
     """The state of our link to this cluster; empty if there is no such link."""
@@ -34,13 +31,11 @@ class MeshCluster(Member, frozen=True):
 
     @property
     def live(self) -> tuple[str, ...]:
-        """The clusters that this cluster is connected to."""
         neighbours = () if self.view is None else self.view.neighbours
         return tuple(each.cluster for each in neighbours if each.state == PeerState.LIVE)
 
     @property
     def trouble(self) -> tuple[Neighbour, ...]:
-        """The broken links of this cluster."""
         neighbours = () if self.view is None else self.view.neighbours
         return tuple(
             msgspec.structs.replace(each, cluster=each.cluster or _NOT_KNOWN)
@@ -50,12 +45,9 @@ class MeshCluster(Member, frozen=True):
 
 
 def linked_clusters(snapshot: Snapshot, *, views: bool = False) -> tuple[MeshCluster, ...]:
-    """Return our cluster and the clusters that we have links to.
+    """Return our cluster and the clusters that we have links to. Only these announce their roots to us.
 
-    Only linked clusters announce their root certificates to us.
-
-    If *views* is true, the views that these clusters share are decoded too. For 2,000 clusters this takes a
-    fraction of a second.
+    *views* also decodes the views that they share. For 2,000 clusters this takes a fraction of a second.
     """
     own = MeshCluster(
         snapshot.cluster,

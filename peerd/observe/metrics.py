@@ -16,10 +16,7 @@ from peerd.publish.gateway_conditions import Path
 
 
 class Metrics(Collector):
-    """The metrics of one peerd; *take* returns a new snapshot.
-
-    All metrics of one scrape come from one snapshot, so that they are consistent.
-    """
+    """The metrics of one peerd. Each scrape takes one snapshot, so that its metrics are consistent."""
 
     def __init__(self, take: Callable[[], Snapshot]) -> None:
         self._take = take

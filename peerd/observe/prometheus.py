@@ -21,10 +21,7 @@ _FRESH = 10.0  # seconds for which an answer is cached
 
 
 class Prometheus:
-    """Asks the server at *url* for the traffic of *cluster*.
-
-    The token file and the CA file are read again for each request.
-    """
+    """Asks for the traffic of *cluster*. The token file and the CA file are read again for each request."""
 
     def __init__(self, url: str, cluster: str, *, token_file: str = "", ca_file: str = "") -> None:
         self._url = f"{url.rstrip('/')}/api/v1/query"
@@ -36,7 +33,6 @@ class Prometheus:
         self._request: asyncio.Task[None] | None = None
 
     async def traffic(self) -> Traffic:
-        """Return the latest answer. Wait at most a second for a new one."""
         now = asyncio.get_running_loop().time()
         if self._request is None and now - self._asked_at >= _FRESH:
             self._asked_at = now

@@ -1,7 +1,4 @@
-"""Decide whether a step of a root's rotation is safe for every cluster of the mesh (decision D52).
-
-The status page, `peerd multicluster check` and `peerd certs rotate` use this module.
-"""
+"""Decide whether a step of a root's rotation is safe for every cluster of the mesh (decision D52)."""
 
 import datetime as dt
 from collections import Counter
@@ -25,7 +22,6 @@ class Member(Record, frozen=True):
     unknown_since: float | None = None
 
     def root(self, key: str, domain: str) -> Root | None:
-        """Return the root with this key, if the cluster trusts it for *domain*."""
         held = () if self.trust is None else self.trust.roots
         return next((each for each in held if (each.key_sha256, each.trust_domain) == (key, domain)), None)
 
@@ -206,13 +202,11 @@ def _is_new(members: Iterable[Member], root: Root, in_use: Iterable[Root]) -> bo
 
 
 def some(names: Sequence[str]) -> str:
-    """Return the first three names, and how many more there are."""
     more = [f"{len(names) - 3} more"] if len(names) > 3 else []
     return ", ".join([*names[:3], *more])
 
 
 def moment(seconds: float) -> str:
-    """Format Unix seconds as a readable UTC time."""
     try:
         return f"{dt.datetime.fromtimestamp(seconds, dt.UTC):%Y-%m-%d %H:%M:%S} UTC"
     except (OverflowError, ValueError, OSError):  # another cluster sent an invalid time

@@ -101,10 +101,7 @@ def query(cluster: str) -> str:
 
 
 def read_answer(body: bytes, cluster: str) -> tuple[tuple[Pair, ...], bool]:
-    """Parse the answer to `query`. Return the traffic by pair of clusters, and whether any metric exists.
-
-    Raises AnswerError if the answer is an error or has the wrong format.
-    """
+    """Return the traffic by pair of clusters, and whether any metric exists; raises AnswerError."""
     try:
         answer = msgspec.json.decode(body, type=_Answer)
         if answer.status != "success" or answer.data is None:
@@ -146,7 +143,6 @@ def _pair(pair: tuple[str, str], by_reporter: Mapping[str, Mapping[str, Mapping[
 
 
 def _sum(numbers: Iterable[int | None]) -> int | None:
-    """Return the sum, or None if one of *numbers* is unknown."""
     known = tuple(numbers)
     return None if None in known else sum(filter(None, known))
 

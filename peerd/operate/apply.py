@@ -13,7 +13,6 @@ from peerd.operate.manifests import PREFERRED_TYPE
 from peerd.operate.trees import NAMESPACE, Tree, key_of
 
 MANAGER = "peerd-cli"
-"""The field manager of everything that the commands write."""
 
 _AND = " and "
 
@@ -35,11 +34,7 @@ _OWNERS = (
     ("Flux", "kustomize-controller", ("kustomize.toolkit.fluxcd.io/name",)),
     ("Helm", "helm", ("meta.helm.sh/release-name",)),
 )
-"""Each row describes one deployment tool.
-
-The columns are the tool's name, the prefix of its field manager, and the metadata keys that name the
-deployment.
-"""
+"""For each tool: its name, the prefix of its field manager, and the keys that name the deployment."""
 
 
 def owner_of(tree: Tree) -> Owner | None:
@@ -55,10 +50,7 @@ def owner_of(tree: Tree) -> Owner | None:
 
 
 class Applied(Record, frozen=True):
-    """The result of `apply`.
-
-    If `owner` is set, nothing was written, and `changes` lists the changes that are still needed.
-    """
+    """The result of `apply`. If `owner` is set, nothing was written, and `changes` are still needed."""
 
     created: bool = False
     changes: tuple[str, ...] = ()
@@ -144,7 +136,6 @@ def _facts(tree: Tree) -> dict[str, str]:
 
 
 def _changes(before: Mapping[str, str], after: Mapping[str, str]) -> tuple[str, ...]:
-    """Return `<what> <old> -> <new>` for each difference."""
     return tuple(
         f"{key} {before.get(key) or 'none'} -> {after.get(key) or 'none'}"
         for key in dict.fromkeys((*after, *before))

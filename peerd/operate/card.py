@@ -52,10 +52,7 @@ class GatewayCard(_Part, frozen=True):
 
 
 class CertificatesCard(_Part, frozen=True):
-    """The issuing CA and the trusted roots.
-
-    Each is given as the SHA-256 of its public key, as `peerd certs show` prints it.
-    """
+    """The issuing CA and the trusted roots, each as the SHA-256 of its public key (`peerd certs show`)."""
 
     issuer: str
     roots: tuple[str, ...]

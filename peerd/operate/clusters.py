@@ -23,7 +23,6 @@ class Cluster:
 
     @property
     def option(self) -> str:
-        """The option `--context` for kubectl and peerd, with its value quoted for a shell."""
         return f"--context {shlex.quote(self.context)}"
 
 
@@ -47,7 +46,6 @@ async def open_clusters(kubeconfig: str, contexts: Sequence[str]) -> AsyncIterat
 
 
 def has_context(kubeconfig: str, name: str) -> bool:
-    """Return whether the kubeconfig has the context *name*; raises CredentialsError."""
     return name in _read_contexts(_files(kubeconfig))[0]
 
 
@@ -56,10 +54,7 @@ def _files(kubeconfig: str) -> str:
 
 
 def _read_contexts(files: str) -> tuple[list[str], str]:
-    """Return all contexts and the current context (empty if there is none); raises CredentialsError.
-
-    As in kubectl, some files may be missing. The first file that sets a current context wins.
-    """
+    """Return all contexts and the current one. As in kubectl, files may be missing and the first one wins."""
     known: dict[str, None] = {}
     current = ""
     paths = [Path(each).expanduser() for each in files.split(os.pathsep) if each]
@@ -76,10 +71,6 @@ def _read_contexts(files: str) -> tuple[list[str], str]:
 
 
 def _check_contexts(files: str, contexts: Sequence[str]) -> tuple[str, ...]:
-    """Return *contexts* without duplicates; raises CredentialsError.
-
-    If *contexts* is empty, return the current context.
-    """
     known, current = _read_contexts(files)
     if not contexts:
         if not current:

@@ -43,7 +43,6 @@ async def find_replicas(cluster: Cluster) -> tuple[Replica, ...]:
 
 
 async def running_replicas(cluster: Cluster) -> tuple[Replica, ...]:
-    """Like `find_replicas`, but raise NotDoneError if there are none."""
     replicas = await find_replicas(cluster)
     if not replicas:
         raise NotDoneError(
@@ -90,11 +89,7 @@ async def read_page(cluster: Cluster, replica: Replica, page: str, **query: str)
 async def read_names(
     cluster: Cluster, replica: Replica, gateways: Iterable[str] = ()
 ) -> list[dict[str, Any]]:
-    """Return all global names, from all pages of `/debug/names`; raises PageError.
-
-    If *gateways* is given, return only names that are imported through them. An older peerd ignores this
-    filter.
-    """
+    """Read all pages of `/debug/names`; raises PageError. An older peerd ignores the filter *gateways*."""
     names: list[dict[str, Any]] = []
     after = ""
     while True:

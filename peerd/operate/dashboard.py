@@ -11,7 +11,7 @@ from peerd.operate.control_plane import Replica, find_replicas, running_replicas
 from peerd.operate.errors import NotDoneError
 from peerd.operate.port_forward import PortForward
 
-_CHECK_SECONDS = 5.0  # how often to check that the Pod is still running
+_CHECK_SECONDS = 5.0
 _ANSWER_SECONDS = 30.0
 
 
@@ -44,10 +44,7 @@ async def forward_page(
 
 
 async def _check(forward: PortForward, address: str, replica: Replica) -> None:
-    """Raise NotDoneError unless the page answers.
-
-    The error gives the reason, whereas a browser would only say that the connection ended.
-    """
+    """Ask for the page once, to report why it fails. A browser would only say that the connection ended."""
     where = f"Pod {replica.namespace}/{replica.name}"
     try:
         async with (
@@ -66,7 +63,7 @@ async def _check(forward: PortForward, address: str, replica: Replica) -> None:
 
 
 async def _successor(cluster: Cluster, replica: Replica) -> Replica:
-    """Wait until *replica* is gone and another replica is running. Return the running replica."""
+    """Wait until *replica* is gone, and return another running replica."""
     while True:
         await asyncio.sleep(_CHECK_SECONDS)
         try:

@@ -11,17 +11,13 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview
 
 _MOST_ADDRESSES = 8
-"""The maximum number of addresses in a card.
-
-A NodePort gateway may have the addresses of many nodes. A few are enough to connect, and the peer announces
-more addresses afterwards.
-"""
+"""A NodePort gateway may have many addresses. A card needs only a few: the peer announces the rest."""
 
 
 async def describe(cluster: Cluster, overview: Overview) -> Card:
     """Return the card of a cluster; raises NotDoneError if other clusters cannot reach it."""
     entrance = overview.gateway
-    # peerd reports the gateway's namespace. An empty namespace means that there is no gateway.
+    # The namespace is empty if there is no gateway.
     gateways = await cluster.client.list(GATEWAY, entrance.namespace) if entrance.namespace else []
     own = (tree for tree in gateways if tree["spec"]["gatewayClassName"] in EAST_WEST_CLASSES)
     gateway = next(own, None)
@@ -64,5 +60,4 @@ async def describe(cluster: Cluster, overview: Overview) -> Card:
 
 
 def roots_of(overview: Overview, trust_domain: str) -> tuple[str, ...]:
-    """Return the keys of the roots that a cluster trusts for *trust_domain*."""
     return tuple(each.key_sha256 for each in overview.certificates.roots if each.trust_domain == trust_domain)

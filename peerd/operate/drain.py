@@ -1,7 +1,4 @@
-"""Drain a cluster for maintenance, so that new connections go to other clusters.
-
-The annotation `solo.io/draining-weight` of a Gateway controls this.
-"""
+"""Drain a cluster with the annotation `solo.io/draining-weight`, so that new connections go elsewhere."""
 
 from collections.abc import Sequence
 

@@ -15,14 +15,12 @@ class NotDoneError(Exception):
 
 
 def explain(error: Exception) -> str:
-    """Return the text of an API server error. If the account lacks a permission, the text names it."""
     missing = refused_right(str(error))
     return f"{error}; ask for the right to {missing.right}" if missing else str(error)
 
 
 @contextmanager
 def refusals_of(where: str) -> Iterator[None]:
-    """Raise NotDoneError if the API server of *where* refuses something in this block."""
     try:
         yield
     except ApiError as error:

@@ -60,10 +60,7 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
 
 
 def find_present(gateways: Iterable[Tree], overview: Overview, namespace: str) -> Tree | None:
-    """Return the cluster's own gateway. Prefer one that peerd runs.
-
-    If *namespace* is empty, all namespaces that may have an east-west gateway are searched.
-    """
+    """Return the cluster's own gateway. Prefer one that peerd runs."""
     candidates = [
         tree
         for tree in gateways
@@ -79,10 +76,6 @@ def find_present(gateways: Iterable[Tree], overview: Overview, namespace: str) -
 
 
 def choose_namespace(overview: Overview, wanted: str, context: str) -> str:
-    """Return the namespace *wanted*, or a default namespace if *wanted* is empty.
-
-    Raises NotDoneError if peerd does not run gateways in *wanted*.
-    """
     known = overview.gateway_namespaces.run or overview.gateway_namespaces.east_west
     if not wanted:
         return DEFAULT_NAMESPACE if DEFAULT_NAMESPACE in known else overview.system_namespace
@@ -95,10 +88,7 @@ def choose_namespace(overview: Overview, wanted: str, context: str) -> str:
 
 
 def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
-    """Return the region and the zone that all *nodes* share.
-
-    If the nodes are in different zones, the zone is empty. If they are in different regions, both are empty.
-    """
+    """Return the region and the zone that all *nodes* share; each is empty if the nodes differ."""
     marks = [node["metadata"].get("labels") or {} for node in nodes]
     regions, zones = ({each.get(name, "") for each in marks} for name in (labels.REGION, labels.ZONE))
     region = regions.pop() if len(regions) == 1 else ""
@@ -106,10 +96,7 @@ def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
 
 
 async def _nodes(cluster: Cluster) -> Sequence[Tree]:
-    """Return the Nodes, or nothing if we are not allowed to list them.
-
-    A refusal is not an error, because the Nodes are needed only for the optional region and zone.
-    """
+    """A refusal is not an error, because the Nodes are needed only for the optional region and zone."""
     try:
         return await cluster.client.list(NODE)
     except ApiError as error:
@@ -134,7 +121,6 @@ async def expose(
 
 
 async def _address(cluster: Cluster, namespace: str, name: str, patience: float) -> str:
-    """Wait until a Gateway has addresses, and return them; raises NotDoneError on timeout."""
     end = asyncio.get_running_loop().time() + patience
     while True:
         gateway = await cluster.client.get(GATEWAY, namespace, name) or {"metadata": {}}
@@ -154,7 +140,6 @@ async def _addresses(cluster: Cluster, gateway: Tree) -> list[str]:
 
 
 def _why(gateway: Tree) -> str:
-    """Return the message of the first condition that is not true."""
     condition = next((each for each in conditions(gateway).values() if each["status"] != "True"), None)
     return (
         f"{condition['type']}: {condition['message']}"

@@ -29,10 +29,7 @@ class File(Record, frozen=True):
 
 
 def files(links: Iterable[PlannedLink], *, values: bool) -> list[File]:
-    """Return one file for each cluster that gets some of the *links*.
-
-    If *values* is true, the files have Helm values for the chart `peering`. Otherwise they have manifests.
-    """
+    """Return one file for each cluster: manifests or, with *values*, Helm values for the chart `peering`."""
     by_cluster: dict[str, list[PlannedLink]] = {}
     for link in links:
         by_cluster.setdefault(link.side.name, []).append(link)
@@ -45,7 +42,6 @@ def _manifests(side: Side, links: Sequence[PlannedLink]) -> File:
 
 
 def deletions(side: Side, links: Iterable[Link]) -> File:
-    """Return the file that `kubectl delete` needs to delete *links*."""
     trees = [gateway(link.name, link.namespace, {}, {}) for link in links]
     for tree in trees:
         del tree["spec"]

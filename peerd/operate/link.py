@@ -22,10 +22,7 @@ _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
 
 
 class Wanted(Record, frozen=True):
-    """The links to make.
-
-    Each pair of contexts in `pairs` gets one link. In addition, each cluster gets a link to the cluster of
-    each card in `cards`.
+    """The links to make: one for each pair of contexts, and one from each cluster to each card's cluster.
 
     If `namespace` is empty, a namespace is chosen for each link.
     """
@@ -37,10 +34,7 @@ class Wanted(Record, frozen=True):
 
 
 class PlannedLink(Record, frozen=True):
-    """A link to write: from cluster `side` to the cluster of `card`.
-
-    `manifests` has the Namespace, if it does not exist yet, and then the Gateway.
-    """
+    """A link from `side` to `card`. `manifests` has the Namespace, if it is missing, then the Gateway."""
 
     side: Side
     card: Card
@@ -93,7 +87,6 @@ async def plan(side: Side, card: Card, wanted: Wanted) -> PlannedLink:
 
 
 def check(side: Side, card: Card) -> None:
-    """Raise NotDoneError if these two clusters can never connect."""
     if side.name == card.cluster:
         raise NotDoneError(
             f'both clusters have the id "{side.name}": they are the same cluster, or one of them needs'
@@ -110,7 +103,6 @@ def check(side: Side, card: Card) -> None:
 
 
 def choose_namespace(side: Side, card: Card, wanted: str) -> str:
-    """Return the namespace for a new link. Prefer the namespace that the peer's gateway uses."""
     trusted = side.overview.gateway_namespaces.remote
     preferred = (card.gateway.namespace, DEFAULT_NAMESPACE, side.overview.system_namespace)
     namespace = wanted or next(name for name in preferred if name in trusted)
@@ -128,10 +120,7 @@ def choose_namespace(side: Side, card: Card, wanted: str) -> str:
 
 
 async def write(link: PlannedLink, say: Callable[[str], None]) -> None:
-    """Write a link, and say what changed.
-
-    Raises NotDoneError if the link needs changes but a deployment tool owns it.
-    """
+    """Raises NotDoneError if the link needs changes but a deployment tool owns it."""
     side, card = link.side, link.card
     outcome = await apply_gateway(side.cluster, side.name, link.manifests, say)
     say(

@@ -36,7 +36,6 @@ class Link(Record, frozen=True):
 
     @property
     def key(self) -> str:
-        """`<namespace>/<name>`."""
         return key_of(self.tree)
 
     @property
@@ -50,7 +49,6 @@ class Link(Record, frozen=True):
 
     @property
     def peer(self) -> str:
-        """The name of the remote cluster. If that is not known, the name of the link."""
         return self.cluster or self.name
 
     @property
@@ -93,7 +91,6 @@ class Side(Record, frozen=True):
 
 
 async def read_sides(clusters: Iterable[Cluster], attempt: Attempt) -> list[Side]:
-    """Read each cluster. If one cannot be read, *attempt* reports the error and the cluster is skipped."""
     sides = []
     for cluster in clusters:
         with attempt():
@@ -102,7 +99,7 @@ async def read_sides(clusters: Iterable[Cluster], attempt: Attempt) -> list[Side
 
 
 async def read_side(cluster: Cluster) -> Side:
-    """Read the cluster data that the commands need. Raises the same errors as `read_overview`."""
+    """Raises the same errors as `read_overview`."""
     overview = await read_overview(cluster)
     trusted = overview.gateway_namespaces.remote
     gateways = [

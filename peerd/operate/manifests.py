@@ -23,7 +23,7 @@ def namespace(name: str) -> dict[str, Any]:
 def east_west_gateway(
     name: str, where: str, *, cluster: str, network: str, region: str, zone: str, service_type: str
 ) -> dict[str, Any]:
-    """Return a cluster's own gateway. *service_type* is `loadbalancer`, `nodeport` or `clusterip`."""
+    """*service_type* is `loadbalancer`, `nodeport` or `clusterip`."""
     marks = valid_labels(
         {
             labels.EXPOSE_ISTIOD: str(XDS_PORT),
@@ -38,7 +38,6 @@ def east_west_gateway(
 
 
 def service_type(tree: Tree) -> str:
-    """Return the service type in an east-west gateway's annotation, or "" if the annotation is missing."""
     return annotation(tree, SERVICE_TYPE).lower()
 
 

@@ -49,14 +49,13 @@ class PortForward:
         await self._server.close()
 
     async def _connect(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Forward one local connection to the Pod."""
         try:
             async with await self._credentials.websocket(
                 self._path, query={"ports": str(self._pod_port)}, protocol=_PROTOCOL
             ) as socket:
                 sending = asyncio.create_task(self._send(reader, socket))
                 receiving = asyncio.create_task(self._receive(writer, socket))
-                await first_of((sending, receiving))  # until one side ends
+                await first_of((sending, receiving))
         except ApiUnreachableError as error:
             self.error = str(error)
         except (aiohttp.ClientError, OSError) as error:

@@ -18,7 +18,7 @@ _CORE = ("CDS", "LDS", "EDS", "RDS")
 """These come first, in istioctl's order."""
 
 _LATE_SECONDS = 10.0
-"""A client counts as late after this many seconds without an answer. Until then, it counts as busy."""
+"""Before this time, a client that has not answered is only busy."""
 
 _SERVES_ZTUNNELS = {"standalone", "split"}
 """Modes of peerd in which every ztunnel should be connected."""
@@ -28,10 +28,7 @@ _REDIRECTION = "ambient.istio.io/redirection"
 
 
 class TypeState(Record, frozen=True):
-    """The state of one resource type that a client follows. `status` uses istiod's terms.
-
-    `seconds` is the time since the last push.
-    """
+    """One resource type of a client. `status` is in istiod's terms; `seconds` count from the last push."""
 
     name: str
     status: str
@@ -44,12 +41,10 @@ class TypeState(Record, frozen=True):
 
     @property
     def failed(self) -> bool:
-        """Whether the client has rejected a response of this type."""
         return self.status == "ERROR"
 
     @property
     def late(self) -> bool:
-        """Whether the client's answer is overdue."""
         return self.status == "STALE" and (self.seconds or 0) >= _LATE_SECONDS
 
     def __str__(self) -> str:
@@ -69,20 +64,14 @@ class Client(Record, frozen=True):
 
     @property
     def failed(self) -> bool:
-        """Whether the client has rejected a response, or is not connected."""
         return not self.replica or any(each.failed for each in self.types)
 
     @property
     def late(self) -> bool:
-        """Whether the client's answer is overdue for any type."""
         return any(each.late for each in self.types)
 
     @property
     def rank(self) -> tuple[bool, bool, float, str]:
-        """The sort key.
-
-        Failed clients come first, then late clients (longest wait first), then the rest by name.
-        """
         waits = max((each.seconds or 0.0 for each in self.types if each.late), default=0.0)
         return not self.failed, not self.late, -waits, self.name
 
@@ -120,7 +109,6 @@ async def _read_syncz(cluster: Cluster, replica: Replica) -> list[Tree]:
 
 
 def client(row: Tree, replica: str, now: float) -> Client:
-    """Convert a row of `/debug/syncz` to a Client."""
     types = [_type_state(url, state, now) for url, state in row["resources"].items()]
     return Client(
         row["proxy"], row["cluster_id"], replica, row["istio_version"], tuple(sorted(types, key=_order))
@@ -146,11 +134,7 @@ def _order(state: TypeState) -> tuple[int, str]:
 
 
 async def expected_ztunnels(cluster: Cluster) -> list[str]:
-    """Return the ztunnels that a control plane should serve.
-
-    The list has all running ztunnels. It also has a placeholder for each Node that has ambient Pods but no
-    ztunnel.
-    """
+    """Return all running ztunnels, and a placeholder for each Node that has ambient Pods but no ztunnel."""
     pods = [pod for pod in await cluster.client.list(POD, labels="app=ztunnel") if _is_alive(pod)]
     names = [f"{pod['metadata']['name']}.{pod['metadata']['namespace']}" for pod in pods]
     covered = {pod["spec"].get("nodeName") for pod in pods}
@@ -182,7 +166,6 @@ async def read_mesh(cluster: Cluster) -> list[Tree]:
 
 
 def mesh_rows(clusters: Iterable[Tree]) -> list[list[str]]:
-    """Return the table of all clusters. The state of a cluster that is not connected is unknown."""
     table = [["CLUSTER", "STATE", "PEERS", "GLOBAL NAMES", "PROBLEMS"]]
     for each in clusters:
         if each["knownBy"]:
@@ -199,10 +182,7 @@ def mesh_rows(clusters: Iterable[Tree]) -> list[list[str]]:
 
 
 def rows(clients: Sequence[Client], *, verbose: bool) -> list[list[str]]:
-    """Return the table with istioctl's columns.
-
-    Unless *verbose* is true, the last column shows problems too.
-    """
+    """Return the table with istioctl's columns."""
     clients = sorted(clients, key=lambda each: each.rank)
     if not verbose:
         head = ["NAME", "CLUSTER", "ISTIOD", "VERSION", "SUBSCRIBED TYPES"]
@@ -234,7 +214,6 @@ def _summary(client: Client) -> str:
 
 
 def details(client: Client) -> list[list[str]]:
-    """Return a table with all details of one client."""
     head = ["TYPE", "STATUS", "SENT", "ACCEPTED", "LAST ERROR"]
     states = (
         [each.name, str(each), each.sent or "-", each.acked or "-", each.error or "-"]

@@ -6,7 +6,7 @@ _UNITS = ((86_400, "d", 3600, "h"), (3600, "h", 60, "m"), (60, "m", 1, "s"))
 
 
 def seconds_of(time: object) -> float:
-    """Convert an RFC 3339 time to Unix seconds. Return 0 if *time* is empty or None."""
+    """Convert an RFC 3339 time to Unix seconds; 0 if *time* is empty or None."""
     return dt.datetime.fromisoformat(str(time)).timestamp() if time else 0.0
 
 

@@ -10,21 +10,17 @@ NAMESPACE = resource_of(kinds.NAMESPACE)
 
 
 def key_of(tree: Tree) -> str:
-    """Return `<namespace>/<name>`, or only the name if the object has no namespace."""
     metadata = tree["metadata"]
     return f"{metadata['namespace']}/{metadata['name']}" if metadata.get("namespace") else metadata["name"]
 
 
 def label(tree: Tree, name: str) -> str:
-    """Return the value of a label, or the empty string if the label is missing."""
     return str((tree["metadata"].get("labels") or {}).get(name, ""))
 
 
 def annotation(tree: Tree, name: str) -> str:
-    """Return the value of an annotation, or the empty string if the annotation is missing."""
     return str((tree["metadata"].get("annotations") or {}).get(name, ""))
 
 
 def conditions(tree: Tree) -> dict[str, Tree]:
-    """Return the conditions of an object by type."""
     return {each["type"]: each for each in (tree.get("status") or {}).get("conditions") or ()}

@@ -53,12 +53,9 @@ def effect(names: Iterable[Mapping[str, Any]], gateways: Collection[str], local:
 def links_between(
     sides: Sequence[Side], pairs: Iterable[tuple[str, str]], attempt: Attempt
 ) -> list[tuple[Side, list[Link]]]:
-    """Return the links to delete in each cluster.
+    """Return the links to delete in each cluster. Links that a deployment tool owns are reported and skipped.
 
-    Each of *pairs* names a source cluster and a target cluster. The source is a kubeconfig context. The
-    target is a context or a cluster id.
-
-    Links that a deployment tool owns are reported and left out.
+    Each of *pairs* is a source context, and a target context or cluster id.
     """
     by_context = {side.cluster.context: side for side in sides}
     links_by_context: dict[str, list[Link]] = {}
@@ -87,7 +84,7 @@ def _check_owner(side: Side, link: Link) -> None:
 
 
 async def read_effect(side: Side, links: Sequence[Link]) -> Effect:
-    """Return the effect of deleting *links* of a cluster. May raise PageError, among other errors."""
+    """May raise PageError, among other errors."""
     replica = (await running_replicas(side.cluster))[0]
     gateways = sorted(link.key for link in links)
     names = await read_names(side.cluster, replica, gateways)
@@ -113,7 +110,6 @@ async def _own_hosts(side: Side) -> set[str]:
 
 
 def sentences(side: Side, links: Sequence[Link], result: Effect) -> list[str]:
-    """Return lines about the effect of deleting *links* of a cluster."""
     clusters = " and ".join(f'"{name}"' for name in dict.fromkeys(link.cluster for link in links))
     lines = [f'Unlinking {clusters} from "{side.name}":']
     if result.ending:

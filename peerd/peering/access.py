@@ -39,7 +39,6 @@ class PeerAuthorizer:
         self._gateways: dict[str, RemotePeer] = {}
 
     def configure(self, name: str, remote: RemotePeer | None) -> None:
-        """Add or replace a Gateway of ours, or delete it (None)."""
         if remote is None:
             self._gateways.pop(name, None)
         else:
@@ -72,7 +71,6 @@ class PeerAuthorizer:
 
     @property
     def identities(self) -> frozenset[SpiffeId]:
-        """The identities that may connect."""
         return self._like_ours().union(
             expected_identity(gateway)
             for gateway in self._gateways.values()
@@ -119,7 +117,6 @@ class PeerLocations:
         self._changed = changed
 
     def put(self, gateway: ObjectKey, info: PeerInfo | None) -> None:
-        """Set the PeerInfo of a Gateway's peer, or remove it (None)."""
         location = (info.cluster, info.segment, info.network) if info is not None else None
         before = self._known.pop(gateway, None)
         if before is not None:

@@ -70,21 +70,17 @@ class Dialer:
         self.tellers = Tellers(source) if automatic else None
         self._remotes: dict[ObjectKey, RemotePeer] = {}
         self._links: dict[ObjectKey, PeerLink] = {}
-        self._tasks: dict[ObjectKey, asyncio.Task[None]] = {}  # of the links
+        self._tasks: dict[ObjectKey, asyncio.Task[None]] = {}
         self._stopping: set[asyncio.Task[None]] = set()
-        self._unlinking: set[ObjectKey] = set()  # Gateways that are being deleted
+        self._unlinking: set[ObjectKey] = set()
         self._withdrawing: dict[ObjectKey, asyncio.Task[None]] = {}
         self._background: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
-        """Start two background tasks: one runs the import rounds, and one updates the age of imports."""
         self._background = [asyncio.create_task(self._rounds.run()), asyncio.create_task(self._update_ages())]
 
     def configure(self, changes: Iterable[tuple[ObjectKey, RemotePeer | None]]) -> None:
-        """Add or edit Gateways, or delete them (None).
-
-        A link restarts only if a setting that it depends on has changed.
-        """
+        """Add, edit or delete (None) Gateways. A link restarts only if its `_link_settings` change."""
         for key, remote in changes:
             previous = self._remotes.get(key)
             self._importer.configure(key, remote, self._clock.time())
@@ -215,7 +211,6 @@ class Dialer:
             log.warning("peer_aged", peer=str(key), freshness=freshness.value)
 
     async def _withdraw(self, key: ObjectKey) -> None:
-        """Withdraw imports in batches, and wait for derivation after each batch."""
         while self._importer.withdraw(key, IMPORT_BATCH):
             await self._derived()
             await asyncio.sleep(0)  # let other tasks run even if there was nothing to derive

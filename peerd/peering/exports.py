@@ -94,7 +94,6 @@ class PeerExports:
         self._encoding: asyncio.Task[None] | None = None
 
     def view(self, *, same_segment: bool, same_network: bool) -> ExportView:
-        """Return the exports for one kind of peer."""
         return self._views[same_segment, same_network]
 
     def commit(self, changes: Iterable[ExportChange]) -> None:
@@ -111,7 +110,6 @@ class PeerExports:
         self._level()
 
     def commit_info(self, previous: PeerInfo | None, info: PeerInfo) -> None:
-        """Publish this cluster's PeerInfo."""
         segment = Segment(info.segment or "default", info.segment_domain)
         changes = [
             ResourceChange(PEER_INFO, PEER_INFO_NAME, encode_peer_info(info)),
@@ -124,7 +122,7 @@ class PeerExports:
         self._level()
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
-        """Publish the clusters that we know, as pairs of a name and a Member. None removes a cluster."""
+        """Publish the clusters that we know by name, or remove them (None)."""
         encoded = [
             ResourceChange(MEMBER, name, None if member is None else encode_member(member))
             for name, member in changes
@@ -132,7 +130,6 @@ class PeerExports:
         self._commit_to_all(encoded)
 
     def commit_view(self, shown: SharedView) -> None:
-        """Publish the state of this cluster."""
         self._commit_to_all([ResourceChange(VIEW, PEER_INFO_NAME, encode_view(shown))])
 
     def _commit_to_all(self, changes: Sequence[ResourceChange]) -> None:
@@ -161,7 +158,6 @@ class PeerExports:
         await asyncio.shield(self._encoding)
 
     def close(self) -> None:
-        """Stop encoding workloads."""
         if self._encoding is not None:
             self._encoding.cancel()
 
@@ -176,10 +172,7 @@ class PeerExports:
             self._level()
 
     def _level(self) -> None:
-        """Give all views the same revision.
-
-        Then a peer that moves to another view never sees the same revision twice (decision D24).
-        """
+        """Give all views one revision, so that a peer never sees a revision twice in two views (D24)."""
         newest = max(view.store.head for view in self._views.values())
         for view in self._views.values():
             view.store.advance(newest)
@@ -192,7 +185,7 @@ def _encode(workloads: dict[str, Workload], uids: Iterable[str]) -> list[Resourc
 
 
 def _encode_workload(workload: Workload | None) -> Resource | None:
-    """Encode a workload in the format for ztunnels. Omit aliases and groups, which peers never use."""
+    """Omit aliases and groups, which peers never use."""
     if workload is None:
         return None
     return msgspec.structs.replace(encode_address(workload), aliases=(), groups=())
@@ -209,12 +202,10 @@ class ExportAnnouncer:
         self._closed = False
 
     def put(self, changes: Iterable[ExportChange]) -> None:
-        """Receive changes from derivation. Ignore them after `close`."""
         if not self._closed:
             self._send(self._steady.put(changes, self._clock.monotonic()))
 
     def close(self) -> None:
-        """Announce nothing more."""
         self._closed = True
         self._stop_timer()
 

@@ -120,7 +120,6 @@ class PeerLink:
             task.cancel()
 
     async def run(self) -> None:
-        """Connect again and again."""
         while True:
             try:
                 await self._connect_once()
@@ -150,7 +149,6 @@ class PeerLink:
             await self._wait()
 
     def retry_now(self) -> None:
-        """End the wait for the next attempt."""
         self._retry_now.set()
 
     @property
@@ -182,7 +180,6 @@ class PeerLink:
         self._log.info("peer_dialled_back")
 
     async def _connect_once(self) -> None:
-        """Try the addresses in turn until one connects. Then run that connection until it ends."""
         self._address, self._was_connected = "", False
         targets = await self.targets.find()
         failure: StreamClosed | PeerRefusedError | None = None
@@ -244,7 +241,6 @@ class PeerLink:
         raise _LostError
 
     async def _import(self, stream: ClientStream, session: PeerSession, heartbeats: HeartbeatClient) -> None:
-        """Subscribe to everything the peer exports, and import it."""
         bucket = TokenBucket(PEER_CHANGES.value, PEER_CHANGES.value, self._clock.monotonic())
         last_message = float("-inf")
         await run_in_turns(session.prepare())
@@ -303,14 +299,12 @@ class PeerLink:
         return self._syncs
 
     def _ask_for_members(self, session: PeerSession) -> list[bytes]:
-        """Subscribe to the clusters that the peer knows, if `Tellers` chooses this peer."""
         info, tellers = self._importer.counts(self._key).info, self._tellers
         if tellers is None or info is None or CAPABILITY not in info.capabilities:
             return []
         return session.follow(MEMBER) if tellers.connected(self._key) else []
 
     def _ask_for_view(self, session: PeerSession) -> list[bytes]:
-        """Subscribe to the state of the peer's cluster, if the peer offers to share it."""
         info = self._importer.counts(self._key).info
         return session.follow(VIEW) if info is not None and VIEW_CAPABILITY in info.capabilities else []
 
@@ -360,7 +354,6 @@ class PeerLink:
             self._importer.remove(self._key, type_url, batch)
 
     async def _reserve(self, changes: int) -> None:
-        """Wait for derivation if more than one batch would be pending."""
         if self._pending + changes > IMPORT_BATCH:
             self._pending = 0
             await self._derived()

@@ -39,12 +39,10 @@ class PeerSnapshot(Record, frozen=True):
 
     @property
     def connected(self) -> bool:
-        """Whether streams are open."""
         return self.status.state in CONNECTED
 
     @property
     def cluster(self) -> str:
-        """The cluster id from the peer's PeerInfo or, if there is no PeerInfo, from its Gateway."""
         return self.counts.info.cluster if self.counts.info is not None else self.remote.cluster
 
 
@@ -66,17 +64,15 @@ class PeerEntry:
         self._fire = fire
 
     def fire(self, event: PeerEvent, error: str = "") -> None:
-        """Change the peer's status after an event."""
         if self._owns_row:
             self._fire(event, error)
 
     def set_traffic(self, traffic: PeerTraffic) -> None:
-        """Set the figures of the present connection."""
         if self._owns_row:
             self._row.traffic = traffic
 
     def set_attempts(self, attempts: int, next_attempt: float) -> None:
-        """Set the number of failed dials and the wall-clock time of the next dial (0 means now)."""
+        """*next_attempt* is a wall-clock time; 0 means now."""
         if self._owns_row:
             self._row.attempts, self._row.next_attempt = attempts, next_attempt
 
@@ -99,7 +95,6 @@ class PeerTable:
         """How often a Gateway, a status or a peer's announcements have changed."""
 
     def put(self, remote: RemotePeer) -> None:
-        """Add or update the row of a Gateway."""
         row = self._rows.get(remote.key)
         if row is None:
             state = PeerState.SELF if remote.self_peer else PeerState.CONNECTING
@@ -109,14 +104,12 @@ class PeerTable:
         self._note(remote.key)
 
     def drop(self, key: ObjectKey) -> None:
-        """Remove the row of a deleted Gateway."""
         row = self._rows.pop(key, None)
         if row is not None:
             row.entry = None
             self._note(key)
 
     def fire(self, key: ObjectKey, event: PeerEvent, error: str = "") -> None:
-        """Change a peer's status after an event."""
         row = self._rows[key]
         previous = row.status
         row.status = next_status(previous, event, self._clock.time(), error)
@@ -134,19 +127,15 @@ class PeerTable:
         return row.entry
 
     def detach(self, key: ObjectKey) -> None:
-        """Stop the present link from writing to its row."""
         self._rows[key].entry = None
 
     def remotes(self) -> tuple[RemotePeer, ...]:
-        """Return the peers as their Gateways describe them, in no order."""
         return tuple(row.remote for row in self._rows.values())
 
     def snapshot(self) -> tuple[PeerSnapshot, ...]:
-        """Return all rows, sorted by key."""
         return tuple(self._snapshot(key, row) for key, row in sorted(self._rows.items()))
 
     def row(self, key: ObjectKey) -> PeerSnapshot | None:
-        """Return one row, or None for an unknown Gateway."""
         row = self._rows.get(key)
         return None if row is None else self._snapshot(key, row)
 

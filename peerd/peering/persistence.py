@@ -82,12 +82,10 @@ class ImportJournal(ImportStorage):
         self._dirty.set()
 
     def delete(self, peer: ObjectKey, type_url: str, name: str) -> None:
-        """Delete a stored resource."""
         self._log.delete(str(peer), _log_name(type_url, name))
         self._dirty.set()
 
     def set_heartbeat(self, peer: ObjectKey, at: float) -> None:
-        """Store the time of the last heartbeat, but at most once every 10 s for each peer."""
         previous = self._heartbeats.get(peer)
         if previous is not None and 0 <= at - previous < _HEARTBEAT_EVERY:
             return
@@ -96,7 +94,6 @@ class ImportJournal(ImportStorage):
         self._dirty.set()
 
     def set_complete(self, peer: ObjectKey, *, complete: bool) -> None:
-        """Store whether the stored resources are complete."""
         if complete is (peer in self._complete):
             return
         if complete:
@@ -108,14 +105,12 @@ class ImportJournal(ImportStorage):
         self._dirty.set()
 
     def set_history(self, peer: ObjectKey, history: GatewayHistory) -> None:
-        """Store the address history of the peer's gateway."""
         value = msgspec.msgpack.encode(("", msgspec.msgpack.encode(history)))
         self._log.put(str(peer), _HISTORY, value, replaces=peer in self._histories)
         self._histories.add(peer)
         self._dirty.set()
 
     def forget(self, peer: ObjectKey, resources: int) -> None:
-        """Delete a peer and all its resources."""
         others = (self._heartbeats.pop(peer, None) is not None) + (peer in self._complete)
         others += peer in self._histories
         self._complete.discard(peer)
@@ -124,7 +119,7 @@ class ImportJournal(ImportStorage):
         self._dirty.set()
 
     async def run(self) -> None:
-        """Run until cancelled: write changes in batches, and compact the log when it has grown."""
+        """Write changes in batches, until cancelled."""
         while True:
             await self._dirty.wait()
             await asyncio.sleep(LAG / 2)
@@ -157,15 +152,11 @@ class ImportJournal(ImportStorage):
             yield
 
     def close(self) -> None:
-        """Write the remaining changes and close the file."""
         self.flush()
         self._log.close()
 
     async def _compact(self) -> None:
-        """Compact the log in small steps, and wait for the disk in a thread.
-
-        This keeps the event loop free: compacting 200,000 records takes a second.
-        """
+        """Work in small steps and wait for the disk in a thread: 200,000 records take a second."""
         try:
             compaction = await run_in_turns(self._log.compacting())
             try:
@@ -178,11 +169,7 @@ class ImportJournal(ImportStorage):
 
 
 async def _run_in_thread(work: Callable[[], None]) -> None:
-    """Run *work* in a thread.
-
-    Wait for the thread even when this task is cancelled, because the caller then closes the file that *work*
-    uses.
-    """
+    """Wait for the thread even when cancelled, because the caller then closes the file that *work* uses."""
     running = asyncio.ensure_future(asyncio.to_thread(work))
     try:
         await asyncio.shield(running)

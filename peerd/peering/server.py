@@ -42,10 +42,7 @@ _SHOWN = {FEDERATED_SERVICE: "FSDS", SEGMENT: "SGDS", ADDRESS: ADDRESS}
 
 
 class InboundPeer(Record, frozen=True):
-    """One served peer, for status pages.
-
-    Times are wall-clock seconds. `last_heartbeat` is 0 until the first heartbeat arrives.
-    """
+    """One served peer. Times are wall-clock seconds; `last_heartbeat` is 0 until the first heartbeat."""
 
     cluster: str
     instance: str
@@ -118,7 +115,6 @@ class _Session(DeltaStream):
         await asyncio.sleep(0)  # requests that have arrived are processed before the next response is chosen
 
     def check(self) -> None:
-        """End the stream if the peer is too slow, or sent no heartbeat for too long."""
         super().check()
         if self._clock.monotonic() - self.last_alive > self._service.heartbeat_rules.stale_after:
             self.end(self._service.silence())
@@ -168,7 +164,6 @@ class PeerService:
         self._sessions: dict[tuple[str, str], _Session] = {}
 
     def handlers(self) -> Mapping[str, Handler]:
-        """Return the gRPC methods of the peer port."""
         return {DELTA_METHOD: self.data, HEARTBEAT_METHOD: self.heartbeats}
 
     def commit(self, exports: Iterable[tuple[str, FederatedService | None]]) -> None:
@@ -186,12 +181,11 @@ class PeerService:
         self._wake()
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
-        """Publish the clusters that we know, as pairs of a name and a Member. None removes a cluster."""
+        """Publish the clusters that we know by name, or remove them (None)."""
         self._exports.commit_members(changes)
         self._wake()
 
     def commit_view(self, view: SharedView) -> None:
-        """Publish the state of this cluster for operators of other clusters."""
         self._exports.commit_view(view)
         self._wake()
 
@@ -233,7 +227,6 @@ class PeerService:
             session.end(StreamClosed(StatusCode.OK))
 
     def inbound(self) -> tuple[InboundPeer, ...]:
-        """Return the served peers, sorted by cluster and instance."""
         return tuple(
             InboundPeer(
                 cluster=session.hello.cluster,
@@ -322,11 +315,9 @@ class PeerService:
 
     @property
     def ready(self) -> bool:
-        """Whether this service is ready to send exports to peers."""
         return self._synced and self._info is not None
 
     def silence(self) -> StreamClosed:
-        """Return the error that ends the stream of a peer that sends no heartbeats."""
         return StreamClosed(
             StatusCode.UNAVAILABLE, f"no heartbeat for {self.heartbeat_rules.stale_after:g} seconds"
         )
@@ -347,11 +338,7 @@ class PeerService:
             session.check()
 
     def _visible(self, hello: Hello) -> ExportView:
-        """Return the exports that a peer may see.
-
-        The peer's Hello names its segment without proof. So the claim counts only if `PeerLocations` does not
-        contradict it.
-        """
+        """The peer's Hello names its segment without proof, so `PeerLocations` must not contradict it."""
         segment = self._info.segment if self._info is not None else ""
         same_segment = hello.segment == segment
         if same_segment and not self._locations.in_segment(hello.cluster, segment):
@@ -360,17 +347,14 @@ class PeerService:
         return self._exports.view(same_segment=same_segment, same_network=self._on_our_network(hello))
 
     def _on_our_network(self, hello: Hello) -> bool:
-        """Return whether a peer is on our network. This is never true if our network has no name (D31)."""
+        """Never true if our network has no name (D31)."""
         network = self._info.network if self._info is not None else ""
         return (
             bool(network) and hello.network == network and self._locations.on_network(hello.cluster, network)
         )
 
     def _close_changed_views(self, cluster: str = "") -> None:
-        """End each stream whose peer must now get a different view of our exports.
-
-        If *cluster* is given, check only the streams of that cluster.
-        """
+        """End each stream whose peer must now get a different view. An empty *cluster* means all clusters."""
         for session in self._sessions.values():
             if cluster in {"", session.hello.cluster} and session.view is not self._visible(session.hello):
                 session.end(StreamClosed(StatusCode.UNAVAILABLE, "the exports for this peer have changed"))
@@ -381,10 +365,7 @@ class PeerService:
 
 
 def _proven(member: Member, hello: Hello, certificate: PeerCertificate) -> Member | None:
-    """Return a dialler's description of itself, with the identity that its certificate proves.
-
-    Return None if the description is not valid.
-    """
+    """Return a dialler's description with the identity that its certificate proves; None if it is invalid."""
     identity = parse_spiffe_id(certificate.uris[0])
     member = msgspec.structs.replace(
         member,
@@ -399,10 +380,7 @@ def _proven(member: Member, hello: Hello, certificate: PeerCertificate) -> Membe
 
 
 def _check_issuer(session: _Session, certificate: PeerCertificate) -> None:
-    """Raise StreamClosed if *certificate* and the session have different issuers.
-
-    A matching cluster id and instance name prove nothing, because a peer can claim any name (D14).
-    """
+    """A matching cluster id and instance name prove nothing, because a peer can claim any name (D14)."""
     if session.certificate.issuer_key_sha256 != certificate.issuer_key_sha256:
         raise StreamClosed(
             StatusCode.ALREADY_EXISTS,

@@ -15,10 +15,7 @@ Resolve = Callable[[str], Awaitable[list[str]]]
 
 
 class Target(NamedTuple):
-    """An IP address and a port to dial.
-
-    `announced` is the address as the peer announced it, or None if the address comes from the Gateway.
-    """
+    """An IP address and a port. `announced` is None if they come from the Gateway, not from the peer."""
 
     host: str
     port: int
@@ -41,11 +38,7 @@ class Targets:
         """The address at which the wrong cluster answered. The link tries this address last."""
 
     async def find(self) -> list[Target]:
-        """Return the addresses to dial, in the order in which to try them.
-
-        Raises:
-            OSError: there is no address, or no host name can be resolved.
-        """
+        """Return the addresses in the order in which to dial them; raises OSError if there are none."""
         targets: dict[tuple[str, int], Target] = {}
         failures: list[str] = []
         written = [(name, self._remote.port, None) for name in self._remote.addresses]
@@ -81,7 +74,6 @@ def resolver_of_announced(resolve: Resolve, owner: Callable[[bytes], str]) -> Re
 
 
 async def resolve_host(host: str) -> list[str]:
-    """Ask the system for the addresses of *host*; return each once. Raises OSError."""
     try:
         entries = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except UnicodeError as error:

@@ -36,6 +36,5 @@ class Tellers:
         return peer in self.asked
 
     def gone(self, peer: ObjectKey) -> None:
-        """Note the end of a connection."""
         self._connected.discard(peer)
         self.asked.discard(peer)

@@ -67,10 +67,7 @@ class CaSecret:
         self.problem = ""
 
     async def watch(self, changed: Callable[[CaBundle], None], faulty: Callable[[str], None]) -> None:
-        """Watch the Secret until cancelled.
-
-        Call *changed* with each new CA, and *faulty* with each new problem.
-        """
+        """Watch until cancelled. Call *changed* with each new CA, and *faulty* with each new problem."""
         self._changed, self._faulty = changed, faulty
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._follow(self._name, self))
@@ -84,7 +81,6 @@ class CaSecret:
     # -- Handler -----------------------------------------------------------------------------------------
 
     def put(self, _head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        """Use the new content, if it is a valid CA."""
         tree = msgspec.json.decode(raw)
         try:
             bundle = _read(self._label, tree["object"] if event else tree, self._clock.time(), self._name)
@@ -97,7 +93,6 @@ class CaSecret:
             self._changed(bundle)
 
     def delete(self, _key: ObjectKey) -> None:
-        """Report that the Secret was deleted. The last CA continues to sign."""
         self._report(f"{self._label}: is gone; peerd signs with its last content until it restarts")
 
     def listed(self) -> None:

@@ -26,10 +26,7 @@ KIND = "ServiceEntry"
 
 Addresses = dict[str, tuple[str, ...]]
 Recorder = Callable[[str, Addresses | None], None]
-"""Called with the key `ServiceEntry/<namespace>/<name>` and that entry's addresses by host.
-
-The addresses are None if the ServiceEntry is gone.
-"""
+"""Called with `ServiceEntry/<namespace>/<name>` and its addresses by host, or None if the entry is gone."""
 
 
 class _Entry(Record, frozen=True):
@@ -116,10 +113,7 @@ class ClusterAllocations:
         return set() if entry is None else set(entry.recorded)
 
     def _serve(self, hosts: Set[str]) -> None:
-        """Serve the recorded addresses of *hosts*.
-
-        If two hosts record the same address, the host whose name sorts first gets the address.
-        """
+        """If two hosts record the same address, the host whose name sorts first gets it."""
         changes: list[AllocationChange] = []
         owners = {address: host for host, each in self._served.items() for address in addresses_of(each)}
         for host in sorted(hosts):
@@ -155,10 +149,7 @@ class ClusterAllocations:
     # -- wanted addresses --------------------------------------------------------------------------------
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note the pool from which each host needs an address.
-
-        If the pool is None, the host no longer needs an address.
-        """
+        """Note the pool from which each host needs an address. None means that it no longer needs one."""
         changes: list[AllocationChange] = []
         for host, pool in hosts:
             if pool is not None:
@@ -174,7 +165,6 @@ class ClusterAllocations:
             self._emit(changes)
 
     def allocate(self) -> None:
-        """Choose the missing addresses and record them, if this replica is the one that may write."""
         if not self._pending or not self._may_choose():
             return
         self._pending = False
@@ -199,7 +189,6 @@ class ClusterAllocations:
 
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
-        """Hosts without an address because their pool is exhausted."""
         return exhausted(self._exhausted)
 
     def _is_missing(self, host: str, entry: _Entry, *, generated: bool) -> bool:

@@ -36,10 +36,6 @@ def false(type_: str, reason: str, message: str = "") -> Condition:
 
 
 def problem(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
-    """Return one condition that lists all *diagnostics* of an object, with errors first.
-
-    Return no condition if there are no diagnostics.
-    """
     ordered = sorted(diagnostics, key=lambda each: (each.severity is not Severity.ERROR, each))
     if not ordered:
         return ()
@@ -49,7 +45,6 @@ def problem(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
 
 
 def shorten(message: str) -> str:
-    """Return *message*, cut at STATUS_MESSAGE_CHARACTERS."""
     most = STATUS_MESSAGE_CHARACTERS.value
     if len(message) <= most:
         return message

@@ -26,7 +26,6 @@ Choose = Callable[[str, str, Set[bytes]], Allocation | None]
 
 
 def exhausted(hosts: Mapping[str, str]) -> tuple[Diagnostic, ...]:
-    """Return a diagnostic for each host that has no address because its pool is exhausted."""
     return tuple(
         Diagnostic(
             f"Host/{host}",
@@ -39,7 +38,6 @@ def exhausted(hosts: Mapping[str, str]) -> tuple[Diagnostic, ...]:
 
 
 def addresses_of(allocation: "Allocation | _Entry") -> tuple[bytes, ...]:
-    """Return the one or two addresses of an allocation."""
     return tuple(address for address in (allocation.ipv4, allocation.ipv6) if address)
 
 
@@ -98,14 +96,10 @@ class DiskAllocations:
 
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
-        """Hosts without an address because their pool is exhausted."""
         return exhausted(self._waiting)
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note the pool from which each host needs an address.
-
-        If the pool is None, the host no longer needs an address.
-        """
+        """Note the pool from which each host needs an address. None means that it no longer needs one."""
         for host, pool in hosts:
             if pool is None:
                 self._waiting.pop(host, None)
@@ -137,7 +131,7 @@ class DiskAllocations:
         return changes
 
     def _allocate(self, host: str, pool: str) -> bool:
-        """Give the host an address if it needs one. Return whether it now has an address."""
+        """Return whether the host now has an address."""
         entry = self._entries.get(host)
         if entry is not None and not entry.freed:
             return True  # the host keeps its address even if it now asks for a different pool

@@ -141,7 +141,6 @@ class ServiceMeta(ObjectMeta, frozen=True):
 
     @property
     def known(self) -> Annotations:
-        """The annotations that peerd reads."""
         return msgspec.convert(self.annotations, Annotations)
 
 

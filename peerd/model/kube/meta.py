@@ -81,7 +81,6 @@ class KubeObject(KubeRecord, frozen=True):
 
     @property
     def key(self) -> ObjectKey:
-        """Namespace and name."""
         return ObjectKey(self.metadata.namespace, self.metadata.name)
 
 
@@ -120,7 +119,6 @@ class LabelRequirement(KubeRecord, frozen=True):
     values: tuple[str, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether *labels* meet the requirement; an unknown operator matches nothing."""
         value = labels.get(self.key)
         match self.operator:
             case "In":
@@ -142,7 +140,7 @@ class LabelSelector(KubeRecord, frozen=True):
     match_expressions: tuple[LabelRequirement, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether *labels* match all parts of the selector. An empty selector matches everything."""
+        """An empty selector matches everything."""
         return self.match_labels.items() <= labels.items() and all(
             requirement.matches(labels) for requirement in self.match_expressions
         )

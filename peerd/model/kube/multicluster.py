@@ -18,7 +18,4 @@ class ServiceExport(KubeObject, frozen=True):
 
 
 class ServiceImport(KubeObject, frozen=True):
-    """Represents a global service in a cluster that can call the service.
-
-    peerd writes ServiceImports, but reads none of their fields.
-    """
+    """A global service in a cluster that can call it. peerd writes ServiceImports but reads no field."""

@@ -54,7 +54,7 @@ class Finding(Record, frozen=True):
 
 
 def worst_first(*findings: Finding) -> tuple[Finding, ...]:
-    """Return the findings about one thing, the worst first. The first finding is shown as its state."""
+    """The page shows the first finding as the state of an item."""
     return tuple(sorted(findings, key=lambda finding: finding.level))
 
 
@@ -62,14 +62,12 @@ def worst_first(*findings: Finding) -> tuple[Finding, ...]:
 
 
 def readiness(snapshot: Snapshot) -> Finding:
-    """Return a finding that says whether peerd is ready."""
     if snapshot.not_ready:
         return Finding(Level.ERROR, "not ready", snapshot.not_ready, "ready")
     return Finding(Level.GOOD, "ready")
 
 
 def writer(view: PublishingView | None) -> Finding:
-    """Return a finding that says which replica writes into the cluster."""
     if view is None:
         return Finding(Level.NONE, "not needed", "the objects come from a directory")
     if view.writes:
@@ -80,7 +78,6 @@ def writer(view: PublishingView | None) -> Finding:
 
 
 def withheld(snapshot: Snapshot) -> Finding | None:
-    """Return a warning if names are still withheld from clients, else None."""
     if not snapshot.withheld:
         return None
     peers = ", ".join(snapshot.withheld_for)
@@ -88,7 +85,6 @@ def withheld(snapshot: Snapshot) -> Finding | None:
 
 
 def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> Finding:
-    """Return a finding about the earliest expiry among *certificates*."""
     if not certificates:
         return Finding(Level.UNKNOWN, "unknown", "there is no certificate yet")
     first = min(certificates, key=lambda each: each.not_after)
@@ -106,10 +102,7 @@ def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> 
 
 
 def root_expiry(certificates: CertificatesView, now: float) -> Finding:
-    """Return a finding about the root that expires first.
-
-    If that root is not in use, the finding is at most a warning.
-    """
+    """Return a finding about the root that expires first: at most a warning if that root is not in use."""
     worst = expiry(certificates.roots, now, "roots")
     used = tuple(each for each in certificates.roots if each.key_sha256 == certificates.root)
     if worst.level is not Level.ERROR or not used or expiry(used, now, "roots").level is Level.ERROR:
@@ -118,7 +111,7 @@ def root_expiry(certificates: CertificatesView, now: float) -> Finding:
 
 
 def rotation(roots: Sequence[Stage]) -> Finding | None:
-    """Return a finding about the root rotation in the whole mesh, or None if no rotation is in progress."""
+    """Return None if no rotation is in progress."""
     if not roots:
         return None
     summary = "; ".join(f"{each.root.name}: {each.text}" for each in roots)
@@ -152,7 +145,6 @@ _STATES = {
 
 
 def peer(snapshot: PeerSnapshot, path: Path) -> tuple[Finding, ...]:
-    """Return findings about the connection to a peer, and about the *path* to its endpoints."""
     findings = [_connection(snapshot)]
     if snapshot.remote.draining:
         findings.append(_draining(snapshot.remote.draining))
@@ -186,10 +178,6 @@ def _connection(snapshot: PeerSnapshot) -> Finding:
 
 
 def member(cluster: MeshCluster) -> Finding:
-    """Return the state of a cluster, based on the view that it shares.
-
-    The state is unknown while the cluster is not connected.
-    """
     if cluster.known_by:
         return Finding(
             Level.UNKNOWN, "not linked", f"{cluster.known_by} has a link to it, but this cluster has none"
@@ -209,7 +197,6 @@ def member(cluster: MeshCluster) -> Finding:
 
 
 def pair(counts: Pair) -> Finding:
-    """Return a finding about the share of failed connections between two clusters."""
     if counts.opened is None or counts.failed is None:
         return Finding(Level.UNKNOWN, "unknown", "not all of its numbers are known")
     if not counts.opened and not counts.failed:
@@ -229,7 +216,7 @@ def pair(counts: Pair) -> Finding:
 
 
 def traffic(answer: Traffic) -> Finding | None:
-    """Return a finding that says why there is no traffic data, or None if there is data."""
+    """Return why there is no traffic data, or None if there is data."""
     if answer.fault:
         return Finding(Level.UNKNOWN, "unknown", f"Prometheus {answer.server}: {answer.fault}", "prometheus")
     if not answer.counted:
@@ -242,7 +229,6 @@ def traffic(answer: Traffic) -> Finding | None:
 
 
 def served_name(name: ServedName) -> tuple[Finding, ...]:
-    """Return findings that say whether any cluster serves a global name, and whether the clusters agree."""
     state = _service(name.clusters)
     if not name.conflict:
         return (state,)
@@ -268,7 +254,6 @@ def _service(clusters: Sequence[ServingCluster]) -> Finding:
 
 
 def client_kind(stream: StreamView) -> str:
-    """Return the kind of a client: peer, gateway, ztunnel or tool."""
     if stream.kind == CallerKind.PEER:
         return "peer"
     if stream.kind == CallerKind.GATEWAY:
@@ -277,10 +262,6 @@ def client_kind(stream: StreamView) -> str:
 
 
 def client(stream: StreamView, now: float) -> Finding:
-    """Return a finding that says whether a client is in sync with peerd.
-
-    The finding shows the worst state among the client's resource types.
-    """
     if not stream.types:
         return Finding(Level.GOOD, "connected")
     return worst_first(*(_subscription(view, now) for view in stream.types))[0]

@@ -37,15 +37,11 @@ def element(name: str, /, *content: Content, **attributes: str | int | None) -> 
 
 
 def join(*content: Content) -> Markup:
-    """Concatenate all parts of *content*."""
     return Markup("".join(_parts(content)))
 
 
 def name(text: str) -> Markup:
-    """Return HTML for a name that a user or a peer chose.
-
-    The writing direction of the name does not affect the surrounding text.
-    """
+    """Isolate a name that a user or a peer chose, so that its writing direction affects no other text."""
     return element("bdi", text)
 
 
@@ -55,10 +51,7 @@ def prose(text: str) -> Markup:
 
 
 def style_sheet(css: str) -> Markup:
-    """Return a `<style>` element.
-
-    *css* is not escaped, because peerd wrote it and browsers do not decode HTML escapes in a style sheet.
-    """
+    """*css* is not escaped: peerd wrote it, and browsers do not decode HTML escapes in a style sheet."""
     return Markup(f"<style>{css}</style>")
 
 

@@ -43,10 +43,7 @@ class Link(NamedTuple):
 
 
 def draw_mesh(own: Site, others: Sequence[Site], links: Iterable[Link]) -> Markup:
-    """Return the picture: *own* in the middle, *others* around it.
-
-    A link is left out if one of its ends is not in the picture.
-    """
+    """Draw *own* in the middle and *others* around it. Links to any other site are left out."""
     places = {own.id: _MIDDLE}
     for number, site in enumerate(others):
         angle = 2 * pi * number / len(others) - pi / 2
@@ -88,10 +85,7 @@ def group(sites: Sequence[Site]) -> tuple[Site, ...]:
 
 
 def _line(start: _Point, end: _Point, level: Level) -> Markup:
-    """Return the line of a link.
-
-    A link to the middle site is straight. A link between two outer sites is an arc.
-    """
+    """A link to the middle site is straight. A link between two outer sites is an arc."""
     bend = ((start[0] + end[0]) / 2, (start[1] + end[1]) / 2)
     if _MIDDLE not in (start, end):
         away = (bend[0] - _MIDDLE[0], bend[1] - _MIDDLE[1])
@@ -104,7 +98,6 @@ def _line(start: _Point, end: _Point, level: Level) -> Markup:
 
 
 def _number(start: _Point, end: _Point, link: Link) -> Markup:
-    """Return a label with the number of connections, placed in the middle of a link's straight line."""
     count = link.connections or 0
     unit = next((each for each in ((1e9, "G"), (1e6, "M"), (1e3, "k")) if count >= each[0]), (1, ""))
     return element(
@@ -138,7 +131,6 @@ def _box(site: Site, place: _Point) -> Markup:
 
 
 def _short(text: str, room: int) -> str:
-    """Return as much of *text* as fits into *room* letters."""
     text = printable(text)
     for position, letter in enumerate(text):
         room -= 2 if east_asian_width(letter) in "WF" else 1

@@ -26,7 +26,6 @@ POLICY = (
     f"default-src 'none'; style-src 'sha256-{_HASH}'; img-src data:; form-action 'self'; base-uri 'none';"
     " frame-ancestors 'none'"
 )
-"""The Content-Security-Policy of the page. It allows only the page's own style sheet and icon."""
 
 _ICON = (
     "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'>"
@@ -50,7 +49,7 @@ def page(
     *traffic* is None if no Prometheus is configured.
     """
     choice, clusters = Choice(query), mesh(snapshot)
-    is_shared = any(each.view for each in clusters[1:])  # true if any other cluster shares its view
+    is_shared = any(each.view for each in clusters[1:])
     mesh_table = [tables.mesh_table(clusters, snapshot.taken_at)] if is_shared else []
     shown = (
         tables.peers(snapshot),
@@ -192,10 +191,7 @@ def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], traffic: Traff
 
 
 def _connections(own: str, traffic: Traffic | None) -> dict[str, tuple[int, Level]]:
-    """For each remote cluster, return the number of new connections and their state.
-
-    If the two directions have different states, the worse state is returned.
-    """
+    """Return the number of new connections with each remote cluster, and the state of the worse direction."""
     by_cluster: dict[str, tuple[int, Level]] = {}
     for pair in () if traffic is None else traffic.pairs:
         other = pair.destination if pair.source == own else pair.source
@@ -206,10 +202,7 @@ def _connections(own: str, traffic: Traffic | None) -> dict[str, tuple[int, Leve
 
 
 def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> Iterator[Link]:
-    """Yield the links that the clusters of *sites* report.
-
-    If the two ends of a link report different states, the worse state is used.
-    """
+    """Yield the links that the clusters of *sites* report. If the two ends disagree, the worse state wins."""
     ids = {site.label: site.id for site in sites}
     levels: dict[tuple[str, str], Level] = {}
     for cluster in clusters:

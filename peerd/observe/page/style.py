@@ -1,7 +1,4 @@
-"""The style sheet of the page.
-
-Each text colour has a contrast ratio of at least 4.5 against its background.
-"""
+"""The page's style sheet. Each text colour has a contrast ratio of at least 4.5 against its background."""
 
 CSS = """
 :root{color-scheme:light dark;

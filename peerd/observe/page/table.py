@@ -56,15 +56,11 @@ class Table:
 
     @property
     def levels(self) -> Counter[Level]:
-        """Return the number of rows of each level, except NONE."""
         return Counter(row.level for row in self.rows if row.level is not Level.NONE)
 
 
 class Choice:
-    """What the reader has chosen: a search text, automatic refresh, and the page number of each table.
-
-    Links on the status page preserve the search text and the refresh setting.
-    """
+    """What the reader has chosen: a search text, automatic refresh, and the page number of each table."""
 
     def __init__(self, query: Mapping[str, str]) -> None:
         self.search = query.get("q", "").strip()
@@ -72,19 +68,17 @@ class Choice:
         self._query = {key: value for key, value in query.items() if value}
 
     def page(self, table: str, pages: int) -> int:
-        """Return the chosen page of *table*, from 1 to *pages*."""
         text = self._query.get(table, "")
         return min(max(int(text), 1), pages) if text.isdecimal() and len(text) < 7 else 1
 
     def link(self, anchor: str = "", **changes: str) -> str:
-        """Return the URL of the status page, with *changes* applied to its query parameters."""
+        """Return the page's URL with *changes* in its query. The search text and the refresh setting stay."""
         query = {"q": self.search, "refresh": "10" if self.refresh else "", **changes}
         known = {key: value for key, value in query.items() if value}
         return f"/?{urlencode(known)}{anchor}" if known else f"/{anchor}"
 
 
 def badges(*findings: Finding) -> Markup:
-    """Return a badge for each finding: a symbol and a word, in the colour of the finding's level."""
     return join(
         element(
             "span",
@@ -97,7 +91,6 @@ def badges(*findings: Finding) -> Markup:
 
 
 def reasons(findings: Iterable[Finding], about: str, fix: str = "") -> Markup:
-    """Return HTML with the reason of each finding, and with advice on what to do."""
     parts: list[Markup] = []
     for finding in findings:
         if finding.reason:
@@ -111,7 +104,6 @@ def reasons(findings: Iterable[Finding], about: str, fix: str = "") -> Markup:
 
 
 def _long(text: str) -> Markup:
-    """Return a paragraph. The end of a very long text is hidden until the reader opens it."""
     if len(text) <= _LONG:
         return element("p", element("bdi", prose(text)))
     begin, rest = text[:_LONG], text[_LONG:]
@@ -119,7 +111,6 @@ def _long(text: str) -> Markup:
 
 
 def age(then: float, now: float) -> Markup:
-    """Return an element that shows the time elapsed since *then*. Its tooltip has the exact time."""
     if not then:
         return element("span", "never")
     seconds = max(0, int(now - then))
@@ -131,7 +122,6 @@ def age(then: float, now: float) -> Markup:
 
 
 def size(count: float) -> str:
-    """Return a number of bytes with a unit, such as `1.5 MB`."""
     if count < 1000:
         return f"{count:.0f} B"
     for unit in ("kB", "MB", "GB"):
@@ -142,7 +132,6 @@ def size(count: float) -> str:
 
 
 def draw(table: Table, choice: Choice) -> Markup:
-    """Return the section with one page of *table*."""
     search = choice.search.lower()
     rows = [row for row in table.rows if search in row.key.lower()]
     rows.sort(key=attrgetter("level"))

@@ -61,7 +61,6 @@ def _peer(snapshot: Snapshot, peer: PeerSnapshot) -> Shown:
 
 
 def traffic(answer: Traffic) -> Table:
-    """Return the table of traffic. If nothing is known, one row says why."""
     unknown = findings.traffic(answer)
     columns = ("From and to", f"New connections in {MINUTES} min", "Failed", "Bytes there", "Bytes back")
     rows = [
@@ -91,11 +90,7 @@ def _pair(pair: Pair | Finding) -> Shown:
 
 
 def global_names(snapshot: Snapshot, names: ServedNames, search: str) -> Table:
-    """Return the table of global names.
-
-    Only a limited number of names get a row, so names that contain *search* come first. *search* must be in
-    lower case.
-    """
+    """The number of rows is limited, so names that contain *search* (in lower case) come first."""
     keys = names.keys()
     if search:
         keys.sort(key=lambda key: search not in key.lower())
@@ -172,7 +167,6 @@ def _client(now: float, stream: StreamView) -> Shown:
 
 
 def mesh_table(clusters: Sequence[MeshCluster], now: float) -> Table:
-    """Return the table of all clusters that are known, as they describe themselves."""
     return Table(
         "mesh",
         "Whole mesh",

@@ -1,5 +1,1 @@
-"""`peerd multicluster check`: gather the facts of each cluster, check them, and print a report.
-
-`gather` reads the facts. The checks are pure functions that turn facts into report lines. `report` prints the
-lines.
-"""
+"""`peerd multicluster check`: `gather` reads facts, pure functions check them, `report` prints the result."""

@@ -56,7 +56,6 @@ services and accounts.
 
 
 async def write(directory: Path, clusters: Sequence[Cluster], mesh: Mesh, result: report.Report) -> None:
-    """Create *directory*, and write the bug report for *result* into it."""
     files: dict[str, bytes] = {
         "findings.txt": "\n".join(report.text(result, symbols=False, verbose=True)).encode(),
         "findings.json": json_lines(report.tree(result)),
@@ -96,7 +95,6 @@ async def write(directory: Path, clusters: Sequence[Cluster], mesh: Mesh, result
 
 
 def _objects(here: ClusterFacts) -> Iterator[tuple[str, Iterator[Tree]]]:
-    """Yield the objects for the bug report in groups, each group with its file name."""
     yield "gateways", map(_clean, here.objects.get("gateways", ()))
     services = [
         tree
@@ -153,10 +151,7 @@ def _container(container: Tree) -> Tree:
 
 
 async def _ask(cluster: Cluster, here: ClusterFacts) -> AsyncIterator[tuple[str, bytes | str]]:
-    """Yield the name and content of more files for the report.
-
-    If a file cannot be read, the reason is yielded as a string instead of the content.
-    """
+    """Yield more files by name. If a file cannot be read, a string with the reason replaces its content."""
     transport = HttpTransport(cluster.credentials)
     server = (await transport.request("GET", "/version")).body.decode(errors="replace")
     pages = {each.name: each.pages.get("overview") or {} for each in here.replicas}
@@ -185,5 +180,4 @@ async def _ask(cluster: Cluster, here: ClusterFacts) -> AsyncIterator[tuple[str,
 
 
 def _safe(name: str) -> str:
-    """Turn a name into a safe file name."""
     return re.sub(r"[^A-Za-z0-9._-]", "_", name).lstrip(".") or "_"

@@ -21,10 +21,6 @@ class Check(Record, frozen=True):
     linked: bool = False
 
     def run(self, *facts: ClusterFacts | Mesh) -> tuple[Line, ...]:
-        """Run the check and return its report lines.
-
-        If the facts cannot be read, the last line has the level UNKNOWN.
-        """
         lines = []
         try:
             for line in self.look(*facts):
@@ -57,7 +53,6 @@ CHECKS = (
     Check("versions", "Version Check", components.versions),
     Check("stale", "Stale Workloads Check", control_planes.stale),
 )
-"""Checks of each cluster."""
 
 MESH_CHECKS = (
     Check("certs", "Intermediate Certs Compatibility Check", certificates.certs),

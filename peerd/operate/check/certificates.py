@@ -53,20 +53,12 @@ def _expiry(here: ClusterFacts) -> Iterator[Finding]:
 
 
 def _pairs(mesh: Mesh) -> Iterator[tuple[ClusterFacts, ClusterFacts]]:
-    """Yield the pairs of clusters that must trust each other.
-
-    These are the linked pairs. With --precheck, all pairs are yielded.
-    """
     for here, other in permutations(mesh.clusters, 2):
         if mesh.precheck or _linked(here, other) or _linked(other, here):
             yield here, other
 
 
 def _absent(mesh: Mesh, known: Collection[str] = ()) -> Iterator[Finding]:
-    """Yield a finding that names the linked clusters for which no context was given.
-
-    Clusters in *known* are left out.
-    """
     names = set()
     for here in mesh.clusters:
         with suppress(UnknownError):
@@ -88,7 +80,6 @@ def _linked(here: ClusterFacts, other: ClusterFacts) -> bool:
 
 
 def _trusts(here: ClusterFacts, other: ClusterFacts) -> Iterator[Finding]:
-    """Yield a finding if *here* does not trust certificates of *other*."""
     try:
         ours, theirs = here.overview("certificates"), other.overview("certificates")
         domain = other.overview("trustDomain")
@@ -134,7 +125,6 @@ _LEVELS = {Urgency.WAITS: Level.INFO, Urgency.UNKNOWN: Level.UNKNOWN, Urgency.LA
 
 
 def _stage(stage: Stage) -> Iterator[Finding]:
-    """Yield the state of a root, and the clusters that are not ready for the next step."""
     yield Finding(Level.INFO, f"{stage.root.name}: {stage.text}")
     for each in stage.obstacles:
         level = Level.ERROR if each in stage.broken else _LEVELS[each.urgency]
@@ -142,7 +132,6 @@ def _stage(stage: Stage) -> Iterator[Finding]:
 
 
 def _outdated(here: ClusterFacts) -> Iterator[Finding]:
-    """Yield a finding for each program that still has certificates from before the last rotation step."""
     for replica in here.replicas:
         certificates = (replica.pages.get("overview") or {}).get("certificates") or {}
         for each in certificates.get("outdated") or ():

@@ -48,7 +48,6 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def pods(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Check that every Pod of the control plane and the data plane is ready."""
     for part, needed in _PROGRAMS.items():
         trees = here.items(f"{part} pods")
         if trees or needed:
@@ -88,7 +87,6 @@ def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def _tags(trees: Iterable[Tree]) -> list[str]:
-    """Return the tags of the images of Pods."""
     names = {
         each["image"].partition("@")[0].rpartition("/")[2] for tree in trees for each in containers(tree)
     }
@@ -96,7 +94,7 @@ def _tags(trees: Iterable[Tree]) -> list[str]:
 
 
 def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) -> Line:
-    """Return the report line about the Pods of one program. *needed* is the fix to show if there are none."""
+    """*needed* is the fix to show if the program has no Pods."""
     present = [
         tree
         for tree in trees
@@ -113,7 +111,6 @@ def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) 
 
 
 def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | None:
-    """Return a finding about the problem of a Pod, or None if the Pod is healthy."""
     metadata, status = tree["metadata"], tree["status"]
     name = f"Pod/{key_of(tree)}"
     logs = "logs", metadata["name"], "--namespace", metadata["namespace"]
@@ -155,7 +152,6 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
 
 
 def _without_pod(here: ClusterFacts, part: str) -> Iterator[Finding]:
-    """Yield a finding for each DaemonSet that lacks a Pod on some of its Nodes."""
     for tree in here.objects.get("daemon sets", ()):
         template = tree["spec"]["template"]["metadata"].get("labels") or {}
         wanted = {"ztunnel": ("app", "ztunnel"), "istio-cni": ("k8s-app", "istio-cni-node")}.get(part)
@@ -175,7 +171,6 @@ def _is_ready(tree: Tree) -> bool:
 
 
 def _table(trees: Iterable[Tree], now: float) -> tuple[str, ...]:
-    """Return a table of Pods, with the columns of `kubectl get pods`."""
     rows = [("NAME", "READY", "STATUS", "RESTARTS", "AGE")]
     for tree in trees:
         statuses = tree["status"].get("containerStatuses") or ()

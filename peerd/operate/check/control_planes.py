@@ -90,7 +90,6 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def rights(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Check that the API server has not refused peerd any permission."""
     here.page("diagnostics")
     findings = [
         Finding(
@@ -123,7 +122,6 @@ def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def _entries(here: ClusterFacts) -> Iterator[Finding]:
-    """Yield a finding if generated WorkloadEntries belong to links that do not exist."""
     gateways = {key_of(tree) for tree in here.items("gateways")}
     left = [
         tree
@@ -142,7 +140,6 @@ def _entries(here: ClusterFacts) -> Iterator[Finding]:
 
 
 def _secrets(here: ClusterFacts) -> Iterator[Finding]:
-    """Yield a finding for each Istio remote Secret that peerd reports as left over."""
     namespace = here.overview("systemNamespace")
     views = [(replica.pages.get("overview") or {}).get("writer") or {} for replica in here.replicas]
     for name in dict.fromkeys(name for view in views for name in view.get("leftoverSecrets", ())):

@@ -18,7 +18,7 @@ _NAMES = {"controlPlane": "control plane", "dataPlane": "gateway"}
 
 
 def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
-    """Yield the report line about the dials of one *plane*: `controlPlane` or `dataPlane`."""
+    """*plane* is `controlPlane` or `dataPlane`."""
     findings = [_finding(here, mesh, link, plane) for link in here.links if not _leads_home(here, link)]
     if not findings:
         yield only(Level.INFO, "no other cluster is linked")
@@ -66,7 +66,6 @@ def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
 
 
 def _describe_steps(dial: Tree) -> str:
-    """Return which steps of a dial succeeded, and which one failed."""
     steps = [step.value for step in Step]
     passed = steps[: steps.index(dial["failed"])] if dial["failed"] else steps
     words = [f"{', '.join(passed)} succeeded"] if passed else []
@@ -74,10 +73,7 @@ def _describe_steps(dial: Tree) -> str:
 
 
 def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
-    """Return a finding based on the Gateway's status, for a link that was not dialled.
-
-    A good status may be out of date, so it is reported as unknown.
-    """
+    """Use the Gateway's status for a link that was not dialled. If it is good, it may be outdated."""
     condition = conditions(link.tree).get(_CONDITIONS[plane]) or {}
     if condition.get("status") == "False":
         return Finding(
@@ -108,10 +104,7 @@ def _field(step: str, plane: str) -> str:
 
 
 def dial_fix(here: ClusterFacts, mesh: Mesh, link: Link, *, refused: bool) -> str:
-    """Return the fix for a lost connection, based on the last dial of the peer's control plane.
-
-    *refused* means that one side rejects the other, usually because the link has wrong data about the peer.
-    """
+    """*refused* means that one side rejects the other, usually because the link has wrong data."""
     for replica in here.replicas:
         for dial in (replica.probes.get(link.key) or {}).get("controlPlane") or ():
             if dial["failed"]:
@@ -153,7 +146,6 @@ def link_command(here: ClusterFacts, peer: ClusterFacts) -> str:
 
 
 def relink(here: ClusterFacts, mesh: Mesh, link: Link) -> str:
-    """Return the command that writes the link again."""
     peer = mesh.find(link.cluster)
     if peer is not None:
         return link_command(here, peer)

@@ -69,7 +69,6 @@ class ClusterFacts(Record, frozen=True):
 
     @property
     def name(self) -> str:
-        """The cluster's id, or its context if the id is not known."""
         try:
             return str(self.page("overview")["cluster"])
         except UnknownError:
@@ -102,12 +101,10 @@ class ClusterFacts(Record, frozen=True):
         return shlex.join(("kubectl", "--context", self.context, *words))
 
     def describe(self, tree: Tree, kind: str = "gateway.gateway.networking.k8s.io") -> str:
-        """Return the command that shows an object with its Events."""
         metadata = tree["metadata"]
         return self.kubectl("describe", kind, metadata["name"], "--namespace", metadata["namespace"])
 
     def helm(self, release: str, chart: str, namespace: str, value: str) -> str:
-        """Return the command that changes one value of a Helm release."""
         where = "--kube-context", self.context, "--namespace", namespace
         return shlex.join(("helm", "upgrade", release, chart, *where, "--reuse-values", "--set", value))
 
@@ -125,16 +122,11 @@ class Mesh(Record, frozen=True):
 
 
 def containers(tree: Tree) -> Iterator[Tree]:
-    """Yield the containers of a Pod, or of the template of a Deployment or DaemonSet."""
     spec = tree["spec"]
     yield from (spec["template"]["spec"] if "template" in spec else spec).get("containers") or ()
 
 
 def variable(tree: Tree, name: str) -> str | None:
-    """Return the value of an environment variable from the first container that sets it, or None.
-
-    Variables that use `valueFrom` are ignored.
-    """
     for container in containers(tree):
         for each in container.get("env") or ():
             if each["name"] == name and "valueFrom" not in each:

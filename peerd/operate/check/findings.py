@@ -20,16 +20,8 @@ class Level(IntEnum):
 class Finding(Record, frozen=True):
     """The result for one thing that a check looks at.
 
-    Args:
-        level: the severity.
-        text: describes the problem, or the good result.
-        object: the object to correct, as `<Kind>/<namespace>/<name>`.
-        field: the field to correct in that object.
-        reason: the cause, for example the last error.
-        since: when the problem began, as RFC 3339.
-        works: what still works meanwhile.
-        fix: the command or the change that fixes the problem.
-        details: lines for `--verbose`.
+    `object` (`<Kind>/<namespace>/<name>`) and `field` say what to correct. `since` (RFC 3339) is when the
+    problem began, and `works` is what still works meanwhile. `details` are lines for `--verbose`.
     """
 
     level: Level
@@ -46,9 +38,7 @@ class Finding(Record, frozen=True):
 class Line(Record, frozen=True):
     """One line of the report with its findings.
 
-    `part` is a text such as `(ztunnel)` that is printed after the check's title.
-
-    If `listed` is true, findings without a problem are shown too.
+    `part`, such as `(ztunnel)`, follows the check's title. `listed` also shows findings without a problem.
     """
 
     text: str
@@ -58,21 +48,15 @@ class Line(Record, frozen=True):
 
     @property
     def level(self) -> Level:
-        """The level of the worst finding."""
         return max((finding.level for finding in self.findings), default=Level.OK)
 
 
 def only(level: Level, text: str, *about: Any, part: str = "", **more: Any) -> Line:
-    """Return a line with a single finding. Both get *text*; *about* and *more* are passed to `Finding`."""
+    """*about* and *more* are passed to `Finding`."""
     return Line(text, (Finding(level, text, *about, **more),), part)
 
 
 def summary(findings: Sequence[Finding], fine: str) -> str:
-    """Return the text for a report line.
-
-    If there is no problem, the text is *fine*. A single problem is shown with its own text. Several problems
-    are only counted.
-    """
     bad = [finding for finding in findings if finding.level > Level.INFO]
     if not bad:
         return fine

@@ -26,7 +26,6 @@ _PROBE_SECONDS = 60.0
 """No new dial starts after this many seconds. Each dial takes up to 20 s if there is no answer."""
 
 PAGES = ("overview", "peers", "diagnostics", "mesh")
-"""The debug pages that checks need."""
 
 
 class Query(Record, frozen=True):
@@ -60,13 +59,12 @@ QUERIES = {
 
 
 async def gather_all(clusters: Sequence[Cluster], *, precheck: bool, probes: bool) -> Mesh:
-    """Return the facts of all clusters, read at the same time."""
     facts = await asyncio.gather(*(gather(cluster, probes=probes) for cluster in clusters))
     return Mesh(tuple(facts), precheck)
 
 
 async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
-    """Return all facts of a cluster. If *probes* is true, each peerd replica also dials its peers."""
+    """If *probes* is true, each peerd replica also dials its peers."""
     facts = ClusterFacts(cluster.context, time.time())
     try:
         await _list(

@@ -21,7 +21,6 @@ _CONNECT_SECONDS = 120.0  # time for a peerd to reconnect; it tries again after 
 
 
 def gateway(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """Check that the cluster's own gateways have an address."""
     gateways = here.gateways
     if not gateways:
         level = Level.WARNING if mesh.precheck else Level.INFO
@@ -59,10 +58,7 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
 
 
 def _entrances(here: ClusterFacts, tree: Tree) -> list[str]:
-    """Return the addresses at which peers reach the gateway.
-
-    For a NodePort gateway, only peerd's debug page has these addresses.
-    """
+    """For a NodePort gateway, only peerd's debug page has the addresses at which peers reach it."""
     if annotation(tree, "peering.solo.io/data-plane-service-type").lower() == "nodeport":
         try:
             return [f"{each['value']}:{each['port']}" for each in here.overview("gateway")["addresses"]]
@@ -144,7 +140,7 @@ def _connects_again(here: ClusterFacts, link: Link, replica: str, row: Tree) -> 
 
 
 def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
-    """Return a finding based on the Gateway's status, for use when peerd's debug pages cannot be read."""
+    """Judge a link by its Gateway's status, when peerd's debug pages cannot be read."""
     by_type = conditions(link.tree)
     connected, synced = by_type.get(CONNECTED), by_type.get(SUCCEEDED) or {}
     if connected is None:
@@ -185,7 +181,6 @@ def _disconnected(
 
 
 def _kept(here: ClusterFacts, link: Link, row: Tree) -> str:
-    """Return a text that says how long the services imported from this peer are kept."""
     if not row["services"]:
         return ""
     text = f"the {row['services']} services of {link.peer} are kept"
@@ -195,10 +190,7 @@ def _kept(here: ClusterFacts, link: Link, row: Tree) -> str:
 
 
 def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
-    """Yield a finding for each cluster that links to this one, if there is no link back.
-
-    A link in one direction is valid. It is a problem only if the other cluster shares services.
-    """
+    """A link in one direction is valid. It is a problem only if the other cluster shares services."""
     linked = {link.cluster for link in here.links}
     for other in mesh.clusters:
         if other is here or other.problem or other.name in linked or other.name == here.name:
@@ -221,7 +213,6 @@ def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
 
 
 def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """Check that each link has the current addresses and ports of the peer's gateway."""
     here.page("peers")
     findings = []
     for link in here.links:

@@ -10,7 +10,6 @@ from peerd.operate.trees import Tree, annotation, key_of, label
 
 
 def trust(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """Check that each link names its peer's actual trust domain."""
     findings = [finding for link in here.links for finding in _trust_domain(here, mesh, link)]
     yield Line(summary(findings, "links name the right trust domains"), tuple(findings))
 
@@ -37,20 +36,13 @@ def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Findin
 
 
 def _set(here: ClusterFacts, tree: Tree, what: str, value: str) -> str:
-    """Return the command that sets a label or an annotation of a Gateway.
-
-    *what* is the kubectl verb: `label` or `annotate`.
-    """
     metadata = tree["metadata"]
     where = "--namespace", metadata["namespace"], "--overwrite"
     return here.kubectl(what, "gateway.gateway.networking.k8s.io", metadata["name"], value, *where)
 
 
 def network(mesh: Mesh) -> Iterator[Line]:
-    """Check that each cluster's network has the same name everywhere.
-
-    The name appears in the system Namespace, the gateways, the ztunnels and the links.
-    """
+    """Check that the system Namespace, gateways, ztunnels and links agree on each cluster's network name."""
     findings = [*_ids(mesh)]
     names = {}
     for here in mesh.clusters:
@@ -92,7 +84,6 @@ def _ids(mesh: Mesh) -> Iterator[Finding]:
 
 
 def _network(here: ClusterFacts) -> str:
-    """Return the network name that peerd uses. If peerd cannot be read, use the system Namespace's label."""
     try:
         return str(here.page("overview")["network"])
     except UnknownError:
@@ -109,7 +100,6 @@ def _namespace_labels(here: ClusterFacts) -> dict[str, str]:
 
 
 def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
-    """Yield a finding for each place in a cluster where the network's name is missing or differs."""
     for namespace, written in _namespace_labels(here).items():
         differs = bool(name) and written not in {"", name}
         # A cluster without links and gateways needs no network name.

@@ -29,7 +29,6 @@ class Result(Record, frozen=True):
 
     @property
     def title(self) -> str:
-        """The title of the check, and the part of the cluster that the line is about."""
         return f"{self.check.title} {self.line.part}".rstrip()
 
 
@@ -62,12 +61,10 @@ class Report(Record, frozen=True):
 
     @property
     def not_asked(self) -> bool:
-        """Whether at least one cluster could not be reached."""
         return any(section.problem for section in self.sections)
 
 
 def run(mesh: Mesh, wanted: Collection[str]) -> Report:
-    """Run the checks whose ids are in *wanted*."""
     sections = [_cluster(here, mesh, wanted) for here in mesh.clusters]
     asked = Mesh(tuple(each for each in mesh.clusters if not each.problem), mesh.precheck)
     if asked.clusters:
@@ -98,7 +95,7 @@ def _wanted(checks: Collection[Check], mesh: Mesh, wanted: Collection[str]) -> I
 
 
 def text(report: Report, *, symbols: bool, verbose: bool = False, short: bool = False) -> Iterator[str]:
-    """Yield the lines of the report. With *short*, yield only the problems."""
+    """With *short*, yield only the problems."""
     marks = _SYMBOLS if symbols else {level: level.name for level in Level}
     for section in report.sections:
         shown = [each for each in section.results if not short or each.line.level > Level.INFO]

@@ -133,7 +133,6 @@ def _is_about(policy: Tree, service: Tree, root: str) -> bool:
 
 
 def _admits(policy: Authorization, domain: str) -> bool:
-    """Whether any rule of *policy* may match a caller from the trust domain *domain*."""
     return any(
         all(any(_may_match(match, domain) for match in clause.matches) for clause in rule.clauses)
         for rule in policy.rules

@@ -43,7 +43,6 @@ class Description(Record, frozen=True):
     takes_ownership: bool = False
     """Whether to take over objects that other tools created."""
     image: str = ""
-    """The image of peerd."""
     charts: str = "manifests/charts"
     """Where the charts of peerd are, in the same forms as `istio_charts`."""
     certificates: str = ""
@@ -118,10 +117,7 @@ _CLEAR_NAMES = (1, 29, 2)  # the Envoy of older Istio versions can confuse two g
 
 
 def read_description(raw: bytes, mode: str = "") -> tuple[Description, tuple[str, ...]]:
-    """Parse the content of a file, and return the description and the warnings about it.
-
-    *mode* replaces the mode in the file. Raises InvalidDescriptionError with all problems.
-    """
+    """Return the description and its warnings; raises InvalidDescriptionError. *mode* overrides the file."""
     try:
         documents = [each for each in read_yaml(raw) if each is not None]
     except UnreadableFileError as error:
@@ -137,18 +133,12 @@ def read_description(raw: bytes, mode: str = "") -> tuple[Description, tuple[str
 
 
 class _Reader:
-    """Reads one file, and collects its problems."""
-
     def __init__(self) -> None:
         self.problems: list[str] = []
         self.warnings: list[str] = []
         self._is_theirs = False
 
     def choose(self, documents: list[Any]) -> dict[Any, Any]:
-        """Return the fields of the description.
-
-        Exactly one of the file's *documents* must be a description.
-        """
         trees = [each for each in documents if isinstance(each, dict)]
         theirs = [each for each in trees if each.get("kind") == KIND]
         plain = [each for each in trees if "kind" not in each]
@@ -169,7 +159,7 @@ class _Reader:
         return spec if isinstance(spec, dict) else {}
 
     def read(self, spec: dict[Any, Any]) -> Description:
-        """Return the description. Do not use it if `problems` is not empty."""
+        """The result is invalid if `problems` is not empty."""
         given = dict(self._fields(spec))
         fields: dict[str, Any] = dict.fromkeys(_NEEDED, "")
         for name, value in given.items():
@@ -201,7 +191,6 @@ class _Reader:
         return wanted
 
     def _fields(self, tree: dict[Any, Any], group: str = "") -> Iterator[tuple[str, Any]]:
-        """Yield the name and value of each known field that is set."""
         for key, value in tree.items():
             if isinstance(key, DuplicateField):
                 self.problems.append(f"{group}{key.name}: is written twice; remove one of the two")
@@ -237,10 +226,6 @@ class _Reader:
             return ""
 
     def _names(self, field: str, value: Any) -> Iterator[str]:
-        """Yield the Secret names in the list *value*.
-
-        Each item is a name, or a mapping with the key `name`.
-        """
         for each in value if isinstance(value, list) else [None]:
             name = each.get("name") if isinstance(each, dict) else each
             if isinstance(name, str) and forms.fits(forms.OBJECT, name):
@@ -271,7 +256,6 @@ class _Reader:
 
 
 def _written_twice(place: str, tree: Any) -> Iterator[str]:
-    """Yield a problem for each field of *tree* that is written twice."""
     if isinstance(tree, list):
         for number, each in enumerate(tree):
             yield from _written_twice(f"{place}[{number}]", each)

@@ -1,7 +1,4 @@
-"""The Helm releases that make up a cluster's mesh.
-
-All Helm values come from one description, so the releases are consistent with each other.
-"""
+"""The Helm releases of a cluster's mesh. All values come from one description, so the releases agree."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -26,10 +23,7 @@ class Release(Record, frozen=True):
 
 
 class _Scale(Record, frozen=True):
-    """The values of a scaling profile.
-
-    istiod gets the same values as with this profile in a ServiceMeshController.
-    """
+    """A scaling profile. istiod gets the same values as with this profile in a ServiceMeshController."""
 
     replicas: int
     size: str
@@ -85,17 +79,13 @@ class _Plan:
     # -- of upstream ---------------------------------------------------------------------------------------
 
     def istio_base(self) -> Release:
-        """Return the release of Istio's chart `base`.
-
-        If no istiod runs, the validating webhook is turned off, because the API server would otherwise refuse
-        Istio's objects.
-        """
+        """Without an istiod the validating webhook must be off, or the API server refuses Istio's objects."""
         is_validated = self._wanted.mode != "standalone"
         values = {"defaultRevision": (self._wanted.revision or "default") if is_validated else ""}
         return self._upstream("istio-base", "base", "Istio's CustomResourceDefinitions", values)
 
     def istiod(self) -> Release:
-        """Return the release of istiod, with the flags of docs/beside-istiod.md."""
+        """The flags are those of docs/beside-istiod.md."""
         wanted = self._wanted
         is_split = wanted.mode == "split"
         shared: Values = {
@@ -193,7 +183,7 @@ class _Plan:
         return self._ours("peerd", "The control plane", values, scale)
 
     def peering(self) -> Release:
-        """Return the release of the gateway. An upgrade keeps the links in the installed release's values."""
+        """An upgrade keeps the links in the installed release's values."""
         values = {"cluster": self._wanted.cluster, "network": self._wanted.network}
         scale = {"create": True, "deployment": {"replicas": self._scale.gateways}}
         return self._ours(
@@ -205,7 +195,7 @@ class _Plan:
         return Release(name, purpose, self._wanted.charts, name, __version__, self._wanted.namespace, merged)
 
     def _merge(self, release: str, fixed: Values, scale: Values) -> Values:
-        """Return all values. The user's values override *scale*, but must not differ from *fixed*."""
+        """The user's values override *scale*, but must not differ from *fixed*."""
         own = self._wanted.values.get(release) or {}
         if not isinstance(own, Mapping):
             self.problems.append(f"values.{release}: is not a mapping; write Helm values below it, indented")
@@ -215,7 +205,7 @@ class _Plan:
 
 
 def _merged(first: Mapping[str, Any], second: Mapping[str, Any]) -> Values:
-    """Merge both sets of values; if they conflict, the value in *first* is used."""
+    """In a conflict, *first* wins."""
     merged = dict(first)
     for key, value in second.items():
         if isinstance(value, Mapping) and isinstance(merged.get(key), Mapping):

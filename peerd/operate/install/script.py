@@ -14,10 +14,7 @@ GATEWAY_API = "https://github.com/kubernetes-sigs/gateway-api/releases/download/
 
 
 def script(wanted: Description, kubeconfig: str = "", context: str = "") -> str:
-    """Return the script; raises InvalidDescriptionError.
-
-    An empty *kubeconfig* or *context* means the default of kubectl and helm.
-    """
+    """Raises InvalidDescriptionError. An empty *kubeconfig* or *context* means the tools' default."""
     return "\n".join(_Script(wanted, kubeconfig, context).parts())
 
 
@@ -30,7 +27,6 @@ class _Script:
         self._helm = f"helm{file}" + (f" --kube-context {name}" if context else "")
 
     def parts(self) -> Iterator[str]:
-        """Yield the steps, each with its comment."""
         wanted = self._wanted
         planned = {each.name: each for each in releases(wanted)}
         peerd = planned["peerd"]
@@ -71,10 +67,7 @@ class _Script:
                 )
 
     def _guard(self) -> str:
-        """Return a step that stops the script if peerd already runs in a different mode.
-
-        A change of mode makes calls fail unless istiod and the ztunnels were prepared for it.
-        """
+        """Refuse a change of mode, because calls would fail unless istiod and the ztunnels are prepared."""
         path = "{.items[*].spec.template.spec.containers[0].args}"
         return (
             f'case "$({self._kubectl} get deployments --namespace {self._wanted.namespace}'
@@ -118,7 +111,6 @@ class _Script:
 
 
 def _chart(release: Release) -> str:
-    """Return the arguments that tell helm where a chart is. A chart in a directory needs no version."""
     if "://" not in release.charts:
         return shlex.quote(f"{release.charts.rstrip('/')}/{release.chart}")
     if release.charts.startswith("oci://"):
@@ -127,8 +119,5 @@ def _chart(release: Release) -> str:
 
 
 def _inline(tree: Mapping[str, Any]) -> str:
-    """Return *tree* as a YAML here-document.
-
-    Multi-line strings are indented, so none of their lines can end the here-document early.
-    """
+    """Return a here-document. Multi-line strings are indented, so none of their lines can end it early."""
     return f"<<'END'\n{write_yaml([tree], marked=False)}END\n"

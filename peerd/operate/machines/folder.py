@@ -1,7 +1,4 @@
-"""The folder that sets up a machine.
-
-The user copies it to the machine's `/etc/ztunnel` (docs/machines.md).
-"""
+"""The folder that sets up a machine. The user copies it to `/etc/ztunnel` there (docs/machines.md)."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -12,7 +9,6 @@ from peerd.operate.machines.objects import Machine
 from peerd.operate.overview import Overview
 
 PLACE = "/etc/ztunnel"
-"""Where the folder is on the machine."""
 
 _MARK = 1337
 """The packet mark of ztunnel's own packets, which must not go through ztunnel again."""
@@ -40,7 +36,6 @@ def files_of(machine: Machine, overview: Overview, access: Access) -> dict[str, 
 
 
 def write_folder(folder: Path, files: Mapping[str, str]) -> None:
-    """Write the files so that only their owner can read them; raises OSError."""
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     for name, text in files.items():
         path = folder / name

@@ -13,10 +13,7 @@ _PROTOCOLS = {"http", "http2", "https", "grpc", "tls", "tcp", "mongo"}
 
 
 class Port(Record, frozen=True):
-    """A port of the machine's service.
-
-    `target` is the port on which the application listens. `name` may start with the protocol.
-    """
+    """A port of the machine's service. The application listens on `target`."""
 
     name: str
     number: int
@@ -53,7 +50,7 @@ class Machine(Record, frozen=True):
 
 
 def read_machine(entry: Tree) -> Machine:
-    """Return the machine that a WorkloadEntry describes. The entry must have the machine label."""
+    """The WorkloadEntry must have the machine label."""
     meta, spec = entry["metadata"], entry.get("spec") or {}
     return Machine(
         meta["namespace"],
@@ -66,10 +63,7 @@ def read_machine(entry: Tree) -> Machine:
 
 
 def objects_of(machine: Machine, domain: str, peerd: tuple[str, str]) -> Iterator[tuple[Resource, Tree]]:
-    """Yield the objects of a machine, in the order in which they are written.
-
-    *domain* is the cluster's domain. *peerd* is the namespace and the name of peerd's service account.
-    """
+    """Yield the objects in the order of writing. *peerd* is the namespace and name of peerd's account."""
     yield NAMESPACE, {"metadata": {"name": machine.namespace, "labels": {labels.MACHINES: "true"}}}
     yield resources.SERVICE_ACCOUNT, {"metadata": _metadata(machine, machine.account)}
     role = f"peerd-machine-{machine.name}"

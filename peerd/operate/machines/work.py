@@ -100,7 +100,7 @@ async def renew(
 
 
 async def table(cluster: Cluster) -> list[list[str]]:
-    """Return a row for each machine; raises ApiError, ApiUnreachableError and PageError."""
+    """Raises ApiError, ApiUnreachableError and PageError."""
     overview = await read_overview(cluster)
     pages = await asyncio.gather(
         *(read_page(cluster, replica, "syncz") for replica in await find_replicas(cluster))
@@ -192,7 +192,6 @@ async def _delete(cluster: Cluster, resource: Resource, tree: Tree, say: Callabl
 
 
 async def _write(cluster: Cluster, resource: Resource, tree: Tree) -> str:
-    """Write one object, and return the outcome as a message; raises NotDoneError."""
     metadata = tree["metadata"]
     if resource is resources.SERVICE_ACCOUNT:
         present = await cluster.client.get(resource, metadata["namespace"], metadata["name"])
@@ -233,10 +232,9 @@ async def _write_folder(
 
 
 async def check_names(cluster: Cluster, machine: Machine, objects: Iterable[tuple[Resource, Tree]]) -> None:
-    """Raise NotDoneError if a name in *objects* is taken by an object that is not this machine's.
+    """Raise NotDoneError if an object that is not this machine's has a name in *objects*.
 
-    A Service with the machine's name is refused too, because it would get the calls that are meant for the
-    machine.
+    A Service with the machine's name is refused too, because it would get the machine's calls.
     """
     names = [
         (resource, tree["metadata"]["name"])
@@ -256,7 +254,6 @@ async def check_names(cluster: Cluster, machine: Machine, objects: Iterable[tupl
 
 
 def check_fields(machine: Machine) -> None:
-    """Raise NotDoneError if the WorkloadEntry has an invalid account, network or address."""
     try:
         forms.check(forms.OBJECT, "spec.serviceAccount", machine.account)
         if machine.network:
@@ -271,6 +268,5 @@ def check_fields(machine: Machine) -> None:
 
 
 def check_folder(path: Path, machine: Machine) -> None:
-    """Raise NotDoneError if a folder belongs to another machine."""
     if read_owner(path) not in {"", str(machine)}:
         raise NotDoneError(f"{path} is the folder of {read_owner(path)}; name another one with --dir")

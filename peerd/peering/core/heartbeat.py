@@ -13,7 +13,6 @@ class HeartbeatRules(Record, frozen=True):
 
 
 def heartbeat_rules(interval: float) -> HeartbeatRules:
-    """Return rules with a heartbeat every *interval* seconds. A peer is stale after three intervals."""
     return HeartbeatRules(interval, 3 * interval)
 
 
@@ -29,7 +28,6 @@ class HeartbeatClient:
         self.round_trip: float | None = None
 
     def due(self, now: float) -> bytes | None:
-        """Return the heartbeat to send now, if one is due."""
         if now < self._next:
             return None
         # A late heartbeat does not delay the next heartbeat. Otherwise each pause of the process would put
@@ -44,11 +42,7 @@ class HeartbeatClient:
         return max(0.0, min(self._next, self._last_answer + self._rules.stale_after) - now)
 
     def receive(self, message: bytes, now: float) -> float:
-        """Record an answer; return how many seconds ago its heartbeat was sent.
-
-        Raises:
-            PeerProtocolError: the message answers no heartbeat.
-        """
+        """Return how many seconds ago the answered heartbeat was sent; raises PeerProtocolError."""
         sequence = decode_heartbeat(message)
         sent = self._sent_at.pop(sequence, None)
         if sent is None:
@@ -60,7 +54,6 @@ class HeartbeatClient:
         return round_trip
 
     def silent(self, now: float) -> bool:
-        """Return whether the peer has not answered for so long that it is stale."""
         return now - self._last_answer >= self._rules.stale_after
 
 

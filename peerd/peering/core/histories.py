@@ -38,11 +38,9 @@ class GatewayHistories:
         return [*changes, *added(key, history)]
 
     def end(self, key: ObjectKey) -> list[Change]:
-        """Forget a peer; return the change."""
         return removed(key, self._held.pop(key, _NOTHING))
 
     def announced(self, key: ObjectKey, before: PeerInfo, now: PeerInfo) -> None:
-        """Receive a changed PeerInfo. If it describes a different cluster than before, clear the history."""
         is_same = same_cluster(before, now)
         self._set(key, remember(self._held[key], before, now) if is_same else _NOTHING)
 
@@ -64,10 +62,8 @@ class GatewayHistories:
 
 
 def added(key: ObjectKey, history: GatewayHistory) -> list[Change]:
-    """Return the change that passes a history to derivation, or no change if the history is empty."""
     return [] if history == _NOTHING else [GatewayHistoryChange(key, history)]
 
 
 def removed(key: ObjectKey, history: GatewayHistory) -> list[Change]:
-    """Return the change that removes a history from derivation."""
     return [] if history == _NOTHING else [GatewayHistoryChange(key, None)]

@@ -66,11 +66,7 @@ class _Peer:
 
 
 class ImportCounts(Record, frozen=True):
-    """Counts of a peer's services, workloads and bytes, and a list of its refused resources.
-
-    `refused` has pairs of a name and a reason. The name has the form `<type> <name>`, but a FederatedService
-    has no `<type>` prefix.
-    """
+    """What was imported from a peer. `refused` is the result of `PeerImports.refused`."""
 
     services: int = 0
     workloads: int = 0
@@ -81,10 +77,7 @@ class ImportCounts(Record, frozen=True):
     freshness: Freshness = Freshness.STALE
     info: PeerInfo | None = None
     view: EncodedView | None = None
-    """The state that the peer shared, or None. `decode_view` reads it.
-
-    The state was current at the peer's last heartbeat.
-    """
+    """What the peer shared, as of its last heartbeat. `decode_view` reads it."""
 
 
 class Importer:
@@ -111,7 +104,6 @@ class Importer:
         self.members_changed: Callable[[], None] = lambda: None
         """Called when the clusters that a peer announces have changed."""
         self.histories = GatewayHistories(self._send, self._storage)
-        """The address history of peers' gateways."""
 
     def set_network(self, network: str) -> None:
         """Set this cluster's network. Only peers on that network may send workloads (decision D31)."""
@@ -119,10 +111,7 @@ class Importer:
             self._local = msgspec.structs.replace(self._local, network=network)
 
     def restore(self, stored: Iterable[StoredPeer]) -> None:
-        """Set the imports that the last process stored.
-
-        The imports of each peer are loaded when its Gateway is configured.
-        """
+        """Set the imports that the last process stored. `configure` loads those of each peer."""
         self._restored = {peer.peer: peer for peer in stored}
 
     def restored_changes(self, now: float) -> list[Change]:
@@ -141,10 +130,7 @@ class Importer:
         return changes
 
     def withdraw_unlinked(self) -> None:
-        """Withdraw the restored imports of peers that have no Gateway.
-
-        Call this after all Gateways have been configured.
-        """
+        """Withdraw the restored imports of peers without a Gateway. Configure all Gateways first."""
         changes: list[Change] = []
         for key, stored in self._restored.items():
             self._storage.forget(key, len(stored.resources))
@@ -179,10 +165,6 @@ class Importer:
         self._peers[key].unlinking = True
 
     def must_withdraw(self, key: ObjectKey) -> bool:
-        """Return whether `withdraw` has work for this peer.
-
-        It has work if the peer is being unlinked, or if the peer has expired and has no open connection.
-        """
         peer = self._peers.get(key)
         return peer is not None and (peer.unlinking or (peer.withdrawing and not peer.connections))
 
@@ -219,7 +201,6 @@ class Importer:
         return closed
 
     def resume_state(self, key: ObjectKey) -> ResumeState:
-        """Return the state that a new connection can resume from."""
         peer = self._peers[key]
         lineage = peer.info.lineage if peer.info is not None else ""
         return ResumeState(lineage, peer.imports.versions())
@@ -283,7 +264,6 @@ class Importer:
         check_info(peer.remote, peer.info, self._local)
 
     def mark_synced(self, key: ObjectKey) -> None:
-        """Record that every type is in sync."""
         peer = self._peers[key]
         peer.synced = peer.complete = True
         self._storage.set_complete(key, complete=True)
@@ -304,17 +284,13 @@ class Importer:
         )
 
     def domains(self) -> frozenset[str]:
-        """Return the segment domains of known peers.
-
-        The result is cached, because this method is called many times when a ztunnel resumes.
-        """
+        """Return the segment domains of known peers. Cached, because a resuming ztunnel causes many calls."""
         if self._domains is None:
             infos = (peer.info for peer in self._peers.values())
             self._domains = frozenset(info.segment_domain for info in infos if info is not None)
         return self._domains
 
     def heartbeat(self, key: ObjectKey, now: float) -> None:
-        """Record that the peer was alive at *now*."""
         peer = self._peers[key]
         peer.last_heartbeat = now
         self._storage.set_heartbeat(key, now)
@@ -344,7 +320,6 @@ class Importer:
         return peer.freshness
 
     def freshness(self, key: ObjectKey) -> Freshness:
-        """Return the peer's freshness as it was last computed."""
         return self._peers[key].freshness
 
     def has_heartbeat(self, key: ObjectKey) -> bool:
@@ -352,17 +327,14 @@ class Importer:
         return key in self._peers and self._peers[key].last_heartbeat > 0
 
     def resource_count(self, key: ObjectKey) -> int:
-        """Return the number of imported resources, 0 for an unknown peer."""
         return len(self._peers[key].imports) if key in self._peers else 0
 
     def members(self, key: ObjectKey) -> Iterator[Member]:
-        """Yield the clusters that a peer has announced."""
         for resource in self._peers[key].imports.of_type(MEMBER).values():
             if isinstance(resource.record, Member):
                 yield resource.record
 
     def counts(self, key: ObjectKey) -> ImportCounts:
-        """Return figures for status pages and metrics."""
         peer = self._peers[key]
         return ImportCounts(
             services=len(peer.imports.of_type(FEDERATED_SERVICE)),
@@ -414,7 +386,7 @@ class Importer:
     def _accept(
         self, peer: _Peer, type_url: str, put: Put, record: ImportedRecord | None, summary: int = 0
     ) -> ImportedResource | None:
-        """Keep a resource in memory and in storage. Return its previous version, if any."""
+        """Return the resource's previous version, if any."""
         resource = ImportedResource(put.version, _size(put), record, summary)
         previous = peer.imports.put(type_url, put.name, resource)
         # Most resources in a full sync are unchanged, so they need not be stored again.

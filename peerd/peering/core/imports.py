@@ -23,10 +23,7 @@ from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, MEMBER
 
 EncodedView = bytes
-"""A View as the peer sent it.
-
-It is decoded only for status pages, because thousands of decoded views would fill the memory.
-"""
+"""A View, still encoded: thousands of decoded views would fill the memory. Only status pages decode it."""
 
 ImportedRecord = FederatedService | Workload | Member | EncodedView
 
@@ -76,7 +73,6 @@ class PeerImports:
         return sum(map(len, self._resources.values()))
 
     def of_type(self, type_url: str) -> Mapping[str, ImportedResource]:
-        """Return the resources of one type by name."""
         return self._resources.get(type_url, {})
 
     def versions(self) -> dict[str, Mapping[str, str]]:
@@ -84,17 +80,13 @@ class PeerImports:
         return {type_url: _Versions(resources.copy()) for type_url, resources in self._resources.items()}
 
     def changes(self, peer: ObjectKey) -> Iterator[Change]:
-        """Yield the imported services and workloads as changes for derivation."""
         for resources in self._resources.values():
             for name, resource in resources.items():
                 if (change := change_of(peer, name, resource.record)) is not None:
                     yield change
 
     def over_quota(self, type_url: str, name: str, size: int) -> str:
-        """Return why a resource of *size* bytes exceeds a quota, or the empty string.
-
-        Call this before decoding, so that an oversized resource costs no time or memory.
-        """
+        """Return why a resource exceeds a quota, or "". Call this first, to avoid the cost of decoding."""
         if size > PEER_RESOURCE_BYTES.value:
             hit(PEER_RESOURCE_BYTES)
             return f"over quota: {size} bytes, at most {PEER_RESOURCE_BYTES.value} for one resource"
@@ -110,7 +102,7 @@ class PeerImports:
         return ""
 
     def too_many_parts(self, type_url: str, name: str, record: ImportedRecord | None) -> str:
-        """Return an error if *record* takes the peer over its quota of parts, or else the empty string."""
+        """Return why *record* exceeds the quota of parts, or ""."""
         parts = _parts(record)
         previous = self.of_type(type_url).get(name)
         if parts and self._parts - _parts(previous.record if previous else None) + parts > PEER_PARTS.value:
@@ -169,10 +161,7 @@ class PeerImports:
         return reason
 
     def refused(self) -> tuple[tuple[str, str], ...]:
-        """Return the name and the reason of each refused resource.
-
-        The name has the form `<type> <name>`, but a FederatedService has no `<type>` prefix.
-        """
+        """Return `<type> <name>` and the reason for each resource. A FederatedService has no `<type>`."""
         return tuple(sorted((_label(*key), reason) for key, reason in self._refused.items()))
 
     def _count(self, resource: ImportedResource, sign: int) -> None:
@@ -188,7 +177,6 @@ def change_of(peer: ObjectKey, name: str, record: ImportedRecord | None) -> Chan
 
 
 def withdrawals(peer: ObjectKey, names: Iterable[tuple[str, str]]) -> list[Change]:
-    """Return the changes that remove resources from derivation. *names* has their types and names."""
     changes: list[Change] = []
     for type_url, name in names:
         if type_url == FEDERATED_SERVICE:

@@ -28,7 +28,6 @@ class Allowed(Record, frozen=True):
     issuer: str = _ANY
 
     def admits(self, member: Member) -> bool:
-        """Return whether the entry allows the cluster."""
         pairs = (
             (self.cluster, member.cluster),
             (self.trust_domain, member.trust_domain),
@@ -47,7 +46,6 @@ class Link(Record, frozen=True):
     takes_part: bool = True
     """Whether the connected peer links automatically, too."""
     answered: bool = False
-    """Whether the peer ever answered."""
     silent: float = 0.0
     """Seconds since the peer's last answer or, if it never answered, since peerd first saw the link."""
 
@@ -178,10 +176,7 @@ def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
 def _candidates(
     links: Iterable[Link], announced: Announced, expire_after: int
 ) -> Iterator[tuple[Member, bool]]:
-    """Yield each candidate cluster, and whether its link stays unchanged.
-
-    Candidates from the most reliable sources come first.
-    """
+    """Yield each candidate, from the most reliable source first, and whether its link stays unchanged."""
     present = {link.cluster: link for link in links if link.remote.automatic}
     alone = not announced.introduced and not any(
         link.member is not None and link.takes_part for link in links
@@ -205,7 +200,6 @@ def _candidates(
 
 
 def _most_reported(records: Sequence[Member]) -> Member:
-    """Return the record that the most peers announce for a cluster. Usually all peers agree."""
     if all(record is records[0] for record in records):
         return records[0]
     counts = Counter(records)
@@ -224,7 +218,6 @@ def _leads_to(remote: RemotePeer, member: Member) -> bool:
 
 
 def _as_member(link: Link) -> Member:
-    """Return a Member made from the link's own data about its peer."""
     remote = link.remote
     return Member(
         link.cluster,

@@ -52,7 +52,6 @@ def _valid(address: DataPlaneAddress) -> bool:
 
 
 def encode_introduction(member: Member) -> str:
-    """Return *member* as request metadata."""
     return b64encode(member_payload(member)).decode()
 
 

@@ -57,7 +57,6 @@ class Hello(Record, frozen=True):
     member: Member | None = None
 
     def metadata(self) -> dict[str, str]:
-        """Return the request metadata for the data stream and the heartbeat stream."""
         pairs = {
             _VERSIONS_KEY: ",".join(self.versions),
             _CLUSTER_KEY: self.cluster,
@@ -92,11 +91,7 @@ class Sync(Record, frozen=True):
 
 
 def parse_hello(metadata: Mapping[str, str]) -> Hello:
-    """Read the Hello from request metadata.
-
-    Raises:
-        PeerProtocolError: cluster, instance or versions are missing or too long.
-    """
+    """Raises PeerProtocolError if cluster, instance or versions are missing, or a value is too long."""
     for key in (_VERSIONS_KEY, _CLUSTER_KEY, _INSTANCE_KEY):
         if not metadata.get(key):
             raise PeerProtocolError(f"request metadata {key} is missing")
@@ -118,7 +113,6 @@ def parse_hello(metadata: Mapping[str, str]) -> Hello:
 
 
 def incompatible(hello: Hello) -> str:
-    """Return why there is no common protocol version, or the empty string."""
     if set(hello.versions) & set(VERSIONS):
         return ""
     theirs, ours = ", ".join(hello.versions), ", ".join(VERSIONS)
@@ -137,11 +131,7 @@ def encode_sync(sync: Sync) -> bytes:
 
 
 def decode_sync(payload: bytes) -> Sync:
-    """Decode the payload of `@sync`.
-
-    Raises:
-        PeerProtocolError: the payload is invalid, or its state is unknown.
-    """
+    """Raises PeerProtocolError if the payload is invalid or its state is unknown."""
     message = pb.Sync()
     try:
         message.ParseFromString(payload)
@@ -167,11 +157,7 @@ def encode_heartbeat(sequence: int) -> bytes:
 
 
 def decode_heartbeat(message: bytes) -> int:
-    """Return the sequence number of a Heartbeat.
-
-    Raises:
-        PeerProtocolError: the message is not a Heartbeat.
-    """
+    """Return the sequence number; raises PeerProtocolError."""
     beat = pb.Heartbeat()
     try:
         beat.ParseFromString(message)

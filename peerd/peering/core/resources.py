@@ -42,14 +42,11 @@ _SCOPES_BY_VALUE = {wire: scope for scope, wire in _SCOPES.items()}
 _APP_PROTOCOLS = frozenset(AppProtocol)
 _SUMMARY_TAG = pb.FederatedService.SUMMARY_FIELD_NUMBER << 3 | 2
 _SHARED_BYTES = 512
-"""Only payloads up to this size put their values into the cache of `shared`.
-
-Nearly all summaries are this small. Caching large summaries would fill the memory.
-"""
+"""Only payloads up to this size (nearly all) use the cache of `shared`. Large ones would fill the memory."""
 
 
 def encode_federated_service(service: FederatedService) -> Resource:
-    """Encode the resource `<namespace>/<name>`. Equal records get equal bytes and equal versions."""
+    """Equal records get equal bytes and equal versions."""
     message = pb.FederatedService(
         summary=pb.Summary(
             name=service.name,
@@ -83,12 +80,7 @@ def encode_federated_service(service: FederatedService) -> Resource:
 
 
 def decode_federated_service(payload: bytes) -> FederatedService:
-    """Decode a FederatedService. Unknown fields are ignored.
-
-    Raises:
-        DecodeError: the payload is invalid, or a required field is missing or contradictory. The message
-            names the field.
-    """
+    """Unknown fields are ignored. Raises DecodeError, which names a missing or contradictory field."""
     message = _parse_service(payload)
     summary = message.summary
     for field in ("name", "namespace", "global_host", "local_host"):
@@ -134,20 +126,14 @@ def split_summary(payload: bytes) -> tuple[bytes, bytes]:
 
 
 def has_summary(rest: bytes) -> bool:
-    """Return whether *rest*, a result of `split_summary`, contains more of the summary.
-
-    Protobuf allows a message field to be split into several parts.
-    """
+    """Return whether *rest* has more of the summary. Protobuf may split a message field into parts."""
     return _parse_service(rest).HasField("summary")
 
 
 def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | None:
-    """Return a copy of *known* with the capacity that is encoded in *rest*, a result of `split_summary`.
+    """Return *known* with the capacity in *rest* (from `split_summary`), or None if `has_summary(rest)`.
 
-    Returns None if `has_summary` is true for *rest*.
-
-    Raises:
-        DecodeError: as `decode_federated_service`.
+    Raises DecodeError.
     """
     message = _parse_service(rest)
     if message.HasField("summary"):
@@ -161,7 +147,6 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
 
 
 def encode_peer_info(info: PeerInfo) -> Resource:
-    """Encode PeerInfo as the resource `self`."""
     message = pb.PeerInfo(
         cluster=info.cluster,
         network=info.network,
@@ -182,11 +167,7 @@ def encode_peer_info(info: PeerInfo) -> Resource:
 
 
 def decode_peer_info(payload: bytes) -> PeerInfo:
-    """Decode a PeerInfo.
-
-    Raises:
-        DecodeError: the payload is invalid, or cluster, trust domain or lineage is empty.
-    """
+    """Raises DecodeError."""
     message = pb.PeerInfo()
     _parse(message, payload, "PeerInfo")
     for field in ("cluster", "trust_domain", "lineage"):
@@ -230,7 +211,7 @@ def _encode_trust(trust: Trust) -> pb.Trust:
 
 
 def _decode_trust(message: pb.Trust) -> Trust:
-    """Decode a peer's data about its roots. The data is only displayed, so long texts are truncated."""
+    """The data is only displayed, so long texts are truncated."""
     characters = PEER_METADATA_CHARACTERS.value
     return Trust(
         tuple(
@@ -251,17 +232,12 @@ def _decode_trust(message: pb.Trust) -> Trust:
 
 
 def encode_segment(segment: Segment) -> Resource:
-    """Encode a segment as a resource that is named after the segment."""
     message = pb.Segment(name=segment.name, domain=segment.domain)
     return _resource(segment.name, SEGMENT, message.SerializeToString(deterministic=True))
 
 
 def decode_segment(payload: bytes) -> Segment:
-    """Decode a Segment.
-
-    Raises:
-        DecodeError: the payload is invalid, or a field is empty.
-    """
+    """Raises DecodeError."""
     message = pb.Segment()
     _parse(message, payload, "Segment")
     for field in ("name", "domain"):
@@ -271,7 +247,6 @@ def decode_segment(payload: bytes) -> Segment:
 
 
 def member_payload(member: Member) -> bytes:
-    """Encode only the payload of a Member, without a resource name and version."""
     message = pb.Member(
         cluster=member.cluster,
         network=member.network,
@@ -287,16 +262,11 @@ def member_payload(member: Member) -> bytes:
 
 
 def encode_member(member: Member) -> Resource:
-    """Encode a Member as a resource that is named after the member's cluster."""
     return _resource(member.cluster, MEMBER, member_payload(member))
 
 
 def decode_member(payload: bytes) -> Member:
-    """Decode a Member. `member_error` (members.py) checks its content.
-
-    Raises:
-        DecodeError: the payload is invalid.
-    """
+    """Raises DecodeError. `member_error` (members.py) checks the content."""
     message = pb.Member()
     _parse(message, payload, "Member")
     return Member(
@@ -313,7 +283,6 @@ def decode_member(payload: bytes) -> Member:
 
 
 def encode_view(view: SharedView) -> Resource:
-    """Encode the view of a cluster as the resource `self`."""
     message = pb.View(
         names=view.names,
         problems=view.problems,
@@ -332,11 +301,7 @@ def check_view(payload: bytes) -> None:
 
 
 def decode_view(payload: bytes) -> SharedView:
-    """Decode the view of a cluster, and shorten values that are too long.
-
-    Raises:
-        DecodeError: the payload is invalid.
-    """
+    """Values that are too long are shortened. Raises DecodeError."""
     message = pb.View()
     _parse(message, payload, "View")
     neighbours = message.neighbours[: VIEW_NEIGHBOURS.value]
@@ -399,7 +364,6 @@ def _unchanged(value: Any) -> Any:
 
 
 def _offered(healthy: int, percent: int) -> int:
-    """Return *percent* per cent of *healthy*, rounded. The result is at least 1 unless *percent* is 0."""
     return max(1, (healthy * percent + 50) // 100) if percent else 0
 
 

@@ -68,10 +68,7 @@ class PeerSession:
         self._resume = ResumeState(self._resume.lineage, copies)
 
     def open(self) -> list[bytes]:
-        """Return the first request, which asks for PeerInfo.
-
-        Once PeerInfo is in sync, `settle` requests the other types.
-        """
+        """Return the request for PeerInfo. Once PeerInfo is in sync, `settle` requests the other types."""
         requests = [self._types[PEER_INFO].open(self._node())]
         self._count(requests)
         return requests
@@ -86,11 +83,7 @@ class PeerSession:
         return requests
 
     def receive(self, message: bytes) -> Generator[None, None, Delivery]:
-        """Read one response, yielding regularly so that other tasks can run. Return the delivery.
-
-        Raises:
-            PeerProtocolError: the response is malformed, or its type was not requested.
-        """
+        """Read one response in steps. Raises PeerProtocolError if it is malformed or was not requested."""
         self.received_bytes += len(message)
         try:
             response = yield from delta_response_steps(message)
@@ -105,11 +98,7 @@ class PeerSession:
         return subscription.read(response)
 
     def settle(self, delivery: Delivery, refused: Mapping[str, str]) -> Settled:
-        """Answer a delivery. *refused* maps the names of refused resources to reasons.
-
-        Raises:
-            PeerProtocolError: the digest of a full sync is wrong, or too many resources were refused.
-        """
+        """Answer a delivery; see `PeerSubscription.settle`."""
         settled = self._types[delivery.type_url].settle(delivery, refused)
         if settled.synced and len(self._types) == 1:
             rest = {type_url: self._subscription(type_url) for type_url in _REST}
@@ -211,14 +200,10 @@ TRANSITIONS: dict[tuple[PeerState, PeerEvent], PeerState] = {
 }
 
 CONNECTED = frozenset({PeerState.SYNCING, PeerState.LIVE})
-"""States with open streams."""
 
 
 class PeerStatus(Record, frozen=True):
-    """A peer's state, the time when it began (wall-clock seconds), and the last error.
-
-    The error is kept until the next sync.
-    """
+    """A peer's state, when it began (wall-clock seconds), and the last error since the last sync."""
 
     state: PeerState = PeerState.CONNECTING
     since: float = 0.0
@@ -230,13 +215,6 @@ class ImpossibleTransitionError(Exception):
 
 
 def next_status(status: PeerStatus, event: PeerEvent, now: float, error: str = "") -> PeerStatus:
-    """Return the status after *event*.
-
-    `since` changes only if the state changes. The event SYNCED clears the last error.
-
-    Raises:
-        ImpossibleTransitionError: the table has no such transition.
-    """
     try:
         state = TRANSITIONS[status.state, event]
     except KeyError:

@@ -46,7 +46,6 @@ class SteadyExports:
         self._timers: list[tuple[float, str]] = []  # a heap; a timer may fire before its service is due
 
     def put(self, changes: Iterable[ExportChange], now: float) -> list[ExportChange]:
-        """Receive changes from derivation; return those to announce at once."""
         urgent: list[ExportChange] = []
         for name, service in changes:
             if service is None:
@@ -63,7 +62,6 @@ class SteadyExports:
         return urgent
 
     def due(self, now: float) -> list[ExportChange]:
-        """Return the delayed changes that are due."""
         due: list[ExportChange] = []
         while self._timers and self._timers[0][0] <= now:
             _, name = heapq.heappop(self._timers)

@@ -26,10 +26,7 @@ class StoredPeer(Record, frozen=True):
 
 
 class ImportStorage:
-    """This base class stores nothing; subclasses override every method.
-
-    `peer` is the key of the peer's Gateway.
-    """
+    """This base class stores nothing; subclasses override every method. `peer` is the key of a Gateway."""
 
     def put(self, resource: StoredResource, *, replaces: bool) -> None:
         """Store a resource; *replaces* says whether an older version is stored."""

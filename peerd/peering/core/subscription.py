@@ -102,11 +102,7 @@ class PeerSubscription:
         return self._subscribe(offer(self._lineage, self._digest()) if offered else {}, node)
 
     def read(self, response: DeltaResponse) -> Delivery:
-        """Return the contents of a response.
-
-        Raises:
-            PeerProtocolError: a resource has no name, a name appears twice, or `@sync` is invalid.
-        """
+        """Raises PeerProtocolError if a name is missing or repeated, or `@sync` is invalid."""
         puts: list[Put] = []
         sync: Sync | None = None
         names: set[str] = set()
@@ -168,10 +164,7 @@ class PeerSubscription:
         return self._known_digest or digest((self.versions | self._refused).items())
 
     def _unknown(self, answer: bytes) -> Settled:
-        """End the sync of a type that the server does not know.
-
-        Such a server exports no resources of this type (api/peering/v1/README.md, §2).
-        """
+        """A server that does not know a type exports nothing of that type (api/peering/v1/README.md, §2)."""
         swept, self.versions, self.phase = tuple(sorted(self.versions)), {}, Phase.SYNCED
         return Settled((answer,), swept, synced=True)
 
@@ -232,7 +225,6 @@ class PeerSubscription:
 
 
 def reasons(refused: Iterable[tuple[str, str]]) -> str:
-    """Return `name: reason; ...`, shortened."""
     text = "; ".join(f"{_short(name)}: {reason}" for name, reason in refused)
     if len(text) <= PEER_REASON_CHARACTERS.value:
         return text

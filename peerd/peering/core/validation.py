@@ -56,16 +56,11 @@ class PeerIsSelfError(Exception):
 
 
 def expected_identity(peer: RemotePeer) -> SpiffeId:
-    """Return the identity that a Gateway names."""
     return SpiffeId(peer.trust_domain, peer.namespace, peer.service_account)
 
 
 def check_certificate(peer: RemotePeer, certificate: PeerCertificate | None) -> None:
-    """Check the peer's certificate against its Gateway.
-
-    Raises:
-        PeerRefusedError: the certificate has an unexpected identity, or its issuer is not the pinned one.
-    """
+    """Raises PeerRefusedError unless the identity and the pinned issuer are those of the Gateway."""
     expected = expected_identity(peer)
     if certificate is None:
         raise PeerRefusedError(f"expected {expected}: the peer showed no certificate")
@@ -131,7 +126,6 @@ def same_cluster(previous: PeerInfo, info: PeerInfo) -> bool:
 
 
 def describe(info: PeerInfo) -> str:
-    """Return the fields that identify a cluster, as text."""
     return f"{info.cluster}/{info.network or '(no network)'}/{info.trust_domain} (lineage {info.lineage})"
 
 
@@ -183,7 +177,7 @@ def check_resource(  # noqa: PLR0911 (a return for each type)
 def _check_service(
     name: str, payload: bytes, info: PeerInfo, local: LocalCluster, known: ImportedResource | None
 ) -> CheckedResource:
-    """Check a service. If it differs from *known* only in its capacity, decode only the capacity."""
+    """If a service differs from *known* only in its capacity, decode only the capacity."""
     encoded, rest = split_summary(payload)
     checked_against = f"{info.trust_domain} {info.segment_domain}".encode()
     summary = xxhash.xxh64_intdigest(encoded + checked_against) if encoded else 0
@@ -211,7 +205,7 @@ def _check_member(name: str, payload: bytes) -> CheckedResource:
 
 @lru_cache(maxsize=2 * MEMBERS.value)
 def _read_member(name: str, payload: bytes) -> CheckedResource:
-    """Decode a Member. The result is cached, because all peers send the same data about a cluster."""
+    """Cached, because all peers send the same data about a cluster."""
     member = decode_member(payload)
     return CheckedResource(member, member_error(name, member))
 
