@@ -24,7 +24,6 @@ def names() -> dict[str, str]:
 
 
 def run(arguments: list[str]) -> int:
-    """List the benchmarks, or run the named one. Return the exit code."""
     benchmarks = names()
     if not arguments:
         width = max(map(len, benchmarks), default=0)

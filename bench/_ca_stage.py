@@ -39,7 +39,6 @@ class Changing:
     """A source with one Pod, whose app label is the time of its last change."""
 
     async def run(self, sink: Sink) -> None:
-        """Feed *sink* until cancelled."""
         namespace = Namespace(
             metadata=ObjectMeta(name="istio-system", labels={"topology.istio.io/network": "bench"})
         )
@@ -57,7 +56,6 @@ class Changing:
 
 
 def pod(namespace: str, name: str, account: str, address: str, app: str = "") -> ObjectChange:
-    """A ready Pod on node n1."""
     labels = {"app": app} if app else {}
     obj = Pod(
         metadata=ObjectMeta(name=name, namespace=namespace, uid=f"uid-{name}", labels=labels),
@@ -68,7 +66,6 @@ def pod(namespace: str, name: str, account: str, address: str, app: str = "") ->
 
 
 async def serve(directory: Path) -> None:
-    """Run one peerd until standard input ends."""
     logging.configure("json", "error")  # logs go to stderr, because the benchmark reads stdout
     config = ServeConfig(
         source="memory",
@@ -91,12 +88,10 @@ async def serve(directory: Path) -> None:
 
 
 async def ask(directory: Path, address: str, count: int, rounds: int) -> None:
-    """Open *count* connections. For each input line, send a request on all of them."""
     roots = (directory / "ca" / "root-cert.pem").read_bytes()
     token = (directory / "token").read_text()
     metadata = {"authorization": f"Bearer {token}", "clusterid": "bench"}
     request = encode_certificate_request(CertificateRequest(csr(), 3600, WEB))
-    # Each channel has its own connection.
     channels = [GrpcChannel(address, roots=roots, server_name=SERVER_NAME) for _ in range(count)]
     gate = asyncio.Semaphore(20)
 

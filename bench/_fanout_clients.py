@@ -62,8 +62,6 @@ class Client:
 
 
 class Load:
-    """Takes the benchmark's commands."""
-
     def __init__(self, roots: bytes) -> None:
         self._roots = roots
         self._channels: list[GrpcChannel] = []

@@ -39,10 +39,7 @@ def resource(name: str, payload: bytes, type_url: str = ADDRESS) -> ResourceChan
 
 
 def stamped(size: int) -> bytes:
-    """Return a payload that starts with its creation time: 8 bytes of CLOCK_MONOTONIC.
-
-    All processes share that clock.
-    """
+    """Start a payload with its creation time: 8 bytes of CLOCK_MONOTONIC, which all processes share."""
     return time.monotonic_ns().to_bytes(8) + b"x" * max(0, size - 8)
 
 
@@ -195,8 +192,6 @@ def open_files() -> int:
 
 
 class Control:
-    """Takes the benchmark's commands."""
-
     def __init__(self, kind: str, tls: TlsMaterial) -> None:
         match kind:
             case "peerd":

@@ -29,7 +29,6 @@ class Pushed:
         self._sink: Sink | None = None
 
     async def run(self, sink: Sink) -> None:
-        """`Source.run`."""
         self._sink = sink
         for start in range(0, len(self._first), 1_000):
             sink.apply(self._first[start : start + 1_000])
@@ -38,14 +37,11 @@ class Pushed:
         await asyncio.Event().wait()
 
     def event(self, changes: Sequence[ObjectChange]) -> None:
-        """Deliver a watch event."""
         assert self._sink is not None
         self._sink.apply(changes)
 
 
 class Server:
-    """Answers the benchmark's commands."""
-
     def __init__(self) -> None:
         self._peerd: Peerd | None = None
         self._source = Pushed(())
@@ -103,13 +99,11 @@ class Server:
 
 
 def put(kind: str, tree: dict[str, Any]) -> ObjectChange:
-    """Return the change that a watch reports for an object."""
     obj = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
     return ObjectChange(kind, obj.key, obj)
 
 
 def objects(command: Command) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield the cluster's gateway, and the requested number of exported services with two Pods each."""
     yield (
         "Namespace",
         {"metadata": {"name": "istio-system", "labels": {"topology.istio.io/network": "bench"}}},

@@ -49,7 +49,6 @@ async def after_its_end(peer: Hostile) -> None:
 
 
 async def huge_names(peer: Hostile) -> None:
-    """Keep sending services whose names are 30 kB long, a hundred services per message."""
     await peer.introduce(_INFO)
     frame = encode_federated_service(service("x" * 30_000 + "0000000")).frame
     for _ in itertools.count():
@@ -119,8 +118,6 @@ DIALLED: dict[str, Behaviour] = {
 
 
 class Peers:
-    """The helper's state."""
-
     def __init__(self) -> None:
         self._server: Http2Server | None = None
         self._dialling: asyncio.Task[None] | None = None
@@ -158,7 +155,6 @@ class Peers:
             self._dialling = asyncio.ensure_future(dial(port, own))
 
     async def end(self) -> None:
-        """Stop the hostile peer."""
         if self._server is not None:
             await self._server.close(0)
         if self._dialling is not None:
@@ -184,7 +180,6 @@ class Peers:
         return data
 
     async def _flap(self, port: int, own: FixedTls) -> None:
-        """Connect, open a stream and drop the connection, a hundred times a second."""
         loop, flaps = asyncio.get_running_loop(), set[asyncio.Task[None]]()
         start = loop.time()
         for number in itertools.count():
@@ -203,10 +198,7 @@ class Peers:
         await channel.close()
 
     async def _never_ack(self, port: int, own: FixedTls) -> None:
-        """Send heartbeats, subscribe to all services and read responses, but never ACK.
-
-        Reconnect when peerd closes the connection.
-        """
+        """Subscribe and send heartbeats, but never ACK. Reconnect when peerd closes the connection."""
         while True:
             channel = Http2Channel("127.0.0.1", port, tls=own)
             try:

@@ -39,7 +39,6 @@ def api_server() -> Iterator[ApiServer]:
 
 @asynccontextmanager
 async def session(server: ApiServer) -> AsyncIterator[aiohttp.ClientSession]:
-    """Open a session as the administrator."""
     tls = ssl.create_default_context(cafile=str(server.ca))
     tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
     tls.load_cert_chain(server.root / "admin.pem", server.root / "admin.key")
@@ -49,7 +48,6 @@ async def session(server: ApiServer) -> AsyncIterator[aiohttp.ClientSession]:
 
 
 async def fill(api: aiohttp.ClientSession, nodes: int, services: int, pods: int) -> None:
-    """Create all objects by POST. Write the status of Nodes and Pods through the subresource."""
     for kind in manifests(nodes, services, pods):
         await _each(api, kind, _create)
 
@@ -82,7 +80,6 @@ def pod_name(number: int) -> str:
 
 
 def namespace_of(number: int, services: int) -> str:
-    """Return a Pod's namespace, which is that of its Service."""
     return f"team-{number % services % NAMESPACES}"
 
 

@@ -17,10 +17,7 @@ _FEWEST = 9  # the minimum number of measurements in a phase
 
 
 def fixed_work() -> None:
-    """Do work that is typical of peerd, without using peerd's code.
-
-    The work involves Python objects, JSON, protobuf and socket messages.
-    """
+    """Do work that is typical of peerd, without using peerd's code."""
     near, far = socket.socketpair()
     with near, far:
         for number in range(195):
@@ -33,17 +30,11 @@ def fixed_work() -> None:
 
 
 class Machine:
-    """The helper's state."""
-
     def __init__(self) -> None:
         self._took: list[float] = []
         self._measuring: asyncio.Task[None] | None = None
 
     async def handle(self, command: Command) -> Command:
-        """Answer a command.
-
-        `begin` discards the samples. `slowness` returns the median of the samples, divided by WORK_MS.
-        """
         if command["op"] == "begin":
             self._took.clear()
             self._measuring = self._measuring or asyncio.ensure_future(self._measure_always())

@@ -49,15 +49,11 @@ TOLD = 200
 
 
 def address(number: int) -> str:
-    """A loopback address per peer."""
     return f"127.20.{number >> 8}.{number & 255}"
 
 
 def tls(root: Path, cluster: str, clock: float | None = None) -> FixedTls:
-    """Make a CA for a cluster, and a certificate for the cluster's control plane.
-
-    That certificate is issued at the time *clock* (Unix seconds).
-    """
+    """Make a cluster's CA, and a certificate for its control plane issued at *clock* (Unix seconds)."""
     issuer = load_root(root)
     now = time.time()
     files = make_cluster_ca(issuer, cluster, now)
@@ -68,7 +64,6 @@ def tls(root: Path, cluster: str, clock: float | None = None) -> FixedTls:
 
 
 def service(cluster: int, name: str, healthy: int) -> FederatedService:
-    """One summary."""
     return FederatedService(
         name=name,
         namespace="bench",
@@ -104,13 +99,10 @@ class SameExports(PeerExports):
         self._views = {(True, True): self._views[True, True]}
 
     def view(self, *, same_segment: bool, same_network: bool) -> ExportView:  # noqa: ARG002
-        """`PeerExports.view`."""
         return self._views[True, True]
 
 
 class Peers:
-    """The helper's state."""
-
     def __init__(self) -> None:
         self.services: list[PeerService] = []
         self.names: list[list[str]] = []
@@ -132,7 +124,6 @@ class Peers:
                 return usage()
 
     async def serve(self, root: Path, peers: int, names: int, *, distinct: bool) -> None:
-        """Serve *peers* clusters with *names* services each."""
         gc.disable()  # scanning these millions of permanent objects would delay the changes
         for number in range(peers):
             authorizer = PeerAuthorizer(lambda: parse_spiffe_id(IDENTITY), f"c{number}")
@@ -181,10 +172,7 @@ class Peers:
         return sent
 
     async def dial(self, root: Path, peers: int, port: int) -> None:
-        """Keep *peers* connections to peerd open, with heartbeats.
-
-        No connection gets past the start of its sync.
-        """
+        """Keep *peers* connections to peerd open, with heartbeats. None gets past the start of its sync."""
         for number in range(peers):
             channel = Http2Channel("127.0.0.1", port, tls=tls(root, f"in{number}"))
             hello = Hello(f"in{number}", "one")

@@ -32,7 +32,6 @@ class Helper:
         )
 
     def ask(self, op: str, **options: Any) -> Command:
-        """Send a command and return its answer. Raises RuntimeError if the helper has died."""
         self.tell(op, **options)
         return self.answer()
 
@@ -43,7 +42,6 @@ class Helper:
         self._process.stdin.flush()
 
     def answer(self) -> Command:
-        """Wait for the answer to the oldest unanswered command."""
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:
@@ -52,7 +50,6 @@ class Helper:
         return reply
 
     def stop(self) -> None:
-        """End the process."""
         self._process.kill()
         self._process.wait()
         for pipe in (self._process.stdin, self._process.stdout):
@@ -61,7 +58,6 @@ class Helper:
 
 
 def serve(handle: Callable[[Command], Awaitable[Command]]) -> None:
-    """Run a helper until its stdin ends."""
     # stdout is for answers. Clients cause errors on purpose here, so only errors are logged.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
 

@@ -21,8 +21,6 @@ KINDS = ("steady", "slow", "refusing", "leaving", "mute", "asking")
 
 
 class Load:
-    """Takes the benchmark's commands."""
-
     def __init__(self, roots: bytes) -> None:
         self._roots = roots
         self._random = random.Random(20_261_121)

@@ -43,7 +43,6 @@ def message(content: bytes) -> bytes:
 
 
 def opening(token: str) -> bytes:
-    """Return a client's first HTTP/2 bytes: the preface, maximum flow-control windows, and the headers."""
     headers = (
         (":method", "POST"),
         (":scheme", "https"),
@@ -64,7 +63,6 @@ def opening(token: str) -> bytes:
 
 
 def acknowledge(content: bytes) -> tuple[str, bytes]:
-    """Return the type URL of a response, and the ACK for that response."""
     response = discovery.DeltaDiscoveryResponse.FromString(content)
     return response.type_url, message(delta_ack(response.type_url, response.nonce))
 
@@ -117,7 +115,6 @@ class Ztunnel(asyncio.Protocol):
             self._send()
 
     def _send(self, more: bytes = b"") -> None:
-        """Send as much as the server's windows allow."""
         data = memoryview(bytes(self._unsent) + more) if more else self._unsent
         while (size := min(len(data), 16_000, *self._windows)) > 0:
             self._transport.write(frame(_DATA, 0, 1, bytes(data[:size])))
@@ -137,8 +134,6 @@ class Ztunnel(asyncio.Protocol):
 
 
 class Load:
-    """Takes the benchmark's commands."""
-
     def __init__(self, roots: str) -> None:
         self._tls = ssl.create_default_context(cafile=roots)
         self._tls.set_alpn_protocols(["h2"])

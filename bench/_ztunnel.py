@@ -26,7 +26,6 @@ class Ztunnel:
         raise NotImplementedError
 
     async def run(self) -> None:
-        """Receive resources until cancelled."""
         node = Node("ztunnel~127.0.0.1~bench.bench~bench.svc.cluster.local", "", {})
         client = DeltaClient((ADDRESS, AUTHORIZATION), node)
         while True:

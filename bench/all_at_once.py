@@ -44,7 +44,6 @@ class Holds(threading.Thread):
         self.milliseconds: list[float] = []
 
     def run(self) -> None:
-        """Ping until `stop`."""
         while not self._stopping.wait(PAUSE):
             asked = time.perf_counter()
             self._connection.sendall(frame(PING, 0, 0, b"are you?"))
@@ -55,14 +54,12 @@ class Holds(threading.Thread):
             self.milliseconds.append((time.perf_counter() - asked) * 1000)
 
     def stop(self) -> None:
-        """Stop the thread, and wait for it."""
         self._stopping.set()
         self.join()
         self._connection.close()
 
 
 def write_cluster(source: Path, pods: int) -> None:
-    """Write the objects of a cluster as files of a reasonable size."""
     source.mkdir()
     few = min(1_000, pods)
     objects = [each for kind in cluster.manifests(few, few, pods) for each in kind]
@@ -74,7 +71,6 @@ def write_cluster(source: Path, pods: int) -> None:
 
 
 async def synced(port: int, workloads: int) -> tuple[Latencies, asyncio.Future[None]]:
-    """Start a ztunnel, and wait until it has *workloads* workloads. Return the ztunnel and its task."""
     ztunnel = Latencies(port)
     following = asyncio.ensure_future(ztunnel.run())
     await ztunnel.until(workloads, 900, following)
@@ -116,7 +112,6 @@ async def measure(
 
 
 def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS) -> int:
-    """Return 1 if a bar was missed."""
     figures = Figures("all-at-once", SEED)
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)

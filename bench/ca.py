@@ -41,7 +41,6 @@ IDLE_SECONDS = 1.5
 
 
 def main() -> int:
-    """Run both parts. Return 1 if a bar was missed."""
     figures = Figures("ca")
     for name, use_rsa in (("ec", False), ("rsa", True)):
         _signatures(figures, name, use_rsa=use_rsa)
@@ -182,7 +181,6 @@ async def _storm(figures: Figures, directory: Path) -> None:
 
 
 async def _watch(directory: Path, address: str, arrivals: list[tuple[int, int]]) -> None:
-    """A ztunnel-like client that notes when each change arrives."""
     channel = GrpcChannel(
         address, roots=(directory / "ca" / "root-cert.pem").read_bytes(), server_name=SERVER_NAME
     )

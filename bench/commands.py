@@ -34,7 +34,6 @@ COMMANDS = {
 
 
 def _objects() -> list[dict[str, Any]]:
-    """Return the objects that the commands list: links, and the ServiceEntries of the global names."""
     gateways = [
         {
             "apiVersion": "gateway.networking.k8s.io/v1",
@@ -119,7 +118,6 @@ async def measure(server: ApiServer) -> dict[str, list[float]]:
 
 
 def main() -> int:
-    """Measure and print the figures."""
     figures = Figures("commands")
     with api_server() as server:
         results = asyncio.run(measure(server))

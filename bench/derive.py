@@ -110,7 +110,6 @@ def pod(number: int, *, ready: bool = True) -> bytes:
 
 
 def service(number: int) -> bytes:
-    """A Service that selects fifty Pods."""
     ip = f"10.96.{number >> 8}.{number & 255}"
     return _json(
         {
@@ -131,14 +130,12 @@ def service(number: int) -> bytes:
 
 
 def node(number: int) -> bytes:
-    """A Node with its locality."""
     zone = f"eu-west-1{'abc'[number % 3]}"
     labels = {"topology.kubernetes.io/region": "eu-west", "topology.kubernetes.io/zone": zone}
     return _json({"metadata": {"name": f"node-{number}", "labels": labels}})
 
 
 def system_namespace(_number: int) -> bytes:
-    """The Namespace that names the cluster's network."""
     return _json({"metadata": {"name": "istio-system", "labels": {"topology.istio.io/network": "net1"}}})
 
 
@@ -160,7 +157,6 @@ REMOTE_GATEWAY = _json(
 
 
 def put(kind: Kind, raw: bytes) -> ObjectChange:
-    """Decode one object as a source does, and return it as an ObjectChange."""
     obj = decode_json(kind, raw)
     return ObjectChange(kind.name, obj.key, obj)
 
@@ -175,7 +171,6 @@ class Stage:
         self._task: asyncio.Task[None] | None = None
 
     async def run(self, changes: list[Change]) -> None:
-        """Submit changes and wait until they are in the store."""
         if self._task is None:
             self._task = asyncio.create_task(self.pipeline.run())
         self.pipeline.submit(changes)
@@ -218,7 +213,7 @@ async def holds_of(work: Coroutine[Any, Any, None]) -> tuple[list[float], list[f
 
 
 def resident() -> float:
-    """Return the resident memory of this process in MiB."""
+    """In MiB."""
     text = Path("/proc/self/statm").read_text("ascii")
     return int(text.split()[1]) * os.sysconf("SC_PAGE_SIZE") / (1 << 20)
 
@@ -236,7 +231,6 @@ def one_change(stage: Stage, raw: bytes) -> float:
 
 
 async def measure(pods: int) -> dict[str, Any]:
-    """Return all figures for a cluster with *pods* Pods."""
     chance = random.Random(SEED)
     text = bytearray()
     parts: list[tuple[Kind, int, int]] = []
@@ -311,7 +305,6 @@ def _in_own_process(pods: int) -> dict[str, Any]:
 
 
 def main() -> int:
-    """Measure a large and a small cluster, and print the figures."""
     figures = Figures("derive", SEED)
     large, small = _in_own_process(PODS), _in_own_process(SMALL)
     figures.figure("derive_encode_50000", large["seconds"], "s", within=4.0)

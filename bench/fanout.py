@@ -41,7 +41,6 @@ PARTS = ("cpu", "latency", "reconnect", "versions", "differing", "withheld", "co
 
 @contextmanager
 def server(kind: str, folder: str) -> Iterator[tuple[Helper, str]]:
-    """A running server and its address."""
     helper = Helper("bench._fanout_server", kind, folder)
     try:
         yield helper, str(helper.ask("start")["address"])
@@ -51,7 +50,6 @@ def server(kind: str, folder: str) -> Iterator[tuple[Helper, str]]:
 
 @contextmanager
 def load(folder: str, module: str = "bench._fanout_clients", *, nice: int = 0) -> Iterator[Helper]:
-    """A running load process."""
     helper = Helper(module, folder, nice=nice)
     try:
         yield helper
@@ -60,7 +58,6 @@ def load(folder: str, module: str = "bench._fanout_clients", *, nice: int = 0) -
 
 
 def cpu(figures: Figures, folder: str) -> None:
-    """Measure CPU per message, memory per stream and latency, with 1,000 streams and one push per second."""
     per_message: dict[str, list[float]] = {"peerd": [], "bare": []}
     ages: dict[str, list[float]] = {"peerd": [], "bare": []}
     memory: dict[str, float] = {}
@@ -113,7 +110,6 @@ def cpu(figures: Figures, folder: str) -> None:
 
 
 def latency(figures: Figures, folder: str) -> None:
-    """Measure latency with 20 streams, at 1 to 1,000 changes per second."""
     with (
         server("peerd", folder) as (peerd, peerd_address),
         server("bare", folder) as (bare, bare_address),
@@ -150,10 +146,7 @@ def reconnect(figures: Figures, folder: str) -> None:
 
 
 def versions(figures: Figures, folder: str) -> None:
-    """Reconnect 50 up-to-date clients with 50,000 resources each, all at once.
-
-    Meanwhile, one more client receives pushes.
-    """
+    """Reconnect 50 up-to-date clients with 50,000 resources each, while one more client receives pushes."""
     costs: dict[str, list[float]] = {"peerd": [], "parsing": []}
     ages: list[float] = []
     with (
@@ -213,10 +206,7 @@ def differing(figures: Figures, _folder: str) -> None:
 
 
 def withheld(figures: Figures, _folder: str) -> None:
-    """Measure how long it takes to stop withholding 5,000 names from a client, and then 50,000 names.
-
-    The time must grow linearly with the number of names.
-    """
+    """The time to stop withholding names from a client must grow linearly with their number."""
     seconds = []
     for count in (5_000, 50_000):
         missing = Missing(*(f"remote-{number}" for number in range(count)))
@@ -250,7 +240,6 @@ def cold(figures: Figures, folder: str) -> None:
 
 
 def main(parts: tuple[str, ...] = PARTS) -> int:
-    """Run *parts*. Return 1 if a bar was missed."""
     # Use the grpcio settings that need the least CPU. Without them, a message needs a third more CPU time.
     os.environ["GRPC_EXPERIMENTS"] = "-event_engine_listener,-event_engine_client"
     figures = Figures("fanout")
@@ -262,7 +251,6 @@ def main(parts: tuple[str, ...] = PARTS) -> int:
 
 
 def certificates(folder: Path) -> None:
-    """Write a CA and a server certificate to the folder where the helpers look for them."""
     bundle = load_bundle(ensure_self_signed(folder / "ca", "bench", time.time()), time.time())
     own = server_certificate(bundle, server_names("istio-system"), time.time())
     (folder / "roots.pem").write_bytes(bundle.roots_pem)

@@ -126,7 +126,6 @@ class Run:
         self._ca = parse_bundle(files, root, now)
 
     def start(self, figures: Figures) -> None:
-        """Start peerd and its gateway, with all services exported."""
         issuer = local_tokens.make_issuer()
         ca_create.write_new(self._root / "tokens", local_tokens.issuer_files(issuer))
         token = local_tokens.service_account_token(issuer, "istio-system", "istio-eastwest", time.time())
@@ -187,7 +186,6 @@ class Run:
         figures.figure("envoy-idle", (_cpu(child) - before) / IDLE_SECONDS * 100, "%core")
 
     def changes(self, figures: Figures) -> None:
-        """Measure adding services, and adding and removing endpoints."""
         seconds: list[float] = []
         sizes: list[int] = []
         for number in range(ADDED):
@@ -214,7 +212,7 @@ class Run:
         figures.quantile("endpoint-change-ack-p99", seconds, 0.99, "ms", within=100.0)
 
     async def traffic(self, figures: Figures) -> None:
-        """Measure tunnel latency and throughput. Use both Envoys in turn, so that other load affects both."""
+        """Use both Envoys in turn, so that other load affects both."""
         server = await asyncio.start_server(_echo, self._pod, 15008)
         self._start_static()
         latency: dict[str, list[float]] = {"peerd": [], "static": []}
@@ -236,7 +234,6 @@ class Run:
         figures.figure("tunnel-peerd-over-static", ratio, "x")
 
     def stop(self) -> None:
-        """End everything."""
         self._helper.stop()
         for process in self._processes:
             process.terminate()

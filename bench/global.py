@@ -54,12 +54,10 @@ def _name(case: str, peer: int, number: int) -> str:
 
 
 def key(peer: int) -> ObjectKey:
-    """The istio-remote Gateway that leads to a peer."""
     return ObjectKey("istio-system", f"peer-{peer}")
 
 
 def gateway(peer: int) -> bytes:
-    """The link to a peer, with an address and an HBONE listener."""
     addresses = [{"type": "IPAddress", "value": f"198.18.{peer >> 8}.{peer & 255}"}]
     return msgspec.json.encode(
         {
@@ -100,7 +98,6 @@ def own_service(number: int) -> bytes:
 
 
 def federated(case: str, peer: int, number: int, *, healthy: int = 3, extra: str = "") -> FederatedService:
-    """A peer's summary of one service."""
     name = _name(case, peer, number)
     identities = {
         f"spiffe://cluster.local/ns/shop/sa/{who}" for who in (name, f"{name}-of-{peer}", extra) if who
@@ -119,7 +116,6 @@ def federated(case: str, peer: int, number: int, *, healthy: int = 3, extra: str
 
 
 def view(peer: int) -> PeerView:
-    """The PeerView of a peer that is not stale."""
     return PeerView(
         key(peer),
         PeerInfo(f"cluster-{peer}", f"net-{peer}", "cluster.local", f"lineage-{peer}"),
@@ -197,7 +193,6 @@ def one_change(stage: Stage, peer: int, service: FederatedService, resources: in
 
 
 async def measure(case: str) -> dict[str, Any]:
-    """All figures of one case."""
     chance = random.Random(SEED)
     stage = Stage()
     changes = list(_changes(case))
@@ -271,7 +266,6 @@ def _in_own_process(case: str) -> dict[str, Any]:
 
 
 def main() -> int:
-    """Measure both cases and print the figures."""
     figures = Figures("global", SEED)
     for case in (DISTINCT, SAME):
         measured = _in_own_process(case)

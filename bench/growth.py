@@ -76,10 +76,7 @@ class Row(NamedTuple):
 
 
 def put(kind: str, name: str, namespace: str = "shop", **fields: Any) -> ObjectChange:
-    """Build an object, and return it as an ObjectChange.
-
-    Each of the *fields* goes into the object's metadata (such as labels) or its top level (such as spec).
-    """
+    """Each of the *fields* goes into the metadata (such as labels) or the top level (such as spec)."""
     inner = {"labels", "annotations", "creationTimestamp"}
     metadata = {"name": name, "namespace": namespace} | {k: v for k, v in fields.items() if k in inner}
     tree = {"metadata": metadata} | {k: v for k, v in fields.items() if k not in inner}
@@ -88,14 +85,12 @@ def put(kind: str, name: str, namespace: str = "shop", **fields: Any) -> ObjectC
 
 
 def ip(number: int, net: int = 10) -> str:
-    """The address of a Pod or Service."""
     return f"{net}.{number >> 16 & 255}.{number >> 8 & 255}.{number & 255}"
 
 
 def pod(
     number: int, labels: Mapping[str, str] | None = None, *, ready: bool = True, **spec: Any
 ) -> ObjectChange:
-    """A Pod of app `web` that is in the ambient mesh."""
     return put(
         "Pod",
         f"web-{number}",
@@ -113,7 +108,6 @@ def pod(
 def service(
     number: int, ports: int = 1, selector: Mapping[str, str] | None = None, **more: Any
 ) -> ObjectChange:
-    """A Service; by default it selects all Pods of app `web`."""
     listed = [{"name": f"p{n}", "port": 8000 + n, "protocol": "TCP"} for n in range(ports)]
     spec = {"clusterIPs": [ip(number, 11)], "selector": dict(selector or {"app": "web"}), "ports": listed}
     return put("Service", f"service-{number}", spec=spec, **more)
@@ -143,7 +137,6 @@ def derived(
     world: Callable[[int], Iterable[ObjectChange]],
     change: Callable[[int], ObjectChange],
 ) -> Row:
-    """Make a row whose input consists of Kubernetes objects. A real peerd also gets these objects."""
     return Row(name, users_bring, timed(world, lambda turn: [change(turn)]), world)
 
 
@@ -243,19 +236,16 @@ def endpoint(number: int, *, healthy: bool = True) -> Change:
 
 
 def application(number: int) -> dict[str, str]:
-    """Return an application's labels: its own `app`, and a `tier` that all share."""
     return {"app": f"app-{number}", "tier": "backend"}
 
 
 def policy(number: int, kind: str = "AuthorizationPolicy", selects: int | None = None) -> ObjectChange:
-    """A policy for one application. *selects* is that application's number, and defaults to *number*."""
     selector = {"matchLabels": application(number if selects is None else selects)}
     spec: dict[str, Any] = {"rules": [{}]} if kind == "AuthorizationPolicy" else {"mtls": {"mode": "STRICT"}}
     return put(kind, f"policy-{number}", spec={"selector": selector, **spec})
 
 
 def entry(hosts: int, endpoints: int) -> ObjectChange:
-    """A ServiceEntry with inline endpoints."""
     spec = {
         "hosts": [f"host-{number}.example" for number in range(hosts)],
         "resolution": "STATIC",
@@ -398,7 +388,6 @@ def _manifest(change: ObjectChange) -> bytes:
 
 
 def _written(value: Any) -> Any:
-    """Return the JSON *value* without its empty fields, at any depth."""
     if isinstance(value, dict):
         fields = {key: _written(each) for key, each in value.items()}
         return {key: each for key, each in fields.items() if each not in ("", 0, None, [], {})}
@@ -412,7 +401,6 @@ def _status(port: int) -> int:
 
 
 def main(names: Iterable[str] = ()) -> int:
-    """Measure the rows that *names* lists, or all rows if it is empty."""
     figures = Figures("growth")
     wanted = set(names)
     for row in ROWS:

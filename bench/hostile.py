@@ -53,8 +53,6 @@ spec:
 
 
 class Bench:
-    """One peerd and its healthy peer, measured with each kind of hostile peer in turn."""
-
     def __init__(self, root: Path, figures: Figures) -> None:
         self._root = root
         self._figures = figures
@@ -118,8 +116,7 @@ class Bench:
     async def _rests(self, done: Callable[[int], bool]) -> None:
         """Wait until peerd is idle and *done* accepts the number of served resources.
 
-        peerd goes on withdrawing imports after their Gateway is deleted. Without this wait, that work would
-        distort the next baseline.
+        peerd goes on withdrawing imports after their Gateway is deleted, which would distort the baseline.
         """
         async with asyncio.timeout(300):
             while True:
@@ -130,7 +127,6 @@ class Bench:
                     return
 
     async def _served(self) -> int:
-        """Return the number of Address resources that peerd reports."""
         url = f"http://127.0.0.1:{self._http}/metrics"
         page = await asyncio.to_thread(lambda: urllib.request.urlopen(url, timeout=30).read().decode())
         lines = [each for each in page.splitlines() if each.startswith('peerd_resources{type="wds"}')]
@@ -151,7 +147,6 @@ class Bench:
 
 
 def main(kinds: tuple[str, ...] = KINDS) -> int:
-    """Measure the given *kinds* of hostile peers; by default, all kinds."""
     figures = Figures("hostile", SEED)
     gc.disable()  # otherwise garbage collection in the client would add to the measured latency
     with tempfile.TemporaryDirectory() as folder:

@@ -56,8 +56,6 @@ ROWS = {
 
 
 class Comparison:
-    """Runs peerd and istiod in turn on one API server."""
-
     def __init__(self, server: ApiServer, api: aiohttp.ClientSession, root: Path, program: str) -> None:
         self._api = api
         self._root = root
@@ -69,7 +67,7 @@ class Comparison:
         self.samples: dict[str, Samples] = {name: {row: [] for row in ROWS} for name in ("peerd", "istiod")}
 
     async def turn(self, name: str, pods: int, ztunnels: int = 0) -> None:
-        """Measure the control plane *name* with the given number of *ztunnels*; 0 means `FEW`."""
+        """If *ztunnels* is 0, use `FEW`."""
         rows = self.samples[name]
         running = await asyncio.to_thread(self._start, name)
         try:
@@ -156,10 +154,7 @@ def run_istiod(program: str, root: Path, kubeconfig: Path) -> Running:
 
 
 async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, int]) -> dict[str, Samples]:
-    """Run peerd and istiod in turn.
-
-    *size* has two numbers: the Pods, and the ztunnels of the round with many ztunnels.
-    """
+    """*size* is the number of Pods, and the number of ztunnels in the round with many ztunnels."""
     pods, ztunnels = size
     few = min(cluster.SERVICES, pods)
     async with cluster.session(server) as api:
@@ -178,7 +173,6 @@ async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, 
 
 
 def main(pods: int = cluster.PODS, ztunnels: int = MANY) -> int:
-    """Return 1 if a bar was missed."""
     program = os.environ.get("ISTIOD", "")
     if not os.access(program, os.X_OK):
         print("set ISTIOD to the path of Istio's program pilot-discovery", file=sys.stderr)

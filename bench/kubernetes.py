@@ -42,7 +42,6 @@ class Arrivals(Ztunnel):
         self.first = asyncio.Event()
 
     def take(self, response: DeltaResponse, now: float) -> None:
-        """Record the arrival time."""
         self.seen.update(dict.fromkeys((each.name for each in response.resources), now))
         self.first.set()
 
@@ -56,10 +55,7 @@ class Arrivals(Ztunnel):
 
 
 class Running:
-    """One control plane, from its start until it is stopped.
-
-    It serves `/ready` on port *http*, plaintext xDS on port *plain*, and xDS over TLS on port *tls*.
-    """
+    """One control plane. It serves `/ready` on port *http*, and xDS on the ports *plain* and *tls*."""
 
     def __init__(
         self,
@@ -95,7 +91,6 @@ class Running:
 
 
 def run_peerd(root: Path, kubeconfig: Path, number: int) -> Running:
-    """Start a peerd with a state directory of its own, and wait until it is ready."""
     xds, peer, web, plain = free_ports(4)
     command = [
         str(PEERD), "serve", "--source", f"kube:{kubeconfig}", "--cluster-id", "bench",

@@ -55,8 +55,6 @@ spec:
 
 
 class Cluster:
-    """One cluster with its peerd."""
-
     def __init__(self, root: Path, number: int, first: "Cluster | None") -> None:
         self.name = self.id = f"c{number}"
         self._root = root
@@ -67,7 +65,6 @@ class Cluster:
         (source / "all.yaml").write_text(text + (LINK % first.peer if first else ""))
 
     def start(self, *flags: str) -> None:
-        """Start the cluster's peerd, without waiting until it is ready."""
         home = self._root / self.name
         self.process = subprocess.Popen(
             [
@@ -80,13 +77,11 @@ class Cluster:
         )  # fmt: skip
 
     def stop(self) -> None:
-        """Stop the cluster's peerd, and wait until it exits."""
         self.process.send_signal(signal.SIGCONT)
         self.process.terminate()
         self.process.wait()
 
     def mesh(self) -> dict[str, Any]:
-        """Return the rows of this cluster's page `/debug/mesh`, by cluster."""
         with urlopen(f"http://127.0.0.1:{self.http}/debug/mesh", timeout=30) as answer:
             return {row["cluster"]: row for row in json.load(answer)}
 
@@ -127,10 +122,8 @@ def main(count: int = CLUSTERS) -> int:
 
 
 def story(figures: Figures, clusters: list[Cluster], watched: Cluster) -> None:
-    """Change the clusters, and measure when *watched* shows each change."""
 
     def all_linked(*, but: str = "") -> bool:
-        """Return whether *watched* shows that every cluster is connected to all others."""
         names = {each.id for each in clusters} - {but}
         shown = watched.mesh()
         return shown.keys() == names and all(

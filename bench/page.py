@@ -140,7 +140,6 @@ async def _all_names(session: aiohttp.ClientSession, url: str) -> None:
 
 @asynccontextmanager
 async def serving() -> AsyncIterator[str]:
-    """Serve the page at / and the debug pages of the large cluster. Yield the address."""
     clock = SystemClock()
     stage = world.Stage()
     await stage.run(list(_changes()))
@@ -180,7 +179,6 @@ async def serving() -> AsyncIterator[str]:
 
 
 async def measure() -> dict[str, list[tuple[float, float]]]:
-    """Return the samples of each kind of request."""
     results: dict[str, list[tuple[float, float]]] = {"page": [], "search": [], "names": [], "counting": []}
     async with serving() as address, aiohttp.ClientSession() as session:
         url = f"http://{address}"
@@ -193,7 +191,6 @@ async def measure() -> dict[str, list[tuple[float, float]]]:
 
 
 def main() -> int:
-    """Measure and print the figures."""
     figures = Figures("page")
     results = asyncio.run(measure())
     noise = 1000 * max(waited for _, waited in results["counting"])

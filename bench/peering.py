@@ -65,7 +65,6 @@ class Latencies(Ztunnel):
         self.seen: dict[tuple[str, int], float] = {}
 
     def take(self, response: DeltaResponse, now: float) -> None:
-        """Record the workloads of a response."""
         for resource in response.resources:
             self.versions[resource.name] = resource.version
             record = decode_address(resource.payload)
@@ -101,7 +100,6 @@ class Latencies(Ztunnel):
 
 
 async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, bars: bool) -> None:
-    """Measure a peerd that dials the given number of *peers*."""
     kind = f"{peers}-{'distinct' if distinct else 'same'}"
     helper = Helper("bench._peers")
     helper.ask("serve", root=str(root / "certs"), peers=peers, names=SERVICES, distinct=distinct)
@@ -183,7 +181,7 @@ def serve(root: Path, manifests: str, kind: str, ports: tuple[int, int, int, int
 
 
 def resident(pid: int) -> float:
-    """Return the resident memory in MiB."""
+    """In MiB."""
     for line in Path(f"/proc/{pid}/status").read_text().splitlines():
         if line.startswith("VmRSS:"):
             return int(line.split()[1]) / 1024
@@ -191,7 +189,6 @@ def resident(pid: int) -> float:
 
 
 def main(sizes: tuple[int, ...] = SIZES) -> int:
-    """Measure all sizes. Most bars apply only to the largest default size."""
     figures = Figures("peering", SEED)
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)

@@ -24,7 +24,6 @@ MIB = 1024 * 1024
 
 
 def main() -> int:
-    """Return 1 if memory or tasks leak."""
     figures = Figures("soak", seed=20_261_121)
     with tempfile.TemporaryDirectory() as folder:
         certificates(Path(folder))

@@ -32,7 +32,6 @@ class DiskTakeovers:
             raise StateError(table.path, f"holds no takeovers ({error})", "move it away") from error
 
     def restore(self) -> list[TakeoverChange]:
-        """Return every takeover, for the first run of derivation."""
         return [TakeoverChange(service, takeover) for service, takeover in sorted(self._takeovers.items())]
 
     def want(self, changes: Iterable[tuple[str, Takeover | None]]) -> None:
@@ -50,10 +49,7 @@ class DiskTakeovers:
             self._unreported[service] = takeover
 
     def retain(self, services: Collection[str]) -> None:
-        """Forget the takeover of each service that is not in *services*.
-
-        Call this when every source and peer is synced.
-        """
+        """Forget the takeovers of all other services. Call this when every source and peer is synced."""
         self.want([(service, None) for service in self._takeovers.keys() - services])
 
     def record(self) -> list[TakeoverChange]:

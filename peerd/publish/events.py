@@ -31,8 +31,7 @@ from peerd.publish.conditions import shorten
 log = structlog.get_logger("peerd.events")
 
 NORMAL, WARNING = "Normal", "Warning"
-# The minimum time between two Events about one object, once the object has had a burst of EVENTS_PER_OBJECT
-# Events.
+# After a burst of EVENTS_PER_OBJECT Events, an object gets at most one Event in this time.
 _OBJECT_SECONDS = 60.0
 _REPEAT_SECONDS = 600.0  # the same Event is not sent again within this time
 _ATTEMPTS = 5
@@ -55,7 +54,6 @@ class InvolvedObject(Record, frozen=True):
 
     @property
     def event_namespace(self) -> str:
-        """The namespace for Events about this object. It is `default` if the object is cluster-scoped."""
         return self.namespace or "default"
 
 
@@ -70,7 +68,7 @@ class Event(Record, frozen=True):
 
     @property
     def name(self) -> str:
-        """The Event's name. The name includes a hash of the content, so equal Events get the same name."""
+        """Includes a hash of the content, so equal Events get the same name."""
         involved = self.involved
         content = "\0".join((involved.resource.kind, involved.uid, self.type, self.reason, self.message))
         return f"{involved.name[:200]}.{sha256(content.encode()).hexdigest()[:16]}"
@@ -79,9 +77,7 @@ class Event(Record, frozen=True):
 class Events:
     """Queues and sends Events. Call `run` in a task, and `record` at any time from the same loop.
 
-    Args:
-        permit: while this replica lacks the permit, it records no Events, because another replica records
-            them.
+    A replica without the *permit* records no Events, because another replica records them.
     """
 
     def __init__(self, client: KubeClient, *, clock: Clock, source: random.Random, permit: Permit) -> None:
@@ -131,10 +127,7 @@ class Events:
         await keep_working(self.work, self._wake)
 
     async def work(self) -> float | None:
-        """Send queued Events up to the rate limit.
-
-        Return the seconds to wait, or None if the queue is empty.
-        """
+        """Send Events up to the rate limit. Return the seconds to wait, or None if the queue is empty."""
         while self._queue:
             if self._permit.remaining() <= 0:
                 self._queue.clear()  # the replica that holds the Lease sends its own Events
@@ -272,18 +265,16 @@ TRANSITION_REASONS: dict[tuple[str, str], EventReason] = {
     ("Conflict", "LabelsConflict"): EventReason(WARNING, "LabelsConflict"),
     ("Conflict", "NoConflicts"): EventReason(NORMAL, "ConflictResolved", "True"),
 }
-"""The Event to send for each condition type and condition reason."""
 
 NOTICE_REASONS = {
     NoticeKind.REVERTED: "GeneratedObjectReverted",
     NoticeKind.TAKEN: "GeneratedNameTaken",
     NoticeKind.REFUSED: "WriteRefused",
 }
-"""The Event's reason for each kind of notice from the writer (peerd/kube/notices.py)."""
 
 
 def reason_of(transition: Transition) -> EventReason | None:
-    """Return the type and reason of the Event for a changed condition, or None if it needs no Event."""
+    """Return None if the changed condition needs no Event."""
     reason = TRANSITION_REASONS.get((transition.after["type"], transition.after["reason"]))
     previous = "" if transition.before is None else transition.before["status"]
     return reason if reason is not None and reason.previous in {"", previous} else None

@@ -87,10 +87,7 @@ SYNC: dict[PeerState, tuple[str, str]] = {
     PeerState.EXPIRED: ("", "Expired"),
     PeerState.REFUSED: ("Kept", "Refused"),
 }
-"""Two reasons of the condition PeeringSucceeded for each state.
-
-The first reason is used if the import is complete (status True), and the second otherwise (status False).
-"""
+"""The reason of PeeringSucceeded if the import is complete (status True), and if it is not (False)."""
 
 _IMPORTS_STAY = "imported services stay"
 
@@ -103,11 +100,7 @@ def remote_conditions(
     *,
     peering: bool = True,
 ) -> tuple[Condition, ...]:
-    """Return all conditions of an istio-remote Gateway.
-
-    *peer* is None if peerd does not dial this Gateway, and *diagnostics* then say why. If *peering* is false,
-    peerd dials no peer at all.
-    """
+    """*peer* is None if peerd does not dial this Gateway, and *diagnostics* then say why."""
     errors = [each for each in diagnostics if each.severity is Severity.ERROR]
     conditions = [_accepted(peer, errors, peering=peering), _programmed(gateway), *problem(diagnostics)]
     if peer is not None and peer.state is not PeerState.SELF:
@@ -127,10 +120,7 @@ def remote_status(
     beside: bool,
     record: GatewayRecord = GatewayRecord(),  # noqa: B008 (it is frozen)
 ) -> dict[str, Any]:
-    """Return the status of an istio-remote Gateway.
-
-    In mode beside, peerd writes only the conditions `gloo.solo.io/*`, and istiod writes the rest (D33).
-    """
+    """In mode beside, peerd writes only the conditions `gloo.solo.io/*`; istiod writes the rest (D33)."""
     generation = gateway.metadata.generation
     if beside:
         own = (condition for condition in conditions if "gloo.solo.io/" in condition.type)
@@ -213,7 +203,6 @@ def untrusted_status(gateway: Gateway, problem: Diagnostic, *, beside: bool) -> 
 
 
 def class_conditions(gateway_class: GatewayClass, controllers: frozenset[str]) -> tuple[Condition, ...]:
-    """Return the conditions of a GatewayClass, or none if its controller is not one of *controllers*."""
     if gateway_class.spec.controller_name not in controllers:
         return ()
     return (true(ACCEPTED, "Accepted", "peerd serves Gateways of this class"),)
@@ -260,7 +249,6 @@ def gateway_status(gateway: Gateway, facts: GatewayFacts) -> dict[str, Any]:
     status = {"conditions": conditions_tree(conditions, gateway.metadata.generation)}
     if facts.problem and not facts.addresses:
         return status  # leave the addresses out, because another controller may have written them
-    # Even if its spec has a problem, the gateway keeps running as before. Keep its addresses in the status,
-    # because the addresses that peers receive are read from there.
+    # The gateway keeps running despite a problem in its spec, and peers get its addresses from this status.
     addresses = [{"type": type_, "value": value} for type_, value in facts.addresses]
     return {"addresses": addresses, **status}

@@ -46,21 +46,20 @@ Without this label, istiod assumes that every WorkloadEntry with a service accou
 
 
 def ref_of(key: str) -> Ref:
-    """Return the reference for a key of `Commit.generated` (`<Kind>/<namespace>/<name>`)."""
+    """*key* is `<Kind>/<namespace>/<name>`, as in `Commit.generated`."""
     kind, namespace, name = key.split("/")
     return Ref(RESOURCES[kind], namespace, name)
 
 
 def order_of(ref: Ref) -> int:
-    """Return a sort key for writes. A ServiceEntry is written before the WorkloadEntries that it selects."""
+    """A ServiceEntry is written before the WorkloadEntries that it selects."""
     return 0 if ref.resource is SERVICE_ENTRY else 1
 
 
 def manifest(generated: Generated, takeover: Takeover | None = None, clusters: str = "") -> dict[str, Any]:
-    """Return the manifest of a generated object.
+    """A ServiceEntry records *takeover* (decision D23), and the *clusters* that serve its global name.
 
-    A ServiceEntry records *takeover* (decision D23). It also lists the *clusters* that serve its global name,
-    unless a local Service already lists these clusters (D33).
+    *clusters* is empty if a local Service already lists them (D33).
     """
     if isinstance(generated, GeneratedServiceEntry):
         return _service_entry(generated, takeover, clusters)
@@ -85,10 +84,9 @@ def recorded_takeover(tree: Mapping[str, Any]) -> tuple[str, Takeover | None]:
 
 
 def is_trusted(change: GeneratedChange, system_namespace: str) -> bool:
-    """Return whether to trust a generated ServiceEntry.
+    """Trust a generated ServiceEntry only if it describes services of its own namespace.
 
-    An entry is trusted if it describes only services of its own namespace. Entries in the system namespace
-    are always trusted, because tenants cannot write there.
+    Entries in the system namespace are always trusted, because tenants cannot write there.
     """
     tree, namespace = change.object, change.key.namespace
     if tree is None or change.kind != "ServiceEntry" or namespace == system_namespace:

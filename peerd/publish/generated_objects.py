@@ -40,8 +40,6 @@ from peerd.publish.service_conditions import serving_clusters
 
 
 class _LiveEntry(Record, frozen=True):
-    """The data that peerd needs about an object in the cluster before it changes or deletes it."""
-
     gateway: str  # the link to the peer that the object comes from; empty if there are several peers
     hosts: tuple[str, ...]
     ports: tuple[dict[str, Any], ...]
@@ -55,7 +53,7 @@ class GeneratedObjects:
     def __init__(self, writer: Writer) -> None:
         self._writer = writer
         self._wanted: dict[str, Generated] = {}
-        self._ever_wanted: set[str] = set()  # keys that this process has wanted at any time
+        self._ever_wanted: set[str] = set()
         self._live: dict[str, _LiveEntry] = {}
         self._started = False
         self._silent: frozenset[str] = frozenset()  # Gateways of peers
@@ -71,7 +69,6 @@ class GeneratedObjects:
     # -- what is wanted ----------------------------------------------------------------------------------
 
     def update(self, changes: Iterable[tuple[str, Generated | None]]) -> None:
-        """Receive changes of the wanted objects (`Commit.generated`)."""
         for key, generated in changes:
             previous = self._wanted.pop(key, None)
             self._imports += isinstance(generated, GeneratedServiceImport) - isinstance(
@@ -96,7 +93,6 @@ class GeneratedObjects:
             self._request_service(service)
 
     def update_names(self, changes: Iterable[tuple[str, FederatedName | None]]) -> None:
-        """Note which clusters serve global names (`Commit.federation`)."""
         for key, name in changes:
             previous = self._names.pop(key, None)
             current = None if name is None or name.own else name
@@ -120,7 +116,6 @@ class GeneratedObjects:
         self._writer.ensure(ref, {"metadata": meta, "status": {"addresses": entries}}, exact=False)
 
     def allow_imports(self, allowed: bool) -> None:  # noqa: FBT001 (it has one meaning)
-        """Note whether the API server has the kind ServiceImport."""
         if allowed == self._may_import:
             return
         self._may_import = allowed
@@ -140,7 +135,6 @@ class GeneratedObjects:
     # -- what exists -------------------------------------------------------------------------------------
 
     def observe(self, changes: Sequence[GeneratedChange]) -> None:
-        """Receive generated objects from the cluster (`Sink.apply_generated`)."""
         for change in changes:
             if change.kind not in RESOURCES:
                 continue
@@ -192,7 +186,6 @@ class GeneratedObjects:
 
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
-        """Objects that are too large to write."""
         return tuple(
             Diagnostic(
                 key,
@@ -210,7 +203,6 @@ class GeneratedObjects:
             self._request(key)
 
     def _request(self, key: str) -> None:
-        """Ask the writer to bring an object into its wanted state. Do nothing before `start`."""
         if not self._started:
             return
         ref, live, generated = ref_of(key), self._live.get(key), self._wanted.get(key)
@@ -241,7 +233,6 @@ class GeneratedObjects:
         self._request_import_status(key)
 
     def _request_import_status(self, key: str) -> None:
-        """Ask the writer to set the status of a ServiceImport, if it exists and peerd generated it."""
         ref, generated = ref_of(key), self._wanted.get(key)
         if key not in self._live:
             if key in self._with_status and ref.resource is SERVICE_IMPORT:
@@ -253,7 +244,6 @@ class GeneratedObjects:
             self._writer.ensure(_status(ref), {"metadata": meta, "status": import_status(generated)})
 
     def _may_be_wanted(self, key: str, gateway: str) -> bool:
-        """Return whether a silent or unsynced peer may still need the object."""
         unheard = self._silent if key in self._ever_wanted else self._silent | self._unsynced
         return gateway in unheard if gateway else bool(unheard)
 

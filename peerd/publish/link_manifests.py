@@ -25,10 +25,7 @@ _LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 
 
 def valid_labels(wanted: Mapping[str, str]) -> dict[str, str]:
-    """Return only the labels whose values Kubernetes accepts.
-
-    Some cluster ids, such as ARNs, are not valid label values.
-    """
+    """Drop labels whose values Kubernetes refuses, such as a cluster id that is an ARN."""
     return {name: value for name, value in wanted.items() if _LABEL_VALUE.fullmatch(value)}
 
 
@@ -42,7 +39,6 @@ def gateway(name: str, where: str, metadata: dict[str, Any], spec: dict[str, Any
 
 
 def listeners(data_port: int = HBONE_PORT, control_port: int = XDS_PORT) -> list[dict[str, Any]]:
-    """Return the listeners for ztunnels and for control planes."""
     return [
         {"name": name, "port": port, "protocol": protocol, "tls": {"mode": "Passthrough"}}
         for name, port, protocol in (
@@ -62,8 +58,8 @@ def link(
     """
     first = peer.addresses[0]
     annotations = {
-        # This annotation names a service account in the Gateway's namespace. Without the annotation, peerd
-        # uses the service account and the namespace that the peer announces.
+        # ACCOUNT names a service account in the Gateway's namespace. Without it, peerd uses the account and
+        # the namespace that the peer announces.
         ACCOUNT: peer.gateway_service_account if where == peer.gateway_namespace else "",
         TRUST_DOMAIN: peer.trust_domain,
         CONTROL_NAMESPACE: "" if peer.namespace == own.namespace else peer.namespace,
@@ -89,7 +85,7 @@ def link(
 
 
 def link_name(cluster: str) -> str:
-    """Return the name of the Gateway that leads to a cluster. The chart `peering` uses the same name."""
+    """The chart `peering` uses the same name."""
     return f"{LINK_PREFIX}{object_name(cluster)}"
 
 
@@ -102,7 +98,6 @@ def object_name(cluster: str) -> str:
 def automatic_link(
     member: Member, where: str, own: SpiffeId, revision: str, expire_after: str
 ) -> dict[str, Any]:
-    """Return the Gateway by which peerd itself links to *member*. *revision* names peerd's revision."""
     marks = {GENERATED_LABEL: GENERATED_VALUE}
     notes = {EXPIRY: expire_after, REVISION: revision}
     return link(link_name(member.cluster), where, member, own, marks=marks, notes=notes)

@@ -93,7 +93,6 @@ class RootConfigMaps:
             tasks.create_task(self._write_all())
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Receive changes from the source. Only changes of Namespaces are used."""
         for change in changes:
             if not isinstance(change, ObjectChange) or change.kind != "Namespace":
                 continue
@@ -107,7 +106,6 @@ class RootConfigMaps:
                     self._compare(ObjectKey(name, config_map))
 
     def set_ca(self, bundle: CaBundle) -> None:
-        """Distribute the roots and the revocation list of this CA."""
         self._wanted = {ROOTS_CONFIG_MAP: {ROOTS_KEY: bundle.roots_text}}
         if bundle.crl:
             self._wanted[CRL_CONFIG_MAP] = {CRL: bundle.crl.decode("ascii", "replace")}
@@ -125,7 +123,7 @@ class RootConfigMaps:
     # -- what exists -------------------------------------------------------------------------------------
 
     def observe(self, key: ObjectKey, data: _Data | None) -> None:
-        """Receive the data of a ConfigMap, or None if the ConfigMap was deleted."""
+        """*data* is None if the ConfigMap was deleted."""
         if data is None:
             self._live.pop(key, None)
         else:
@@ -146,7 +144,6 @@ class RootConfigMaps:
                 self._compare(ObjectKey(namespace, name))
 
     def _compare(self, key: ObjectKey) -> None:
-        """Queue a write if a ConfigMap differs from the wanted one."""
         wanted = self._wanted.get(key.name)
         known = key.name in self._listed and key.namespace in self._namespaces
         if wanted is None or not known or self._live.get(key) == wanted:
@@ -195,7 +192,6 @@ class RootConfigMaps:
         return False
 
     async def _write(self, key: ObjectKey) -> None:
-        """Write one ConfigMap. If the write fails, only this ConfigMap waits for a retry."""
         wait = 0.0
         try:
             # Retries have their own slots, so that a slow webhook in some namespaces does not delay the first
@@ -229,10 +225,7 @@ class RootConfigMaps:
 
 
 def _namespace_ends(error: Exception) -> bool:
-    """Return whether *error* says that the namespace is gone or terminating.
-
-    In that case, the source will soon report the deletion of the namespace.
-    """
+    """Whether the namespace is gone or terminating. If so, the source will soon report its deletion."""
     gone = isinstance(error, ApiError) and error.status == NOT_FOUND
     return gone or "being terminated" in str(error)
 

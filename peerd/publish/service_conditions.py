@@ -69,10 +69,7 @@ def export_conditions(
     diagnostics: Mapping[str, Diagnostic],
     stale: Collection[str],
 ) -> tuple[Condition, ...]:
-    """Return the conditions of a ServiceExport, as defined by the Multi-Cluster Services API.
-
-    *names* are the global names of the exported Service. The other arguments are as in `service_conditions`.
-    """
+    """Return the conditions of a ServiceExport, as defined by the Multi-Cluster Services API."""
     topics = _by_topic(diagnostics)
     for topic, reason in ((MISSING, "NoService"), (TYPE, "InvalidServiceType")):
         if topic in topics:
@@ -90,10 +87,7 @@ def export_conditions(
 
 
 def serving_clusters(name: FederatedName, stale: Collection[str] = ()) -> list[str]:
-    """Return the other clusters that serve *name*, and mark the stale ones.
-
-    A long list is shortened and ends with "N more".
-    """
+    """Return the other clusters that serve *name*. A long list ends with "N more"."""
     others = [f"{cluster} (stale)" if cluster in stale else cluster for cluster in name.clusters]
     if name.others > len(others):
         hit(STATUS_NAMES)
@@ -109,10 +103,7 @@ def _by_topic(diagnostics: Mapping[str, Diagnostic]) -> dict[str, list[Diagnosti
 
 
 def _topic(key: str, diagnostic: Diagnostic) -> str:
-    """Return the topic of a diagnostic, which decides the condition that shows it.
-
-    The empty string stands for the general condition PROBLEM.
-    """
+    """The topic decides which condition shows a diagnostic. The empty topic stands for PROBLEM."""
     if "service-takeover" in diagnostic.field:
         return "takeover"
     word = key.partition(" ")[0]

@@ -39,8 +39,7 @@ PEERD_CONDITIONS = frozenset(
 )
 """Condition types that only peerd writes. After a restart, they show which statuses peerd wrote."""
 
-# The shortest time between two writes of a condition when only its message changes, for example after each
-# failed dial.
+# If only the message of a condition changes, as after each failed dial, it is written at most this often.
 _MESSAGE_SECONDS = 60.0
 # For this long after `start`, a link keeps its old conditions until peerd has a result for its peer.
 _START_SECONDS = 15.0
@@ -85,7 +84,6 @@ class StatusPublisher:
         self._settings = settings or Settings()
         remote = () if beside else (gateways.REMOTE_CONTROLLER,)
         self._controllers = frozenset({gateways.EAST_WEST_CONTROLLER, *remote})
-        # The known state.
         self._objects: dict[str, dict[ObjectKey, KubeObject]] = {kind: {} for kind in STATUS_KINDS}
         self._names: dict[str, FederatedName] = {}
         self._service_names: dict[str, dict[str, FederatedName]] = {}  # the same, by service
@@ -103,7 +101,7 @@ class StatusPublisher:
     # -- what is known -----------------------------------------------------------------------------------
 
     def update_object(self, kind: str, key: ObjectKey, value: KubeObject | None) -> None:
-        """Receive an object whose kind is in STATUS_KINDS. *value* is None if the object was deleted."""
+        """*kind* is in STATUS_KINDS. *value* is None if the object was deleted."""
         if kind == "ServiceExport" and not self._settings.service_exports:
             return
         ref = _ref(kind, key)
@@ -149,7 +147,6 @@ class StatusPublisher:
         self._mark("Gateway", key)
 
     def update_stale(self, clusters: frozenset[str]) -> None:
-        """Set the ids of all stale clusters."""
         changed = clusters ^ self._stale
         self._stale = clusters
         for name in self._names.values() if changed else ():
@@ -167,14 +164,10 @@ class StatusPublisher:
     # -- what is published -------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Allow `flush` to write.
-
-        Call this once all objects that existed at the start are known, so that the statuses are complete.
-        """
+        """Allow `flush` to write. Call this once all objects that existed at the start are known."""
         self._started = self._clock.monotonic()
 
     def flush(self) -> None:
-        """Ask the writer to write the statuses of the changed objects."""
         if self._started is None:
             return
         now = self._clock.monotonic()
@@ -201,7 +194,6 @@ class StatusPublisher:
                 self._writer.ensure(ref, {"metadata": meta, "status": status})
 
     def _status(self, value: KubeObject, now: float) -> dict[str, Any] | None:
-        """Return the status that peerd publishes for an object, or None."""
         if isinstance(value, Gateway):
             problem = untrusted(value, self._settings)
             if problem is not None:
@@ -217,7 +209,6 @@ class StatusPublisher:
         return {"conditions": conditions_tree(shown, value.metadata.generation)} if shown else None
 
     def _service(self, value: KubeObject) -> tuple[Condition, ...]:
-        """Return the conditions of a Service, or of a ServiceExport."""
         name = str(value.key)
         names = tuple(self._service_names.get(name, {}).values())
         if isinstance(value, ServiceExport):
@@ -308,7 +299,6 @@ class StatusPublisher:
 
 
 def _remove(tables: dict[str, dict[str, _T]], name: str, key: str) -> None:
-    """Remove *key* from the table `tables[name]`. Remove that table too if it becomes empty."""
     table = tables.get(name)
     if table is not None:
         table.pop(key, None)

@@ -21,11 +21,7 @@ PLUGINS = "peerd.sources"
 
 
 def choose(text: str) -> Source:
-    """Return the source that *text* names. Several sources, separated by commas, are joined into one.
-
-    Raises:
-        ConfigError: there is no such source, directory or plug-in.
-    """
+    """Create the source that *text* names. Commas join several sources. Raises ConfigError."""
     parts = _NEXT.split(text)
     if len(parts) > 1 and any(each.partition(":")[0] == "kube" for each in parts):
         raise ConfigError("--source", "kube", "cannot be one of several sources", "name it alone")

@@ -27,11 +27,7 @@ class DecodeError(Exception):
 
 
 def decode_json(kind: Kind, raw: bytes | msgspec.Raw, where: str = "") -> KubeObject:
-    """Decode the JSON of one object from an API server.
-
-    Raises:
-        DecodeError: *raw* is not JSON, or a field that peerd reads has the wrong type.
-    """
+    """Decode the JSON of one object from an API server. Raises DecodeError."""
     try:
         return msgspec.json.decode(raw, type=kind.type)
     except msgspec.ValidationError:
@@ -43,11 +39,7 @@ def decode_json(kind: Kind, raw: bytes | msgspec.Raw, where: str = "") -> KubeOb
 
 
 def decode_tree(kind: Kind, tree: object, where: str = "") -> KubeObject:
-    """Decode one object from a tree of dicts, lists and scalars.
-
-    Raises:
-        DecodeError: a field that peerd reads has the wrong type.
-    """
+    """Decode one object from a tree of dicts, lists and scalars. Raises DecodeError."""
     return _convert(kind, without_nulls(tree), where)
 
 
@@ -100,7 +92,6 @@ _TYPES = {
 
 
 def _explain(kind: Kind, tree: object, error: str, where: str) -> Diagnostic:
-    """Turn an error of msgspec into a diagnostic."""
     label = _label(kind, tree)
     match = _ERROR.match(error)
     what, path = (match["what"], match["path"] or "") if match is not None else (error, "")

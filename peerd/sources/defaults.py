@@ -16,10 +16,7 @@ Warn = Callable[[str, str, str], None]
 
 
 def complete(kind: Kind, value: KubeObject, where: str) -> tuple[KubeObject, tuple[Diagnostic, ...]]:
-    """Return the object with an API server's defaults, and a warning if it lacks an IP address.
-
-    Without an API server, nothing will assign that address.
-    """
+    """Apply an API server's defaults, and warn about a missing IP address, which nothing will assign."""
     warnings: list[Diagnostic] = []
 
     def warn(field: str, message: str, fix: str) -> None:
@@ -98,7 +95,6 @@ def _complete_gateway(value: KubeObject, _warn: Warn) -> gateway.Gateway:
 
 
 def _with_type(address: gateway.GatewayAddressField) -> gateway.GatewayAddressField:
-    """Set the API's default type."""
     return address if address.type else msgspec.structs.replace(address, type="IPAddress")
 
 

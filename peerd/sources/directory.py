@@ -30,16 +30,12 @@ from peerd.sources.files import (
 from peerd.sources.manifests import FileKey, Manifest, UnknownKind, parse, with_last_good_objects
 
 SETTLE_SECONDS = 0.2
-"""A file is read when it has not changed for this long.
-
-A missing file counts as deleted after the same time (D7).
-"""
+"""A file is read, or a missing file counts as deleted, when it has not changed for this long (D7)."""
 MAX_SETTLE_SECONDS = 1.0
 """A file that keeps changing is read this long after its first change (D7)."""
 WRITER_SECONDS = 30.0
 """A file that a program has open for writing is read this long after its last change."""
 _REPORT_WRITER_SECONDS = 5.0
-"""After waiting this long for a program to close a file, peerd reports a problem."""
 SCAN_SECONDS = 0.1
 _MAX_SCAN_SECONDS = 0.5
 """The longest pause between scans. The pause grows when scanning would take more than 1 % of a core."""
@@ -50,8 +46,6 @@ _UNKNOWN_KINDS = "unknown kinds"
 
 
 class _File:
-    """The state of one path."""
-
     __slots__ = ("changed_at", "content", "fingerprint", "manifest", "problems", "unread_since", "was_read")
 
     def __init__(self) -> None:
@@ -64,7 +58,6 @@ class _File:
         self.problems: tuple[Diagnostic, ...] = ()
 
     def update(self, fingerprint: Fingerprint | None, now: float, wall_time: float) -> None:
-        """Set the fingerprint from a scan."""
         if fingerprint == self.fingerprint:
             return
         is_new = self.unread_since is None and not self.was_read
@@ -84,13 +77,7 @@ class _File:
 
 
 class DirectorySource:
-    """The objects of all `.yaml`, `.yml` and `.json` files below a directory, except hidden ones.
-
-    Args:
-        root: the directory.
-        clock: measures how long a file has not changed.
-        sleep: waits between two scans.
-    """
+    """The objects of all `.yaml`, `.yml` and `.json` files below a directory, except hidden ones."""
 
     def __init__(
         self,
@@ -112,11 +99,7 @@ class DirectorySource:
         self._root_problem = ""
 
     async def run(self, sink: Sink) -> None:
-        """Send objects to *sink* until cancelled.
-
-        Raises:
-            SourceError: the directory does not exist or cannot be listed at the start.
-        """
+        """Raises SourceError if the directory cannot be listed at the start."""
         try:
             if not self._root.is_dir():
                 raise NotADirectoryError(f"{self._root} is not a directory")
@@ -133,7 +116,6 @@ class DirectorySource:
             await self._sleep(min(max(SCAN_SECONDS, 100 * duration), _MAX_SCAN_SECONDS))
 
     async def _scan(self, sink: Sink) -> None:
-        """Scan the directory once, read the files that are due, and send the changes."""
         try:
             listing = list_files(self._root)
         except OSError as error:
@@ -175,7 +157,6 @@ class DirectorySource:
         return files
 
     def _report_no_objects(self, sink: Sink) -> None:
-        """Warn if the whole directory has no object that peerd reads."""
         problem = ""
         if self._synced and not self._objects:
             count = len(self._files)
@@ -235,7 +216,6 @@ class DirectorySource:
     def _load(
         self, path: str, file: _File, fingerprint: Fingerprint, *, patient: bool
     ) -> tuple[Manifest, bytes]:
-        """Read and parse one file, and return its manifest and its compressed bytes."""
         raw = self._reader.read(path, patient=patient)
         reason = find_truncation(raw, zlib.decompress(file.content) if file.content else b"")
         if reason is not None:
@@ -243,7 +223,7 @@ class DirectorySource:
         return parse(path, raw, fingerprint[0] / 1e9, file.manifest.created), zlib.compress(raw, 1)
 
     def _replace_manifest(self, path: str, file: _File, manifest: Manifest) -> set[FileKey]:
-        """Store the new manifest of a file, and return the keys of its old and new objects."""
+        """Return the keys of the file's old and new objects."""
         for key in file.manifest.objects.keys() - manifest.objects.keys():
             paths = self._paths[key]
             paths.remove(path)
@@ -258,7 +238,6 @@ class DirectorySource:
         return keys
 
     def _send(self, keys: set[FileKey], due: list[str], sink: Sink) -> None:
-        """Send each object in *keys* that has changed, then report the problems of all affected files."""
         changes: list[ObjectChange] = []
         concerned = set(due)
         for key in sorted(keys):
@@ -281,7 +260,6 @@ class DirectorySource:
         sink.report(_UNKNOWN_KINDS, self._unknown_kinds())
 
     def _duplicates(self, path: str, file: _File) -> Iterator[Diagnostic]:
-        """Yield a problem for each object of this file that is also in a file that sorts earlier."""
         for key in sorted(file.manifest.objects):
             first = self._paths[key][0]
             if first != path:
@@ -298,7 +276,6 @@ class DirectorySource:
 
 
 def _unreadable(path: str, file: _File, message: str) -> Diagnostic:
-    """Return the problem of a file that cannot be used."""
     labels = [_label(key) for key in sorted(file.manifest.objects)]
     shown = ", ".join(labels[:3]) + (f" and {len(labels) - 3} more" if len(labels) > 3 else "")
     if labels:

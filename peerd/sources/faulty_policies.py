@@ -15,16 +15,12 @@ from peerd.model.kube.kinds import AUTHORIZATION_POLICY, PEER_AUTHENTICATION
 from peerd.sources.validation import Fault, FaultKind, Path
 
 POLICIES = (AUTHORIZATION_POLICY.name, PEER_AUTHENTICATION.name)
-"""The kinds that decide which callers may connect."""
 
 Tree = dict[str, Any]
 
 
 def restrict(kind: str, tree: Tree, faults: Iterable[Fault]) -> tuple[Tree, str]:
-    """Return the part of a policy that is safe to use, and a text that says what this part does.
-
-    The text is empty if the faults change nothing.
-    """
+    """Return the safe part of a policy, and a text that says what it does (empty if nothing changed)."""
     serious = [fault for fault in faults if fault.kind is not FaultKind.CORRECTED]
     for fault in reversed(serious):  # backwards, so that a removal does not shift other list indexes
         if fault.kind is FaultKind.INVALID and fault.path[0] != "spec":
@@ -108,7 +104,6 @@ def _affected(spec: Tree) -> str:
 
 
 def _without(value: Any, path: Path) -> Any:
-    """Return a copy of *value* without the field at *path*."""
     head = path[0].strip("[]") if isinstance(path[0], str) else path[0]
     if isinstance(value, dict) and head in value:
         rest = {key: child for key, child in value.items() if key != head}
@@ -151,10 +146,7 @@ def check_policy(kind: str, tree: Tree) -> Iterator[Fault]:
 
 
 def _check_entry(path: Path, entry: Tree, part: str, *, denies: bool) -> Iterator[Fault]:
-    """Check one entry of `from`, `to` or `when`.
-
-    The conditions are in the entry's field *part*. If *part* is empty, they are in the entry itself.
-    """
+    """Check an entry of `from`, `to` or `when`. Its conditions are under *part*, unless *part* is empty."""
     conditions = entry.get(part, {}) if part else entry
     if not isinstance(conditions, dict):
         return

@@ -43,7 +43,6 @@ class FeedSource:
         self._synced = False
 
     async def run(self, sink: Sink) -> None:
-        """Send objects to *sink* until cancelled."""
         while True:
             try:
                 async for documents in self._feed():
@@ -55,7 +54,6 @@ class FeedSource:
             await self._sleep(RETRY_SECONDS)
 
     async def _take(self, documents: Sequence[Any], sink: Sink) -> None:
-        """Send the differences between *documents* and the previous list of manifests."""
         collected, after, changes = await asyncio.to_thread(self._compare, documents)
         unknown = (each.diagnostic(self._name) for each in collected.unknown)
         problems = (*collected.diagnostics, *unknown)

@@ -46,13 +46,12 @@ _object_types: dict[str, ObjectType] = {}
 
 @cache
 def specifications() -> dict[str, dict[str, str]]:
-    """Return the content of `fields.json`: for each type, its fields and their types."""
     raw = resources.files("peerd.sources").joinpath("fields.json").read_bytes()
     return msgspec.json.decode(raw, type=dict[str, dict[str, str]])
 
 
 def object_type(name: str) -> ObjectType:
-    """Return the type of a kind, or of an object that is nested in a kind."""
+    """*name* is a kind, or an object that is nested in a kind."""
     if name not in _object_types:
         # Register the type before building its fields, because some types contain themselves.
         result = _object_types[name] = ObjectType()

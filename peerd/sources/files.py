@@ -14,10 +14,7 @@ SUFFIXES = (".yaml", ".yml", ".json")
 """The suffixes of manifests, in upper or lower case."""
 
 Fingerprint = tuple[int, int, int, int]
-"""A file's mtime (ns), ctime (ns), size and inode.
-
-The fingerprint changes whenever the file's content or permissions change.
-"""
+"""A file's mtime (ns), ctime (ns), size and inode. Changes with its content or its permissions."""
 
 
 class Listing(Record, frozen=True):
@@ -32,11 +29,7 @@ class FileInUseError(Exception):
 
 
 def list_files(root: Path) -> Listing:
-    """List all manifests below *root*, without hidden files and folders.
-
-    Raises:
-        OSError: *root* itself cannot be listed.
-    """
+    """Skip hidden files and folders. Raises OSError only if *root* itself cannot be listed."""
     files: dict[str, Fingerprint] = {}
     unreadable: dict[str, str] = {}
     linked: set[tuple[int, int]] = set()
@@ -94,12 +87,7 @@ class Reader:
         self._leases_work = False
 
     def read(self, path: str, *, patient: bool) -> bytes:
-        """Return the content of a file.
-
-        Raises:
-            FileInUseError: *patient* is set, and a program is writing the file.
-            OSError: the file cannot be read.
-        """
+        """Raises OSError, or FileInUseError if *patient* is set and a program is writing the file."""
         with open(path, "rb") as file:  # noqa: PTH123 (a hot path)
             if patient and self._is_in_use(file.fileno()):
                 raise FileInUseError

@@ -49,7 +49,6 @@ async def read_http(url: str) -> AsyncIterator[list[Any]]:
 
 
 def _manifests(body: bytes) -> list[Any]:
-    """Return the JSON values in *body*. A top-level array is replaced by its items."""
     values = read_json(body)
     return [item for value in values for item in (value if isinstance(value, list) else [value])]
 

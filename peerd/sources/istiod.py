@@ -49,7 +49,6 @@ class IstiodWatch:
         self._reflector = Reflector(transport, target, self, cluster_uid, random)
 
     async def run(self) -> None:
-        """Watch until cancelled."""
         await self._reflector.run()
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
@@ -72,7 +71,7 @@ class IstiodWatch:
         self._update()
 
     def trouble(self, problem: str) -> None:
-        """`Handler.trouble`. Report only a missing permission, because other failures may be temporary."""
+        """Report only a missing permission, because other failures may be temporary."""
         if " 403 " in problem and self.flags is None:
             message = f"peerd may not read Deployments, so istiod's flags are unknown: {problem}"
             self.flags = IstiodFlags(False, message, f"Namespace/{self._namespace}")

@@ -41,7 +41,6 @@ class _Joined:
         self._values: dict[_Key, dict[int, KubeObject]] = {}
 
     def put(self, number: int, change: ObjectChange) -> ObjectChange | None:
-        """Record a change from one source. Return the resulting change for the sink, if any."""
         key = change.kind, change.key
         values = self._values.get(key, {})
         before = values[min(values)] if values else None
@@ -57,15 +56,12 @@ class _Joined:
         return None if after == before else ObjectChange(change.kind, change.key, after)
 
     def synced(self, number: int) -> None:
-        """Record that one source has synced. When all sources have synced, tell the sink."""
         self._unsynced.discard(number)
         if not self._unsynced:
             self.sink.synced()
 
 
 class _Part:
-    """The sink of one source."""
-
     def __init__(self, joined: _Joined, number: int) -> None:
         self._joined = joined
         self._number = number
@@ -82,6 +78,5 @@ class _Part:
         self._joined.synced(self._number)
 
     def report(self, where: str, diagnostics: tuple[Diagnostic, ...]) -> None:
-        # Add the source's number, so that two sources with the same *where* do not clear each other's
-        # problems.
+        # The number keeps two sources with the same *where* from clearing each other's problems.
         self._joined.sink.report(f"{self._number}/{where}", diagnostics)

@@ -35,11 +35,8 @@ class KubernetesSource:
     """`peerd.sources.base.Source` for an API server.
 
     Args:
-        transport: the API server.
         system_namespace: the namespace with the mesh configuration. Its uid identifies the cluster.
-        revision: an Istio revision. peerd watches its ConfigMap as well as the default ConfigMap (decision
-            D6).
-        random: adds jitter to time-outs and retries.
+        revision: an Istio revision, whose ConfigMap is watched as well as the default one (decision D6).
         events: receives a counter of events for each kind.
         installed: receives the names of the kinds that the server has.
     """
@@ -71,7 +68,6 @@ class KubernetesSource:
             optional = [kind for kind in KINDS if kind.optional]
 
             def follow(kinds: Iterable[Kind]) -> list[_Handler]:
-                """Start a reflector for each of *kinds*."""
                 handlers = [handler for kind in kinds for handler in self._handlers(kind, batcher, failures)]
                 for handler in handlers:
                     reflector = Reflector(
@@ -128,7 +124,6 @@ class Batcher:
         self._synced = False
 
     async def run(self) -> None:
-        """Send batches to the sink until cancelled."""
         while True:
             await self._pending.wait()
             if not self._synced:
@@ -136,13 +131,12 @@ class Batcher:
             self.flush()
 
     def put(self, kind: str, key: ObjectKey, value: KubeObject | None) -> None:
-        """Add a change to the batch. *value* is None if the object was deleted."""
+        """*value* is None if the object was deleted."""
         kept = self._pods if self._pods is not None and kind == POD.name else self._changes
         kept[kind, key] = ObjectChange(kind, key, value)
         self._pending.set()
 
     def put_generated(self, change: GeneratedChange) -> None:
-        """Add a change of a generated object."""
         self._generated[change.kind, change.key] = change
         self._pending.set()
 
@@ -152,20 +146,18 @@ class Batcher:
         self._pending.set()
 
     def release_pods(self) -> None:
-        """Send Pods, too, from now on."""
         if self._pods:
             self._changes |= self._pods
             self._pending.set()
         self._pods = None
 
     def synced(self) -> None:
-        """Send everything now, then call `Sink.synced`. Later batches are sent without delay."""
+        """Later batches are sent without delay."""
         self._synced = True
         self.flush()
         self._sink.synced()
 
     def flush(self) -> None:
-        """Send everything that was collected."""
         self._pending.clear()
         changes, self._changes = self._changes, {}
         generated, self._generated = self._generated, {}
@@ -196,7 +188,7 @@ class KindObjects:
         self._event: msgspec.json.Decoder[Any] = msgspec.json.Decoder(event)
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        """Receive one object. *raw* is its JSON, or the whole watch event if *event* is true."""
+        """*raw* is the object's JSON, or the whole watch event if *event* is true."""
         key = head.key
         problems: tuple[Diagnostic, ...] = ()
         try:
@@ -220,7 +212,6 @@ class KindObjects:
         self._batcher.put(self._kind.name, key, value)
 
     def put_decoded(self, key: ObjectKey, value: KubeObject) -> None:
-        """Receive a Pod, which arrived decoded."""
         if key in self._faulty:
             self._faulty.discard(key)
             self._report(key, ())
@@ -272,10 +263,7 @@ def _parse(raw: bytes | msgspec.Raw, *, event: bool) -> dict[str, Any]:
 
 
 def _may_be_generated(value: KubeObject) -> bool:
-    """Return whether peerd may have generated the object.
-
-    The name is checked as well as the label, because a user can remove the label but cannot change the name.
-    """
+    """Check the name too, because a user can remove the label but cannot change the name."""
     meta = value.metadata
     return GENERATED_LABEL in meta.labels or meta.name.startswith(GENERATED_PREFIX)
 
@@ -326,7 +314,7 @@ class _Failures:
         self._current: dict[Target, str] = {}
 
     def put(self, target: Target, problem: str) -> None:
-        """Set the current problem of *target*. An empty *problem* clears it."""
+        """An empty *problem* clears the problem of *target*."""
         if problem:
             self._current[target] = problem
         else:

@@ -21,7 +21,6 @@ from peerd.sources.validation import Fault, check_names
 _UID_NAMESPACE = uuid.UUID("6f5b3c1e-8f6a-5d0b-9a44-0c7f5c1d2e3a")
 
 FileKey = tuple[str, ObjectKey]
-"""The kind and the key of an object."""
 
 
 class UnknownKind(Record, frozen=True, order=True):
@@ -33,7 +32,6 @@ class UnknownKind(Record, frozen=True, order=True):
     fix: str = "nothing to do, unless apiVersion or kind is misspelt"
 
     def diagnostic(self, where: str) -> Diagnostic:
-        """Return a warning that peerd ignores this object in the file *where*."""
         text = f"{self.api_version} {self.kind} is not a kind that peerd reads; it is left out"
         return Diagnostic(self.object, "kind", text, self.fix, Severity.WARNING, where)
 
@@ -52,17 +50,10 @@ class Manifest(Record, frozen=True):
 
 
 def parse(path: str, raw: bytes, modified: float, created: Mapping[FileKey, str] | None = None) -> Manifest:
-    """Parse one file.
+    """Parse one file. Raises UnreadableFileError if it is not YAML or JSON.
 
-    Args:
-        path: names the file in diagnostics. Its suffix distinguishes JSON from YAML.
-        raw: the content.
-        modified: when the file was modified, in seconds since 1970. Objects that have no creation time get
-            this time.
-        created: the creation times from the last parse, so that an edit does not make an object younger.
-
-    Raises:
-        UnreadableFileError: the file is not YAML or JSON.
+    An object without a creation time gets *modified*, the file's time in seconds since 1970. *created* has
+    the creation times from the last parse, so that an edit does not make an object younger.
     """
     if len(raw) > limits.SOURCE_FILE_BYTES.value:
         limits.hit(limits.SOURCE_FILE_BYTES)
@@ -108,8 +99,6 @@ def with_last_good_objects(manifest: Manifest, previous: Manifest) -> Manifest:
 
 
 class _Parser:
-    """Collects the objects and problems of one file."""
-
     def __init__(self, path: str, modified: str, previous: Mapping[FileKey, str]) -> None:
         self._path = path
         self._modified = modified
@@ -122,16 +111,12 @@ class _Parser:
         self._faults: dict[tuple[object, ...], list[Diagnostic]] = {}  # groups of similar faults
 
     def warnings(self) -> Iterator[Diagnostic]:
-        """Return one warning for each group of similar faults."""
         for first, *others in self._faults.values():
             more = f" (and {len(others)} more like it in this file)" if others else ""
             yield msgspec.structs.replace(first, message=first.message + more)
 
     def add(self, tree: object, place: str, item_type: tuple[str, str] | None = None) -> None:
-        """Add one document or one item of a list.
-
-        *item_type* is the apiVersion and kind to use if the item has no kind.
-        """
+        """Add a document or a list's item. *item_type* is the apiVersion and kind of an item without them."""
         if tree is None:
             return  # an empty document: a comment, or a trailing separator
         if not isinstance(tree, dict):

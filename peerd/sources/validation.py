@@ -45,11 +45,9 @@ class Fault(Record, frozen=True):
 
     @property
     def field(self) -> str:
-        """The path as text, in the form that diagnostics show."""
         return path_text(self.path)
 
     def diagnostic(self, label: str, where: str) -> Diagnostic:
-        """Return the fault as a warning about the object *label*."""
         return Diagnostic(label, self.field, self.message, self.fix, Severity.WARNING, where)
 
 
@@ -112,15 +110,12 @@ def _json_key(key: object) -> object:
 
 
 class _Checker:
-    """Checks one object, from its top to its innermost fields."""
-
     def __init__(self, kind: str, *, check_required: bool) -> None:
         self._kind = kind
         self._check_required = check_required
         self.faults: list[Fault] = []
 
     def check_object(self, tree: dict[Any, Any], type_: ObjectType, path: Path) -> dict[str, Any]:
-        """Check an object with named fields, and return the corrected object."""
         changed: dict[Any, Any] | None = None
         fields = type_.fields
         for key, value in tree.items():
@@ -150,7 +145,7 @@ class _Checker:
         return result
 
     def _check_value(self, value: Any, field: Field, path: Path) -> Any:
-        """Return the corrected value, or *value* itself if there is nothing to correct."""
+        """Return *value* itself if there is nothing to correct."""
         if type(value) is dict:
             if field.object is not None:
                 return self.check_object(value, field.object, path)
@@ -230,7 +225,6 @@ class _Checker:
 
 
 def _similar_field(name: str, fields: list[str]) -> str:
-    """Return the field that the user probably meant, or the empty string."""
     lower = {field.lower(): field for field in fields}
     matches = difflib.get_close_matches(name.lower(), lower, 1, 0.7)
     return lower[matches[0]] if matches else ""

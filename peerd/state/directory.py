@@ -16,10 +16,7 @@ from peerd.state.journal import DISK, StateError, failed
 
 
 def prepare(path: Path) -> None:
-    """Create the directory if it is missing, and check that it is writable.
-
-    Raises StateError: the directory cannot be created or written.
-    """
+    """Create the directory if it is missing. Raises StateError if it cannot be created or written."""
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         probe = path / f".probe.{os.getpid()}"

@@ -42,7 +42,6 @@ class Disk:
     """The file operations of a journal; tests replace them. All except `close` raise OSError."""
 
     def open(self, path: Path, flags: int = 0) -> int:
-        """Open a file for reading and writing, and return its descriptor. A new file gets mode 0600."""
         return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | flags, 0o600)
 
     def write(self, descriptor: int, data: bytes, place: int) -> None:
@@ -53,7 +52,6 @@ class Disk:
             view, place = view[written:], place + written
 
     def cut(self, descriptor: int, size: int) -> None:
-        """Keep only the first *size* bytes."""
         os.ftruncate(descriptor, size)
 
     def sync(self, descriptor: int) -> None:
@@ -174,7 +172,6 @@ class Journal:
             self._descriptor = -1
 
     def raw(self, start: int) -> bytes:
-        """Return the bytes of the file from *start* on. Raises StateError."""
         return self._pread(start, max(0, self._end - start))
 
     def _pread(self, place: int, length: int) -> bytes:
@@ -184,7 +181,6 @@ class Journal:
             raise StateError(self.path, f"cannot be read: {error.strerror}", "make it readable") from error
 
     def _read(self, place: int, length: int) -> bytes:
-        """Read the record of *length* bytes at *place*. Raises StateError."""
         record = _record(self._pread(place, _HEADER.size + length), 0)
         if not isinstance(record, bytes) or len(record) != length:
             raise StateError(
@@ -248,7 +244,6 @@ class Rewrite:
             self._disk.write(self._descriptor, _MAGIC, 0)
 
     def add(self, records: Iterable[bytes]) -> None:
-        """Append *records* to the new file."""
         data = b"".join(map(_frame, records))
         with self._abandoning():
             self._disk.write(self._descriptor, data, self._end)
@@ -298,10 +293,7 @@ def _frame(record: bytes) -> bytes:
 
 
 def _record(data: bytes, position: int) -> bytes | str | None:
-    """Return the record at *position*.
-
-    Return None instead for a torn tail, and an error string for a corrupt record.
-    """
+    """Return the record at *position*, None for a torn tail, or an error string for a corrupt record."""
     if len(data) - position < _HEADER.size:
         return None
     length, check, digest = _HEADER.unpack_from(data, position)

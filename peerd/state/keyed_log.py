@@ -69,7 +69,7 @@ class KeyedLog:
         return loaded
 
     def put(self, group: str, name: str, value: bytes, *, replaces: bool) -> None:
-        """Set the value of *name*. *replaces* says whether the name already had a value."""
+        """*replaces* says whether the name already had a value."""
         self._change(group, name, value)
         self._superseded += replaces
 
@@ -135,10 +135,7 @@ class KeyedLog:
         return True
 
     def compacted(self, live: int, late: int) -> None:
-        """Update the counts after a compaction.
-
-        The compaction kept *live* records, and *late* more records were written while it ran.
-        """
+        """Note that a compaction kept *live* records, and that *late* more were written while it ran."""
         self._records, self._superseded = live + late, min(late, self._superseded)
         self._compact_at = _COMPACT_AT
 
@@ -148,7 +145,6 @@ class KeyedLog:
         return self._records
 
     def decode(self, record: bytes) -> _Record:
-        """Return group, name and value of a record. Raises msgspec.DecodeError."""
         return _DECODER.decode(record) if self._groups else ("", *_UNGROUPED.decode(record))
 
     def close(self) -> None:
@@ -254,11 +250,11 @@ class Table:
         return self._log.load().get("", {})
 
     def put(self, name: str, value: bytes, *, replaces: bool) -> None:
-        """Set the value of *name*. *replaces* says whether the name already had a value."""
+        """*replaces* says whether the name already had a value."""
         self._log.put("", name, value, replaces=replaces)
 
     def delete(self, name: str) -> None:
-        """Delete *name*, which must have a value. The next `flush` writes the deletion to disk."""
+        """Delete *name*, which must have a value."""
         self._log.delete("", name)
 
     def flush(self, *, sync: bool = True) -> None:

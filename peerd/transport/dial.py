@@ -89,7 +89,6 @@ async def _start_tls(writer: asyncio.StreamWriter, ip: str, port: int, material:
 
 @contextmanager
 def _step(step: Step) -> Iterator[None]:
-    """Turn the errors of a step into DialError."""
     try:
         yield
     except TimeoutError:

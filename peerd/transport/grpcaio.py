@@ -5,8 +5,7 @@ import os
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
-# gRPC reads this variable once, at import. peerd's threads never fork, so gRPC's fork handlers are not
-# needed.
+# gRPC reads this variable once, at import. peerd's threads never fork, so it needs no fork handlers.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 
 import grpc
@@ -19,10 +18,10 @@ _FAILURES = (grpc.aio.BaseError, grpc.RpcError, asyncio.InvalidStateError)
 
 
 class GrpcChannel:
-    """One connection to `host:port`, for clients of the ztunnel port and the CA.
+    """One connection to `host:port`.
 
-    If *roots* (PEM) is given, the channel uses TLS. The server's certificate must then be valid for
-    *server_name*, which defaults to the host's name.
+    With *roots* (PEM) it uses TLS, and the server's certificate must be valid for *server_name* (by default,
+    the host's name).
     """
 
     def __init__(self, target: str, *, roots: bytes | None = None, server_name: str = "") -> None:
@@ -46,7 +45,6 @@ class GrpcChannel:
             self._problem += ", or its certificate is not trusted here"
 
     async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> "GrpcClientStream":
-        """Open a stream. Raises StreamClosed(UNAVAILABLE) if there is no connection."""
         state = self._channel.get_state(try_to_connect=True)
         while state is not grpc.ChannelConnectivity.READY:
             if state in (grpc.ChannelConnectivity.TRANSIENT_FAILURE, grpc.ChannelConnectivity.SHUTDOWN):
@@ -58,7 +56,6 @@ class GrpcChannel:
         return GrpcClientStream(call, method, headers, self._target)
 
     async def close(self) -> None:
-        """End all streams and the connection; never raises."""
         await self._channel.close()
 
 

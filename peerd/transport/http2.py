@@ -71,12 +71,7 @@ class Http2Server:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def start(self) -> str:
-        """Start serving, and return the bound `host:port`.
-
-        Raises:
-            OSError: the address is not available.
-            TlsError: the TLS material cannot be used.
-        """
+        """Return the bound `host:port`. Raises OSError, or TlsError if the TLS material cannot be used."""
         mutual = self._options.mutual_tls
         context = None if self._tls is None else server_context(self._tls, self._log_refusal, mutual=mutual)
         # On a port for ztunnels, the hosts `0.0.0.0` and `::` each mean both IPv4 and IPv6, as in istiod.
@@ -87,10 +82,7 @@ class Http2Server:
         return join_address(self._host, self._server.sockets[0].getsockname()[1])
 
     async def close(self, grace: float) -> None:
-        """Stop accepting connections and send GOAWAY (rule 8 in `base.py`).
-
-        Handlers that are still running after *grace* seconds are cancelled.
-        """
+        """Stop serving (rule 8 in `base.py`)."""
         if self._server is None:
             return
         await stop_listening(self._server)
@@ -105,8 +97,7 @@ class Http2Server:
         for connection in list(self._connections):
             connection.end(StreamClosed(StatusCode.UNAVAILABLE, "the server has stopped"))
         await asyncio.gather(*map(_wait_closed, self._connections))
-        # The wait below has a timeout, because an event loop may drop an accepted connection without telling
-        # the connection's protocol object.
+        # Wait with a timeout, because an event loop may drop a connection without telling its protocol.
         accepted = list(self._accepted)
         for tls in accepted:
             tls.abort()
@@ -249,7 +240,6 @@ class Http2Channel:
 
 
 async def _wait_closed(connection: Http2Connection) -> None:
-    """Wait until the socket is closed. Abort the connection if the TLS shutdown takes more than a second."""
     try:
         # Avoid `wait_for`, because before Python 3.12 it may swallow a cancellation.
         async with asyncio.timeout(1.0):
@@ -260,10 +250,7 @@ async def _wait_closed(connection: Http2Connection) -> None:
 
 
 def identify(transport: asyncio.BaseTransport, tls: TlsSource | None) -> PeerCertificate | None:
-    """Return the far end's certificate, or None if *tls* is None.
-
-    Raises TlsError if the certificate is refused.
-    """
+    """Return the far end's certificate. Raises TlsError if it is refused."""
     if tls is None:
         return None
     connection = transport.get_extra_info("ssl_object")

@@ -96,7 +96,6 @@ class Http2Connection(asyncio.Protocol):
     # asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Check the far end's certificate, then send our settings."""
         self._transport = cast("asyncio.Transport", transport)
         self._registry.add(self)
         if name := transport.get_extra_info("peername"):
@@ -142,7 +141,6 @@ class Http2Connection(asyncio.Protocol):
         self._wake_senders()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """End every stream with an error that says why the connection was lost."""
         # Break the reference cycle, or the transport's buffers would stay until the next garbage collection.
         self._transport = None
         if self.is_client:
@@ -176,7 +174,6 @@ class Http2Connection(asyncio.Protocol):
         return stream
 
     def write(self, data: bytes) -> None:
-        """Send frames, unless the connection has ended."""
         if self._transport is not None and self.failure is None and not self._transport.is_closing():
             self._transport.write(data)
 
@@ -305,8 +302,7 @@ class Http2Connection(asyncio.Protocol):
             raise StreamError("data of a stream that has ended", Code.STREAM_CLOSED)
         stream.data(data, size)
         if self._consumed >= self._receive_window:
-            # Refill the connection's window, because this stream's unread data has used the space that other
-            # streams need.
+            # This stream's unread data has used up the window that other streams need, so refill it.
             self.consume(0)
         if flags & frames.END_STREAM:
             stream.far_end_closed()
@@ -375,7 +371,6 @@ class Http2Connection(asyncio.Protocol):
         self._timers[method.__name__] = asyncio.get_running_loop().call_later(seconds, method)
 
     def _check_alive(self) -> None:
-        """Send a PING if the far end has been silent, and end the connection if no answer comes."""
         options = self.options
         if not self.socket_full:
             self._allowed_frames = max(CONTROL_FRAMES.value, self._allowed_frames // 2)
@@ -398,7 +393,6 @@ class Http2Connection(asyncio.Protocol):
 
 
 def _increment(payload: bytes, error: type[Http2Error]) -> int:
-    """Return the number of bytes that a WINDOW_UPDATE adds. Raise *error* if that number is 0."""
     if increment := int.from_bytes(payload) & MAX_NUMBER:
         return increment
     raise error("a window update of 0 bytes")

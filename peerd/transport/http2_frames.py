@@ -102,17 +102,13 @@ def read_settings(payload: bytes) -> dict[int, int]:
 
 
 def checked_window(window: int, error: type[Http2Error] = Http2Error) -> int:
-    """Return *window*, or raise *error* if it is too large."""
     if window > MAX_NUMBER:
         raise error(f"a window of {window} bytes", Code.FLOW_CONTROL_ERROR)
     return window
 
 
 def header_frames(stream_id: int, headers: Mapping[str, str], *, end: bool) -> Iterator[bytes]:
-    """Yield the frames that carry *headers*.
-
-    The headers are not compressed, so a connection needs no HPACK table for sending.
-    """
+    """Headers are not compressed, so a connection needs no HPACK table for sending."""
     encoder = Encoder()
     encoder.header_table_size = 0
     fields = [NeverIndexedHeaderTuple(name.encode(), value.encode()) for name, value in headers.items()]

@@ -1,7 +1,4 @@
-"""One gRPC stream over HTTP/2, for client and server.
-
-The stream reads messages from DATA frames, and the gRPC status from headers.
-"""
+"""One gRPC stream over HTTP/2, for client and server."""
 
 import asyncio
 import zlib
@@ -151,7 +148,6 @@ class Http2Stream:
     # Called by the connection.
 
     def headers(self, headers: Mapping[str, str], *, ends: bool) -> None:
-        """Read response headers or trailers."""
         if self._far_end_done:
             raise StreamError("headers after the end of the stream", Code.STREAM_CLOSED)
         if self._headers_received and (not ends or any(name.startswith(":") for name in headers)):
@@ -179,7 +175,6 @@ class Http2Stream:
         _wake(self._receiver)
 
     def far_end_closed(self) -> None:
-        """Record that the far end will send no more data."""
         if self.metadata.get("content-length") not in {None, str(self._received)}:
             raise StreamError("the header content-length is wrong")
         self._far_end_done = True
@@ -190,7 +185,6 @@ class Http2Stream:
         _wake(self._receiver)
 
     def widen(self, size: int, error: type[Http2Error] = StreamError) -> None:
-        """Add *size* bytes to the send window; raise *error* if the window becomes too large."""
         self._send_window = frames.checked_window(self._send_window + size, error)
         _wake(self._sender)
 
@@ -202,10 +196,7 @@ class Http2Stream:
         self.interrupt(StreamClosed(status, f"the far end reset the stream ({frames.code_name(code)})"))
 
     def interrupt(self, reason: StreamClosed) -> None:
-        """End the stream.
-
-        A handler that is neither receiving nor sending would not notice the end, so it is cancelled.
-        """
+        """End the stream. Cancel a handler that is neither receiving nor sending, as it would not notice."""
         receives = self._receiver is not None and not self._receiver.done()
         if self.handler is not None and not receives and not self._senders:
             self.handler.cancel()
@@ -246,7 +237,6 @@ class Http2Stream:
             self._receiver = self._shortcut = None
 
     def _message(self) -> bytes | None:
-        """Take the next message from the buffer, if it is complete."""
         if len(self._buffer) < _PREFIX.size:
             return None
         compressed, length = _PREFIX.unpack_from(self._buffer)
@@ -306,7 +296,6 @@ def _wake(waiter: asyncio.Future[None] | None) -> None:
 
 
 def _status_of(headers: Mapping[str, str]) -> StreamClosed | None:
-    """Return the error that is reported in the response headers, or None."""
     status, text = headers.get(":status", ""), headers.get("grpc-status", "0")
     if status != "200":
         code = _STATUS_OF_HTTP.get(status, StatusCode.UNKNOWN)

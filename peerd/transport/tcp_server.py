@@ -20,7 +20,6 @@ class TcpServer:
 
     @property
     def open(self) -> int:
-        """The number of open connections."""
         return len(self._connections)
 
     async def start(self, host: str | None, port: int, *, limit: int = 64 * 1024) -> tuple[str, int]:
@@ -30,7 +29,6 @@ class TcpServer:
         return address
 
     async def close(self) -> None:
-        """Accept no more connections, and end the open ones."""
         self._closing = True
         if self._server is not None:
             await stop_listening(self._server)
@@ -47,8 +45,7 @@ class TcpServer:
         except asyncio.CancelledError:
             if not self._closing:
                 raise
-            # Do not re-raise, because asyncio in Python 3.11 would log the cancellation as an error. No code
-            # depends on this task's result.
+            # Do not re-raise: asyncio in Python 3.11 would log the cancellation as an error.
             return
         finally:
             self._connections.discard(task)

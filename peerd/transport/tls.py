@@ -49,7 +49,6 @@ class TlsMaterial:
     roots_by_trust_domain: Mapping[str, bytes] = field(default_factory=dict)
 
     def all_roots(self) -> bytes:
-        """Return all roots, each PEM block once."""
         return b"\n".join(dict.fromkeys((self.roots, *self.roots_by_trust_domain.values())))
 
 
@@ -108,10 +107,7 @@ def server_context(
 
 
 def client_context(material: TlsMaterial) -> ssl.SSLContext:
-    """Return a client context with our certificate. It verifies the server's chain, but not its host name.
-
-    Raises TlsError: the material cannot be loaded.
-    """
+    """Verifies the server's chain, but not its host name. Raises TlsError if *material* is unusable."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_REQUIRED
@@ -123,12 +119,7 @@ _contexts: list[tuple[TlsMaterial, ssl.SSLContext]] = []
 
 
 def shared_client_context(material: TlsMaterial) -> ssl.SSLContext:
-    """Return a context that is shared by all connections that use *material*.
-
-    Without sharing, every link would need 100 KiB for its own context, and there may be 1,000 links.
-
-    Raises TlsError: the material cannot be loaded.
-    """
+    """Share one context, because each needs 100 KiB and there may be 1,000 links. Raises TlsError."""
     for owner, context in _contexts:
         if owner is material:
             return context
@@ -156,8 +147,7 @@ def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMat
     names = extension(leaf, x509.SubjectAlternativeName)
     uris = () if names is None else tuple(names.get_values_for_type(x509.UniformResourceIdentifier))
     if len(uris) > 1:
-        # An X.509 SVID has exactly one URI. If a certificate had several URIs, a check of one URI would miss
-        # the others.
+        # An X.509 SVID has exactly one URI. With several, a check of one URI would miss the others.
         raise TlsError(f"the far end's certificate names several identities: {', '.join(uris)}")
     if material.roots_by_trust_domain:
         for uri in uris:
@@ -196,8 +186,6 @@ def refusal(error: ssl.SSLCertVerificationError, material: TlsMaterial, issuer: 
 
 
 class _CurrentContext:
-    """Keeps the server context of the newest valid material."""
-
     def __init__(self, source: TlsSource, refused: Callable[[str], None], *, mutual: bool) -> None:
         self._mutual = mutual
         self._source = source
@@ -225,8 +213,7 @@ class _CurrentContext:
 
 def _load(context: ssl.SSLContext, material: TlsMaterial) -> None:
     mutual = context.verify_mode is ssl.CERT_REQUIRED
-    # Allow TLS 1.2 where TLS is not mutual, because Istio's programs speak only that version in FIPS 140-2
-    # mode.
+    # Allow TLS 1.2 where TLS is not mutual: in FIPS 140-2 mode, Istio's programs speak only that version.
     context.minimum_version = ssl.TLSVersion.TLSv1_3 if mutual else ssl.TLSVersion.TLSv1_2
     context.set_ciphers("ECDHE+AESGCM")  # of TLS 1.2
     context.set_alpn_protocols(["h2"])
@@ -284,7 +271,6 @@ def _chain(connection: ssl.SSLObject | ssl.SSLSocket, method: str) -> list[bytes
 
 
 def extension(certificate: x509.Certificate, kind: type[_Extension]) -> _Extension | None:
-    """Return the extension of this kind, or None."""
     try:
         return certificate.extensions.get_extension_for_class(kind).value
     except x509.ExtensionNotFound:
@@ -292,7 +278,6 @@ def extension(certificate: x509.Certificate, kind: type[_Extension]) -> _Extensi
 
 
 def is_ca(certificate: x509.Certificate) -> bool:
-    """Whether a certificate says that it is a CA."""
     constraints = extension(certificate, x509.BasicConstraints)
     return constraints is not None and constraints.ca
 
@@ -310,10 +295,7 @@ def _check_anchor(uri: str, anchor: x509.Certificate, material: TlsMaterial) -> 
 
 
 async def explain(error: ssl.SSLCertVerificationError, host: str, port: int, material: TlsMaterial) -> str:
-    """Return why a server's certificate is refused.
-
-    If the server's root is not trusted, this function connects once more to learn the name of that root.
-    """
+    """Return why a server's certificate is refused. Connects again to learn an untrusted root's name."""
     issuer = await _root_of(host, port, material) if error.verify_code in NO_TRUSTED_ROOT else ""
     return refusal(error, material, issuer)
 

@@ -62,7 +62,6 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         self._read()
 
     def data_received(self, data: bytes) -> None:
-        """Decrypt data from the far end."""
         if self._established or self._turns is None:
             self._receive(data)
         else:
@@ -92,19 +91,16 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
             self._read()
 
     def pause_writing(self) -> None:
-        """Tell the protocol that the socket's buffer is full."""
         self._socket_full = True
         if self._established:
             self._protocol.pause_writing()
 
     def resume_writing(self) -> None:
-        """Tell the protocol that the socket's buffer has room again."""
         self._socket_full = False
         if self._established:
             self._protocol.resume_writing()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Tell the protocol that the TCP connection has ended, and why."""
         self._closing = True
         self._stop_timer()
         reason = self._failure or exc
@@ -117,13 +113,11 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
     # asyncio.Transport
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """Return `ssl_object`, or the TCP connection's extra info."""
         if name == "ssl_object":
             return self._tls
         return default if self._tcp is None else self._tcp.get_extra_info(name, default)
 
     def is_closing(self) -> bool:
-        """Return whether `close` was called, or the far end has closed."""
         return self._closing
 
     def pause_reading(self) -> None:
@@ -158,7 +152,6 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         self._end_tls()
 
     def abort(self) -> None:
-        """Drop the TCP connection at once, without a TLS shutdown."""
         self._closing = True
         if self._tcp is not None:
             self._tcp.abort()

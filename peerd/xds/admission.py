@@ -23,11 +23,7 @@ _PATIENCE = 1.0  # seconds that a new stream may wait for its turn, as in istiod
 
 @dataclass(frozen=True, slots=True)
 class AdmissionLimits:
-    """The limits for new streams.
-
-    No stream is accepted while the process's resident size is above `memory` bytes. If `memory` is 0, the
-    resident size is not checked.
-    """
+    """The limits for new streams. `memory` limits the process's resident bytes; 0 means no limit."""
 
     streams_per_second: float = NEW_STREAMS_PER_S.value
     streams: int = STREAMS.value
@@ -64,11 +60,9 @@ class Admission:
         self._next_turn = 0.0
 
     def drain(self) -> None:
-        """Refuse all new streams from now on."""
         self._draining = True
 
     def check(self) -> None:
-        """Raise StreamClosed (UNAVAILABLE) if this replica is draining or is not ready."""
         if self._draining:
             raise StreamClosed(StatusCode.UNAVAILABLE, "draining: this replica is stopping, use another")
         if reason := self._ready():
@@ -102,15 +96,11 @@ class Admission:
             raise
 
     def leave(self) -> None:
-        """Count the end of an accepted stream."""
         self._streams -= 1
 
 
 class FirstAnswers:
-    """Limits the total size of the first answers that are being sent (decision D9).
-
-    Answers that do not fit within the limit wait in a queue.
-    """
+    """Limits the total size of the first answers being sent; the others wait in a queue (decision D9)."""
 
     def __init__(self, limits: AdmissionLimits) -> None:
         self._limit = limits.first_answer_bytes
@@ -173,7 +163,7 @@ _SHARE = 0.9
 
 
 def resident_bytes(statm: Path = _STATM) -> int:
-    """Return the present resident size, or 0 if the system does not report it."""
+    """Return 0 if the system does not report the resident size."""
     try:
         return int(statm.read_text().split()[1]) * resource.getpagesize()
     except (OSError, ValueError, IndexError):
@@ -181,10 +171,7 @@ def resident_bytes(statm: Path = _STATM) -> int:
 
 
 def memory_bound(maximum: Path = _CGROUP) -> int:
-    """Return the resident size above which no stream is accepted.
-
-    This is 90 % of the container's memory limit, or 0 if no such limit is known.
-    """
+    """Return the resident size above which no stream is accepted, or 0 if no memory limit is known."""
     try:
         return int(int(maximum.read_text()) * _SHARE)
     except (OSError, ValueError):  # no cgroup v2, or "max"

@@ -1,7 +1,4 @@
-"""The aggregated discovery service.
-
-It serves delta xDS to ztunnels, and serves istioctl's debug types over state-of-the-world xDS.
-"""
+"""The aggregated discovery service: delta xDS for ztunnels, state-of-the-world debug types for istioctl."""
 
 import asyncio
 import itertools
@@ -69,23 +66,16 @@ def _refusal(caller: Caller, type_url: str) -> str:
 
 
 class AdsService:
-    """Serves the resources of a store on any transport.
+    """Serves the resources of a store on any transport, and closes the store's merge windows.
 
     Args:
-        store: holds the resources. This service closes the store's merge windows.
-        rules: how each resource type in the store is served.
         authenticate: returns the caller of a stream, or raises StreamClosed.
         allowed: returns whether a caller may receive a resource type.
-        registry: the list of open streams.
-        debug: answers istioctl's debug types.
-        clock: monotonic and wall-clock time.
-        limits: the limits for new streams. By default, the memory limit is derived from the container's
-            limit.
+        limits: the limits for new streams. By default, the memory limit follows the container's limit.
         refusal: returns the error message for a caller that is not allowed to receive a resource type.
         check: raises StreamClosed if the xDS node in a request does not match the caller's identity.
         ready: returns the reason why streams are not served yet, or the empty string once they are.
         resident: returns the memory in use, in bytes.
-        window_seconds: the length of the merge window, if not the default.
         sweep_seconds: the time between two checks for slow clients.
     """
 
@@ -121,8 +111,7 @@ class AdsService:
         self._refusal = refusal
         self._debug = debug
         self._admission = Admission(limits, clock, ready=ready, resident=resident)
-        # A caller that is not allowed to receive any resource type gets an error. The streams of such callers
-        # count against a separate limit.
+        # Streams of callers that may receive no resource type get an error, and have a separate limit.
         few = replace(limits, streams=min(limits.streams, UNENTITLED_STREAMS.value))
         self._unentitled = Admission(few, clock, ready=ready, resident=resident, counts_as=UNENTITLED_STREAMS)
         self._streams: dict[AdsStream, None] = {}
@@ -133,7 +122,6 @@ class AdsService:
 
     @property
     def handlers(self) -> Mapping[str, Handler]:
-        """The handlers of the gRPC methods, to be passed to a transport's server."""
         return self.handlers_for(self._authenticate)
 
     def handlers_for(self, authenticate: Authenticate) -> Mapping[str, Handler]:
@@ -174,7 +162,6 @@ class AdsService:
             self._sweeper = None
 
     async def delta(self, stream: Stream, authenticate: Authenticate) -> None:
-        """Handle a delta stream; raise StreamClosed to end it with a status."""
         try:
             self._admission.check()
             caller = await authenticate(stream)  # first, so that unknown callers do not use up the limits
@@ -236,8 +223,7 @@ class AdsService:
             await asyncio.sleep(self._sweep_seconds)
             for stream in list(self._streams):
                 if stream.machine.withholding:
-                    # Let other tasks run, because there may be a thousand streams, each with thousands of
-                    # names to check.
+                    # There may be a thousand streams, each with thousands of names to check.
                     await asyncio.sleep(0)
                 if stream in self._streams:
                     stream.check()
@@ -268,7 +254,6 @@ class AdsStream(DeltaStream):
         )
 
     def check_request(self, request: DeltaRequest) -> None:
-        """Check the node in the first request. For each new type, check that the caller may receive it."""
         connection = self.connection
         if request.type_url not in connection.asked:
             if not connection.node.id:
@@ -281,10 +266,7 @@ class AdsStream(DeltaStream):
             self._old_ztunnel = rejects_passthrough(request.node.text("ISTIO_VERSION"))
 
     def check(self) -> None:
-        """Run the base class's checks, and end the stream if its caller may no longer receive a type.
-
-        For example, a machine loses its permissions when it is removed.
-        """
+        """Also end the stream if its caller has lost a permission, as a removed machine does."""
         super().check()
         try:
             for type_url in self.connection.asked:
@@ -293,7 +275,7 @@ class AdsStream(DeltaStream):
             self.end(closed)
 
     def rejected(self, request: DeltaRequest) -> None:
-        """Count and log a NACK; `DeltaServer` reports at most one NACK for each response."""
+        """`DeltaServer` reports at most one NACK for each response."""
         self._service.registry.rejects[request.type_url] += 1
         log.warning(
             "client refused resources",
@@ -320,7 +302,6 @@ class AdsStream(DeltaStream):
         return True
 
     def _count(self, outgoing: Outgoing) -> None:
-        """Count a written response, and how long its changes took to arrive."""
         registry = self._service.registry
         # Count only known types, because a client can invent any number of type URLs.
         if outgoing.type_url in self._service.rules:
@@ -332,7 +313,6 @@ class AdsStream(DeltaStream):
                 registry.convergence.observe(age)
 
     async def _send_large(self, message: bytes) -> None:
-        """Write a first answer when the limit of bytes in flight allows it."""
         first_answers = self._service.first_answers
         await first_answers.take(len(message))
         try:

@@ -33,7 +33,6 @@ class Histogram:
 
     @property
     def count(self) -> int:
-        """How many values were counted."""
         return sum(self._counts)
 
     def observe(self, value: float) -> None:
@@ -64,7 +63,6 @@ class TypeView(Record, frozen=True):
 
 
 def type_views(statuses: Iterable[TypeStatus], clock: Clock) -> tuple[TypeView, ...]:
-    """Return subscriptions as debug pages show them, with wall-clock times."""
     offset = clock.time() - clock.monotonic()
 
     def wall(moment: float | None) -> float:
@@ -108,10 +106,7 @@ class Connection:
 
     @property
     def proxy(self) -> str:
-        """The third part of the node id, `<pod>.<namespace>`.
-
-        If the node id does not have four parts, this is the whole id.
-        """
+        """`<pod>.<namespace>` from the node id, or the whole id if it does not have four parts."""
         parts = self.node.id.split("~")
         return parts[2] if len(parts) == 4 else self.node.id
 
@@ -148,13 +143,11 @@ class ConnectionRegistry:
     def add(
         self, caller: Caller, remote: str, connected_at: float, views: Callable[[], tuple[TypeView, ...]]
     ) -> Connection:
-        """Register a stream under a new id."""
         connection = Connection(str(next(self._numbers)), caller, remote, connected_at, views)
         self._open[connection.id] = connection
         return connection
 
     def count_push(self, type_url: str, size: int, seconds: float) -> None:
-        """Count a response of *size* bytes that was written in *seconds*."""
         counted = self._pushed.get(type_url)
         if counted is None:
             counted = self._pushed[type_url] = Histogram(_PUSH_SIZE), Histogram(_PUSH_TIME)
@@ -164,17 +157,14 @@ class ConnectionRegistry:
 
     @property
     def pushes(self) -> Counter[str]:
-        """How many responses were written, by type URL."""
         return Counter({url: sizes.count for url, (sizes, _) in self._pushed.items()})
 
     @property
     def pushed_bytes(self) -> Counter[str]:
-        """The size of all written responses, by type URL."""
         return Counter({url: int(sizes.sum) for url, (sizes, _) in self._pushed.items()})
 
     @property
     def push_sizes(self) -> dict[str, HistogramView]:
-        """The sizes of written responses in bytes, by type URL."""
         return {url: sizes.view() for url, (sizes, _) in self._pushed.items()}
 
     @property
@@ -187,7 +177,6 @@ class ConnectionRegistry:
         self.stale_nonces += 1
 
     def remove(self, connection: Connection) -> None:
-        """Remove a stream that has ended."""
         self._open.pop(connection.id, None)
 
 

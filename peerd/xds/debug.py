@@ -58,11 +58,7 @@ class DebugRequest(Record, frozen=True):
 
 
 def parse_debug_request(message: bytes) -> DebugRequest:
-    """Decode a request.
-
-    Raises:
-        MalformedMessageError: the bytes are not a DiscoveryRequest.
-    """
+    """Raises MalformedMessageError if the bytes are not a DiscoveryRequest."""
     try:
         request = discovery.DiscoveryRequest.FromString(message)
     except (DecodeError, ParseError) as error:
@@ -111,9 +107,7 @@ class DebugTypes:
     """Answers debug requests.
 
     Args:
-        registry: the open streams.
-        instance: this replica's name. It must be unique, because istioctl uses it as the key when it merges
-            the answers of all replicas.
+        instance: this replica's name. It must be unique, because istioctl merges answers by this name.
         view: returns the body of a debug page, or None for an unknown one. It receives the page's name and an
             argument. For `config_dump` the argument names the proxy; for other pages it is empty.
     """
@@ -135,10 +129,7 @@ class DebugTypes:
         self._answers = 0
 
     async def serve(self, stream: Stream, check_type: Callable[[str], None]) -> None:
-        """Answer all requests of a stream.
-
-        *check_type* raises StreamClosed if the caller is not allowed to request the given type.
-        """
+        """*check_type* raises StreamClosed if the caller may not request the given type."""
         while (message := await stream.receive()) is not None:
             try:
                 request = parse_debug_request(message)
@@ -155,11 +146,7 @@ class DebugTypes:
                 await stream.send(self.answer(request.type_url, request.names))
 
     def answer(self, type_url: str, names: tuple[str, ...]) -> bytes:
-        """Return the response to one request.
-
-        Raises:
-            StreamClosed: NOT_FOUND for an unknown page.
-        """
+        """Raises StreamClosed (NOT_FOUND) for an unknown page."""
         self._answers += 1
         nonce = f"{self._instance}-debug-{self._answers}"
         if type_url == DEBUG_SYNCZ:

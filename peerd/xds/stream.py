@@ -22,12 +22,8 @@ _LARGE_REQUEST = 64 * 1024  # bytes
 class DeltaStream:
     """Runs one stream. Each service has a subclass that checks requests and counts responses.
 
-    Args:
-        stream: the stream of the transport.
-        machine: the protocol's state machine, made for this stream.
-        clock: monotonic time.
-        large_requests: a lock that all streams of a service share. A stream holds it while it processes a
-            large request, so that many large requests at once do not delay other streams.
+    All streams of a service share the lock *large_requests*. A stream holds it while it processes a large
+    request, so that many large requests at once do not delay other streams.
     """
 
     __slots__ = (
@@ -66,7 +62,6 @@ class DeltaStream:
         """Record that the client rejected resources with this request (a NACK)."""
 
     async def send(self, outgoing: Outgoing) -> None:
-        """Write a response to the transport, and count it."""
         await self.transport.send(outgoing.frame.message)
 
     def try_send(self, outgoing: Outgoing) -> bool:  # noqa: ARG002
@@ -74,10 +69,7 @@ class DeltaStream:
         return False
 
     def next_response(self) -> Outgoing | None:
-        """Return the next response.
-
-        If there is none, return None and schedule a call of `wake` at the time `machine.wake_at`.
-        """
+        """If there is no response, return None and schedule `wake` for the time `machine.wake_at`."""
         now = self._clock.monotonic()
         outgoing = self.machine.next(now)
         if outgoing is None and self.machine.wake_at is not None:
@@ -146,10 +138,7 @@ class DeltaStream:
             self.wake()
 
     def end(self, closed: StreamClosed) -> None:
-        """End the stream with a status.
-
-        This is for callers outside the stream's own tasks. Only the first call has an effect.
-        """
+        """End the stream from outside its own tasks. Only the first call has an effect."""
         if self._ending is None:
             self._ending = closed
             if self._reader is not None:
@@ -189,7 +178,6 @@ class DeltaStream:
         return True
 
     def receive(self, message: bytes) -> None:
-        """Give a request to the state machine."""
         request = parse_delta_request(message)
         self.check_request(request)
         if self.machine.receive(request, self._clock.monotonic()):
@@ -209,7 +197,6 @@ class DeltaStream:
 
 
 def _closed(error: Exception) -> StreamClosed:
-    """Return the status with which *error* ends a stream."""
     match error:
         case StreamClosed():
             return error

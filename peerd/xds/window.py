@@ -48,7 +48,6 @@ class MergeWindow:
         store.when_opened(self._opened)
 
     def close(self) -> None:
-        """Stop publishing."""
         self._stop_timer()
         if self._closing is not None:
             self._closing.cancel()
@@ -60,7 +59,6 @@ class MergeWindow:
         return None if opened is None else self._now() - opened
 
     def publish(self) -> None:
-        """Close the window: at once, or in slices if it has many changes."""
         self._stop_timer()
         if self._closing is not None:
             return  # `_publish_in_slices` starts the next timer

@@ -127,10 +127,7 @@ def _encode_service(record: Service, name: str) -> Resource:
 
 
 def _workload_bytes(record: Workload) -> bytes:
-    """Encode all fields in the order of their numbers.
-
-    The Pods of a Deployment differ only in name, addresses, node and uid, so the other fields are cached.
-    """
+    """The Pods of a Deployment differ only in name, addresses, node and uid, so other fields are cached."""
     return b"".join(
         (
             _text(_WORKLOAD_NAME, record.name),
@@ -244,10 +241,7 @@ def _fields_24_to_27(locality: Locality | None, network_mode: NetworkMode, capac
 
 
 def _service_bytes(record: Service) -> bytes:
-    """Encode a service in five pieces.
-
-    The pieces are fields 1 to 6, `waypoint`, fields 8 to 12, `weighted_waypoints`, and field 14.
-    """
+    """Encode fields 1 to 6, `waypoint`, fields 8 to 12, `weighted_waypoints`, and field 14 as pieces."""
     before_waypoint = pb.Service(
         name=record.name,
         namespace=record.namespace,
@@ -443,10 +437,7 @@ _MARK = pb.LoadBalancing(
 
 
 def rejects_passthrough(version: str) -> bool:
-    """Return whether a ztunnel of Istio *version* rejects mode PASSTHROUGH.
-
-    Return False if *version* cannot be parsed.
-    """
+    """*version* is a ztunnel's Istio version. Return False if it cannot be parsed."""
     match = _VERSION.match(version)
     return match is not None and (int(match[1]), int(match[2])) < _PASSTHROUGH_SINCE
 

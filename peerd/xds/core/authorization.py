@@ -25,11 +25,7 @@ _HEADER = any_header(AUTHORIZATION)
 
 
 def encode_policy(record: Authorization) -> Resource:
-    """Encode a policy as a resource with the name `<namespace>/<name>`, without aliases and groups.
-
-    Raises:
-        EncodeError: a value does not fit its field.
-    """
+    """The resource is named `<namespace>/<name>`. Raises EncodeError if a value does not fit its field."""
     name = record.resource_name
     try:
         payload = policy_payload(record)

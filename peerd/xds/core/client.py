@@ -20,8 +20,6 @@ WILDCARD = "*"
 
 @dataclass(slots=True)
 class _Subscription:
-    """The resources of one type that a client has."""
-
     versions: dict[str, str] = field(default_factory=dict)
     answered: bool = False  # a response of this type was accepted or rejected on this stream
     accepted: bool = False  # a response was fully accepted; ztunnel then counts the type as ready
@@ -52,7 +50,6 @@ class DeltaClient:
         return self._held[type_url].versions
 
     def answered(self, type_url: str) -> bool:
-        """Return whether a response of the type was answered on this stream."""
         return self._held[type_url].answered
 
     def ready(self, type_url: str) -> bool:
@@ -60,10 +57,7 @@ class DeltaClient:
         return self._held[type_url].accepted
 
     def start(self) -> list[bytes]:
-        """Return the first requests of a new stream, one for each type.
-
-        Each request carries the node and the versions that the client has.
-        """
+        """Return the first requests of a new stream, one for each type."""
         requests = []
         for url, held in self._held.items():
             held.answered = held.accepted = False
@@ -80,37 +74,24 @@ class DeltaClient:
         return delta_request(type_url, subscribe=names)
 
     def unsubscribe(self, type_url: str, names: Iterable[str]) -> bytes:
-        """Return a request that unsubscribes from *names*, and forget their resources."""
         gone = tuple(names)
         for name in gone:
             self._held[type_url].versions.pop(name, None)
         return delta_request(type_url, unsubscribe=gone)
 
     def receive(self, message: bytes) -> DeltaResponse:
-        """Decode a response.
-
-        Raises:
-            MalformedMessageError: the bytes are not a response.
-        """
+        """Raises MalformedMessageError if the bytes are not a response."""
         return parse_delta_response(message)
 
     def accept(self, response: DeltaResponse) -> bytes:
-        """Apply all changes of *response* and return its ACK.
-
-        Raises:
-            UnexpectedRequestError: the client did not request this type (use `acknowledge` instead).
-        """
+        """Apply *response* and return its ACK. For a type that was not requested, use `acknowledge`."""
         held = self._of(response)
         self._apply(held, response, {})
         held.accepted = True
         return self.acknowledge(response)
 
     def reject(self, response: DeltaResponse, reasons: Mapping[str, str]) -> bytes:
-        """Apply all changes except the names in *reasons*, and return the NACK (wire-contract §1.4).
-
-        Raises:
-            UnexpectedRequestError: as `accept`.
-        """
+        """Apply all changes except the names in *reasons*, and return the NACK (wire-contract §1.4)."""
         self._apply(self._of(response), response, reasons)
         text = "; ".join(f"{name}: {reason}" for name, reason in reasons.items())
         return delta_request(response.type_url, nonce=response.nonce, error=text)

@@ -26,10 +26,7 @@ class FrameWriter:
     def write(
         self, span: str, revision: int, resources: Iterable[bytes], removals: Iterable[str]
     ) -> tuple[Frame, ...]:
-        """Return one or more responses with the encoded *resources* and the *removals*.
-
-        Their nonces contain *span*.
-        """
+        """Return one or more responses, whose nonces contain *span*."""
         head = numbered_field(_SYSTEM_VERSION, f"{self._instance}/{revision}".encode())
         fields = [numbered_field(_REMOVED, name.encode()) for name in removals]
         chunks = list(self._chunks(resources, fields))
@@ -134,11 +131,9 @@ class Collection:
         return tuple(sorted(set(names))) if len(names) > 1 else names
 
     def members(self, group: str) -> tuple[str, ...]:
-        """Return the sorted names of the resources in *group*."""
         return self._verified(self._groups.get(group), group, aliases=False)
 
     def index(self, resource: Resource) -> None:
-        """Add a staged resource to the indexes."""
         for alias in resource.aliases:
             _add(self._aliases, alias, resource.name)
         for group in resource.groups:
@@ -156,7 +151,6 @@ class Collection:
         _discard(self._groups, dropped.name, set(dropped.groups).difference(*(r.groups for r in held)))
 
     def holds(self, resource: Resource) -> bool:
-        """Return whether exactly this resource is published."""
         present = self._current.get(resource.name)
         return present is not None and present.frame == resource.frame
 
@@ -229,11 +223,7 @@ class Collection:
         return self._frames[key]
 
     def changes(self, since: int, *, removals: bool = True) -> tuple[Frame, ...]:
-        """Return the changes after *since*, with or without removals. Streams share these responses.
-
-        Raises:
-            BehindHorizonError: the log no longer reaches back to *since*.
-        """
+        """Return the changes after *since*, which streams share. Raises BehindHorizonError."""
         key = ("changes" if removals else "puts", since, self.revision)
         if key not in self._frames:
             span = self.log.span(since, self.revision)
@@ -251,11 +241,7 @@ class Collection:
         return self._frames[key]
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return a response that removes the names that `gone` returns. Streams share this response.
-
-        Raises:
-            BehindHorizonError: the log no longer reaches back to *since*.
-        """
+        """Return a shared response that removes the names that `gone` returns. Raises BehindHorizonError."""
         key = ("removals", since, until)
         if key not in self._frames:
             gone = self.gone(since, until)
@@ -320,20 +306,14 @@ class Collection:
         return self._digest
 
     def forget_frames(self) -> None:
-        """Free the shared frames. Also free the index of versions if it was not used since the last call.
-
-        Both are built again when they are needed.
-        """
+        """Free the shared frames, and the index of versions if it was not used since the last call."""
         self._frames.clear()
         if not self._asked:
             self._index = None
         self._asked = False
 
     def _revived(self, changes: Iterable[Published], pending: Mapping[str, Resource | None]) -> Iterator[str]:
-        """Yield the unchanged members of each group that a resource newly names as its `resend_group`.
-
-        These members must be sent again.
-        """
+        """Yield the unchanged members of each group that a resource newly names as its `resend_group`."""
         for change in changes:
             group = change.new.resend_group if change.new is not None else ""
             if group and (change.old is None or change.old.resend_group != group):

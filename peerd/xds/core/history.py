@@ -27,7 +27,6 @@ class Tick(Record, frozen=True):
 
     @property
     def size(self) -> int:
-        """How many names the tick has."""
         return len(self.created) + len(self.changed) + len(self.removed)
 
 
@@ -54,7 +53,6 @@ class ChangeLog:
         self._removed_at: dict[str, int] = {}
 
     def append(self, tick: Tick) -> None:
-        """Add the newest tick, and drop the oldest ones if there are too many names."""
         self._ticks.append(tick)
         self._revisions.append(tick.revision)
         self._names += tick.size
@@ -69,13 +67,10 @@ class ChangeLog:
             self._drop()
 
     def span(self, since: int, until: int) -> Span:
-        """Return the net change in (since, until].
+        """Return the net change in (since, until]. Raises BehindHorizonError.
 
         It does not include names that were created and removed in between. If *until* is not the newest
         revision, the resources of `puts` may be newer than *until*.
-
-        Raises:
-            BehindHorizonError: *since* is before the horizon.
         """
         if since < self.horizon:
             raise BehindHorizonError(since, self.horizon)
@@ -105,11 +100,8 @@ class ChangeLog:
     def gone(self, since: int, until: int) -> tuple[str, ...]:
         """Return the names that were removed in (since, until] and not changed later.
 
-        Unlike `span`, this method includes names that were also created in that interval. A client may have
-        such names if it gets its removals separately (decision D8).
-
-        Raises:
-            BehindHorizonError: *since* is before the horizon of removals.
+        Unlike `span`, this includes names that were also created in that interval. A client may have such
+        names if it gets its removals separately (decision D8). Raises BehindHorizonError.
         """
         if since < self.removal_horizon:
             raise BehindHorizonError(since, self.removal_horizon)
@@ -179,7 +171,6 @@ class VersionIndex:
                 yield
 
     def publish(self, name: str, old: Resource | None, new: Resource | None) -> None:
-        """Update the index after *name* was published, changed or removed."""
         if old is not None:
             place = self._places.pop(map_entry(name, old.version), None)
             if place is not None:
@@ -188,11 +179,7 @@ class VersionIndex:
         self._enter(name, new)
 
     def compare(self, versions: Iterable[bytes]) -> Generator[None, None, Difference]:
-        """Compare a client's *versions* (map entries), in slices. Run `making` first.
-
-        Raises:
-            MalformedVersionsError: *versions* has an invalid map entry.
-        """
+        """Compare a client's map entries, in slices. Run `making` first. Raises MalformedVersionsError."""
         held = bytearray(len(self._names))
         differing: dict[str, None] = {}
         removals: dict[str, None] = {}
@@ -220,7 +207,6 @@ class VersionIndex:
     def _compare_unknown(
         self, entries: Iterable[bytes], held: bytearray, differing: dict[str, None], removals: dict[str, None]
     ) -> None:
-        """Compare entries that are not in the index."""
         for entry in entries:
             try:
                 name, version = read_map_entry(entry)

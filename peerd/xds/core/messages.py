@@ -67,7 +67,6 @@ class Node(Record, frozen=True):
     metadata: dict[str, Any] = {}
 
     def text(self, key: str) -> str:
-        """Return a metadata value if it is a string, else the empty string."""
         value = self.metadata.get(key, "")
         return value if isinstance(value, str) else ""
 
@@ -111,12 +110,7 @@ class DeltaResponse(Record, frozen=True):
 
 
 def parse_delta_request(message: bytes) -> DeltaRequest:
-    """Decode a request.
-
-    Raises:
-        MalformedMessageError: the bytes are not a DeltaDiscoveryRequest.
-        LimitExceededError: too many names, or too much node metadata.
-    """
+    """Raises MalformedMessageError, or LimitExceededError for too many names or too much node metadata."""
     try:
         request = discovery.DeltaDiscoveryRequest.FromString(message)
     except DecodeError as error:
@@ -191,11 +185,7 @@ def delta_request(
 
 
 def parse_delta_response(message: bytes) -> DeltaResponse:
-    """Decode a response.
-
-    Raises:
-        MalformedMessageError: the bytes are not a DeltaDiscoveryResponse.
-    """
+    """Raises MalformedMessageError if the bytes are not a DeltaDiscoveryResponse."""
     return run_to_end(delta_response_steps(message))
 
 

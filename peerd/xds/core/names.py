@@ -43,11 +43,9 @@ class Interest:
         return len(self._followers)
 
     def follow(self, type_url: str, token: str, follower: Follower) -> None:
-        """Notify *follower* of changes to *token*."""
         self._followers.setdefault((type_url, token), set()).add(follower)
 
     def leave(self, type_url: str, tokens: Iterable[str], follower: Follower) -> None:
-        """Stop notifying *follower* of changes to *tokens*."""
         for token in tokens:
             followers = self._followers.get((type_url, token))
             if followers is not None:
@@ -56,7 +54,6 @@ class Interest:
                     del self._followers[type_url, token]
 
     def publish(self, type_url: str, changes: Iterable[Change]) -> None:
-        """Notify each follower that is affected by the published *changes*."""
         if not self._followers:
             return
         for change in changes:
@@ -79,11 +76,7 @@ class Names:
         self._stream = stream
 
     def follow(self, subscription: Subscription, tokens: Iterable[str]) -> None:
-        """Follow *tokens*: names, aliases or groups.
-
-        Raises:
-            LimitExceededError: the stream would follow too many names.
-        """
+        """Follow names, aliases or groups. Raises LimitExceededError if the stream would follow too many."""
         if subscription.wildcard:
             return
         for token in tokens:
@@ -104,7 +97,6 @@ class Names:
         self.follow(subscription, (name,))
 
     def unfollow(self, subscription: Subscription, name: str) -> None:
-        """Stop following *name*, unless the client subscribed to it."""
         if name not in subscription.subscribed:
             tokens = subscription.tokens & {name, *member_groups(subscription, name)}
             subscription.tokens -= tokens
@@ -116,7 +108,6 @@ class Names:
         subscription.tokens, subscription.dirty, subscription.held = set(), set(), {}
 
     def hold(self, subscription: Subscription, name: str, version: str) -> None:
-        """Note that the client has *name*, and follow it."""
         subscription.held[name] = version
         self.follow(subscription, (name, *member_groups(subscription, name)))
 
@@ -166,7 +157,6 @@ class Names:
         removals: dict[str, None],
         dirty: Iterable[str],
     ) -> None:
-        """Add the changed resources of the *dirty* tokens to *puts* and *removals*."""
         source, held = subscription.source, subscription.held
         for token in dirty:
             if token in held and source.get(token) is None and not keep_back(subscription, (), (token,)):
@@ -181,10 +171,7 @@ class Names:
                     puts[name] = None
 
     def _with_members(self, subscription: Subscription, puts: dict[str, None]) -> None:
-        """Note that the client gets *puts*.
-
-        For each name that is new to the client, add the members of its groups to *puts*.
-        """
+        """Note that the client gets *puts*, and add the group members of each name that is new to it."""
         source, held = subscription.source, subscription.held
         waiting = list(puts)
         while waiting:

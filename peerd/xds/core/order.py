@@ -1,7 +1,4 @@
-"""The order of types on a stream (decision D8).
-
-New policies are sent before workloads. Removals of policies are sent after workloads.
-"""
+"""The order of types on a stream: new policies, then workloads, then removals of policies (decision D8)."""
 
 from collections.abc import Mapping
 

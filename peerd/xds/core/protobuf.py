@@ -17,7 +17,6 @@ from peerd.model.resource import DecodeError
 
 @lru_cache(maxsize=1 << 12)  # nearly all values are lengths of short fields, so they repeat
 def varint(value: int) -> bytes:
-    """Encode *value* (0 or more) as a protobuf varint."""
     out = bytearray()
     while value > 0x7F:
         out.append(value & 0x7F | 0x80)
@@ -37,11 +36,7 @@ def map_entry(key: str, value: str) -> bytes:
 
 
 def read_varint(data: bytes, at: int) -> tuple[int, int]:
-    """Return the varint at the position *at*, and the position after it.
-
-    Raises:
-        ValueError: the varint is cut off or longer than 64 bits.
-    """
+    """Return the varint and the position after it. Raises ValueError."""
     value = shift = 0
     while shift < 64:
         if at >= len(data):
@@ -56,13 +51,7 @@ def read_varint(data: bytes, at: int) -> tuple[int, int]:
 
 
 def read_map_entry(data: bytes) -> tuple[str, str]:
-    """Return the key and the value of a `map<string, string>` entry.
-
-    The two fields may come in any order, or be absent.
-
-    Raises:
-        ValueError: *data* is cut off, has a field of another wire type, or is not UTF-8.
-    """
+    """Decode a `map<string, string>` entry, whose fields may be absent or in any order. Raises ValueError."""
     key = value = ""
     at = 0
     while at < len(data):
@@ -79,11 +68,7 @@ def read_map_entry(data: bytes) -> tuple[str, str]:
 
 
 def with_fields(frame: bytes, fields: bytes) -> bytes:
-    """Return the length-delimited *frame* (tag, length, content) with *fields* added to its content.
-
-    Raises:
-        ValueError: the frame's length is not a varint.
-    """
+    """Add *fields* to the content of a length-delimited *frame*. Raises ValueError."""
     _, start = read_varint(frame, 1)
     content = frame[start:]
     return frame[:1] + varint(len(content) + len(fields)) + content + fields
@@ -108,15 +93,11 @@ class DecodedFrame(Record, frozen=True):
 
 
 def enum_number(value: IntEnum) -> Any:
-    """Return *value* unchanged, with a type that the generated protobuf code accepts.
-
-    Our enums have the same numbers as the generated enums, but the type stubs do not accept our classes.
-    """
+    """Cast for the generated type stubs, which refuse our enums although their numbers are the same."""
     return value
 
 
 def field(tag: bytes, content: bytes) -> bytes:
-    """Encode a length-delimited field: tag, length, content."""
     return tag + varint(len(content)) + content
 
 
@@ -139,10 +120,7 @@ def frame(name: str, version: str, header: bytes, payload: bytes) -> bytes:
 
 @lru_cache(maxsize=1 << 12)
 def _between(header: bytes, version: int, payload: int, name: int) -> tuple[bytes, bytes, bytes]:
-    """Return the three pieces of a frame that come before its version, its payload and its name.
-
-    *version*, *payload* and *name* are lengths in bytes.
-    """
+    """Return the pieces of a frame before its version, payload and name. The numbers are their lengths."""
     value = header + _VALUE + varint(payload)
     first = _VERSION + varint(version)
     second = _RESOURCE + varint(len(value) + payload) + value
@@ -151,11 +129,7 @@ def _between(header: bytes, version: int, payload: int, name: int) -> tuple[byte
 
 
 def decode_frame(data: bytes) -> DecodedFrame:
-    """Decode a frame from `frame`.
-
-    Raises:
-        DecodeError: *data* is not exactly one frame.
-    """
+    """Raises DecodeError unless *data* is exactly one frame."""
     try:
         resources = discovery.DeltaDiscoveryResponse.FromString(data).resources
     except Exception as error:

@@ -48,8 +48,6 @@ View = Callable[[Resource], Resource]
 
 
 class _Nothing:
-    """The `Withheld` rule for types whose changes are never withheld."""
-
     def active(self) -> bool:
         return False
 

@@ -33,11 +33,7 @@ WILDCARD = "*"
 
 
 class Outgoing(Record, frozen=True):
-    """A response to write.
-
-    `first` marks a first answer. Only a limited number of bytes of first answers may be in flight at the same
-    time (decision D9).
-    """
+    """A response to write. `first` marks a first answer, whose bytes in flight are limited (decision D9)."""
 
     type_url: str
     frame: Frame
@@ -48,10 +44,8 @@ class DeltaServer:
     """The subscriptions of one stream.
 
     Args:
-        source: the resources.
         rules: how each type is served. Types are sent in this order.
         interest: the names that on-demand subscriptions of all streams follow.
-        ack_overdue: how long an ACK may take.
         write_deadline: how long the client may take to read a response.
         stale: called for an ACK or NACK with an unknown nonce.
     """
@@ -102,8 +96,7 @@ class DeltaServer:
         self._writing: tuple[Subscription | None, str] | None = None
         self.writing_since = 0.0  # when the write of the last response began
         self._started = False
-        # The revision at which there is nothing to send, even if more ACKs arrive. Usually this is the
-        # present revision.
+        # The revision at which there is nothing to send, even if more ACKs arrive; usually the present one.
         self._idle_at = -1
 
     # -- requests -----------------------------------------------------------------------------------------
@@ -216,7 +209,6 @@ class DeltaServer:
         self.writing_since = now
 
     def written(self, now: float) -> None:
-        """Note that the transport has sent the last response."""
         if self._writing is not None:
             subscription, nonce = self._writing
             if subscription is not None:
@@ -257,7 +249,6 @@ class DeltaServer:
         return has_news
 
     def close(self) -> None:
-        """Stop following names, because the stream has ended."""
         for subscription in self._ordered:
             self._by_name.forget(subscription)
 
@@ -268,11 +259,9 @@ class DeltaServer:
 
     @property
     def withholding(self) -> int:
-        """How many names are withheld from this client."""
         return sum(len(subscription.withheld) for subscription in self._ordered)
 
     def statuses(self) -> tuple[TypeStatus, ...]:
-        """Return the state of each subscription, for status pages."""
         return tuple(subscription.status() for subscription in self._ordered)
 
     # -- parts of `receive` -------------------------------------------------------------------------------
@@ -308,7 +297,6 @@ class DeltaServer:
         return current and request.error is not None
 
     def _names(self, subscription: Subscription, request: DeltaRequest, *, first: bool) -> None:
-        """Apply the names and the wildcard of a request: first subscribe, then unsubscribe."""
         had = subscription.wildcard
         # An empty list on the first request means a wildcard subscription (wire-contract §5.5).
         on = WILDCARD in request.subscribe or (first and not request.subscribe)
@@ -351,10 +339,7 @@ class DeltaServer:
         return Outgoing(subscription.type_url, frame, first)
 
     def _next_unserved(self, now: float) -> Outgoing | None:
-        """Return an empty answer for a type that we do not serve, or None if no such answer is due.
-
-        Each such type is answered once, because a newer client may wait for the answer.
-        """
+        """Send one empty answer for each type that we do not serve, because a newer client may wait."""
         for type_url, due in self._unserved.items():
             if due:
                 self._unserved[type_url] = False

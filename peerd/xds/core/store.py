@@ -49,7 +49,6 @@ class ResourceStore:
 
     @property
     def types(self) -> tuple[str, ...]:
-        """The type URLs, in the given order."""
         return tuple(self._collections)
 
     @property
@@ -59,30 +58,20 @@ class ResourceStore:
 
     @property
     def open(self) -> bool:
-        """Whether a merge window is open."""
         return self._head > self._closing_head
 
     def when_opened(self, callback: Callable[[], None]) -> None:
-        """Call *callback* whenever a commit opens a window."""
         self._on_open.append(callback)
 
     def collection(self, type_url: str) -> Collection:
-        """Return the published resources of one type.
-
-        Raises:
-            UnknownTypeError: the store does not have this type.
-        """
+        """Raises UnknownTypeError if the store does not have this type."""
         try:
             return self._collections[type_url]
         except KeyError:
             raise UnknownTypeError(type_url) from None
 
     def stage(self, changes: Iterable[ResourceChange]) -> None:
-        """Collect changes for the next commit.
-
-        Raises:
-            UnknownTypeError: the store does not have the type of a change. The changes before it stay staged.
-        """
+        """Collect changes for the next commit. After an UnknownTypeError, earlier changes stay staged."""
         for change in changes:
             self._stage(change)
 
@@ -110,11 +99,7 @@ class ResourceStore:
         return self._head
 
     def advance(self, revision: int) -> None:
-        """Raise `head` to *revision*, unless it is already that high.
-
-        A client may move from one store to another. This method keeps such stores at the same revision, so
-        that the revision which the client sees never decreases.
-        """
+        """Keep stores at the same revision, so that it never decreases for a client that changes stores."""
         self._head = max(self._head, revision)
 
     def close_window(self) -> Mapping[str, tuple[Published, ...]]:
@@ -147,14 +132,12 @@ class ResourceStore:
         return sum(map(len, self._committed.values()))
 
     def snapshot(self, type_url: str) -> tuple[Frame, ...]:
-        """Return all resources of a type, and count a limit hit if they need several messages."""
         frames = self.collection(type_url).snapshot()
         if len(frames) > 1:
             hit(RESPONSE_BYTES)
         return frames
 
     def forget_frames(self) -> None:
-        """Free the shared frames of all types."""
         for collection in self._collections.values():
             collection.forget_frames()
 

@@ -174,10 +174,7 @@ class Subscription:
         self._error_at: float | None = None
 
     def get(self, name: str) -> Resource | None:
-        """Return a resource as this client sees it, or None.
-
-        With `own_only`, the client sees only the resources in its own groups.
-        """
+        """Return a resource as this client sees it, or None."""
         resource = self.source.get(name)
         if self.rules.own_only and resource is not None and self._own.isdisjoint(resource.groups):
             return None
@@ -192,11 +189,7 @@ class Subscription:
         return changed
 
     def move(self, event: Event) -> None:
-        """Change the state.
-
-        Raises:
-            UnexpectedRequestError: `TRANSITIONS` does not allow *event* now.
-        """
+        """Raises UnexpectedRequestError if `TRANSITIONS` does not allow *event* now."""
         try:
             self.state = TRANSITIONS[self.state, event]
         except KeyError:
@@ -234,7 +227,6 @@ class Subscription:
         return f"{prefix}{self.answers}"
 
     def sending(self, frame: Frame) -> None:
-        """Note that *frame* goes to the transport now."""
         self._sent = frame.nonce
         self.outstanding[frame.nonce] = Outstanding(self.base, self._again)
         if not self.queue:
@@ -278,7 +270,6 @@ class Subscription:
         self._again = tuple(names)
 
     def status(self) -> TypeStatus:
-        """Return the state for status pages."""
         return TypeStatus(
             self.type_url,
             self.wildcard,

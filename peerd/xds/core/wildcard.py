@@ -150,7 +150,6 @@ def released(subscription: Subscription) -> tuple[Frame, ...]:
 
 
 def changes(subscription: Subscription) -> tuple[Frame, ...]:
-    """Return the changes since the cursor; empty if there are none of this type."""
     source = subscription.source
     if subscription.cursor == source.revision:
         return ()
