@@ -83,8 +83,7 @@ def main() -> int:
     figures.figure("ready-over-import-grpc", quantile(without, 0.5) / baseline, "x", at_most=4.0)
     figures.quantile("ready-peers-off", off, 0.5, "s")
     figures.quantile("ready-peers-unreachable", unreached, 0.5, "s")
-    # The two compared runs have the same objects. If peerd waited for even one dial, it would miss this bar
-    # by far.
+    # Both runs have the same objects. If peerd waited for even one dial, it would miss this bar by far.
     figures.figure(
         "ready-unreachable-over-off", quantile(unreached, 0.5) / quantile(off, 0.5), "x", at_most=1.2
     )
@@ -114,7 +113,6 @@ def unreachable() -> Iterator[int]:
 
 
 def import_grpc() -> float:
-    """Return how many seconds `python -c "import grpc"` takes."""
     started = time.perf_counter()
     subprocess.run([sys.executable, "-c", "import grpc"], check=True)
     return time.perf_counter() - started
@@ -130,10 +128,7 @@ def free_ports(count: int) -> list[int]:
 
 
 def start(root: Path, manifests: str, *flags: str, idle: float = 0.0) -> tuple[float, float]:
-    """Start one peerd with an empty state directory.
-
-    Return the seconds until it is ready, and the share of a core that it uses when idle.
-    """
+    """Start peerd. Return the seconds until it is ready, and the share of a core that it uses when idle."""
     source, state = root / "manifests", root / "state"
     shutil.rmtree(state, ignore_errors=True)
     source.mkdir(exist_ok=True)
@@ -165,7 +160,6 @@ def start(root: Path, manifests: str, *flags: str, idle: float = 0.0) -> tuple[f
 
 
 def wait_ready(process: subprocess.Popen[bytes], port: int, seconds: float = 30.0) -> None:
-    """Poll `/ready` until it returns 200."""
     began = time.monotonic()
     while (elapsed := time.monotonic() - began) < seconds:
         if process.poll() is not None:
@@ -178,6 +172,5 @@ def wait_ready(process: subprocess.Popen[bytes], port: int, seconds: float = 30.
 
 
 def cpu_seconds(pid: int) -> float:
-    """Return the CPU time (user and system) that a process has used so far."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -59,7 +59,6 @@ class Cluster:
             raise RuntimeError(f"{where}: {each}")
 
     def want(self, *changes: tuple[str, Generated | None]) -> None:
-        """Set the desired objects, as derivation would."""
         self.kept.update(changes)
 
     async def until(self, keys: set[str], gone: set[str] = frozenset()) -> float:  # type: ignore[assignment]
@@ -79,7 +78,6 @@ class Cluster:
 
 
 def pod(number: int) -> tuple[str, GeneratedWorkloadEntry]:
-    """Return the key and the WorkloadEntry of one endpoint."""
     entry = GeneratedWorkloadEntry(
         namespace="shop",
         name=f"autogenflat.west.shop.reviews-{number}.{number:012x}",
@@ -122,7 +120,6 @@ async def measure(server: ApiServer, figures: Figures) -> None:
 
 
 async def all_at_once(cluster: Cluster, figures: Figures) -> None:
-    """Create 1,000 endpoints, then replace them all."""
     first, second = (dict(map(pod, range(start, start + PODS))) for start in (0, PODS))
     cluster.want(*first.items())
     await cluster.until(set(first))
@@ -142,10 +139,7 @@ async def all_at_once(cluster: Cluster, figures: Figures) -> None:
 
 
 async def one_after_the_other(cluster: Cluster, figures: Figures) -> None:
-    """Replace ten Pods per second.
-
-    Measure the time until each new endpoint is written and seen in the watch.
-    """
+    """Replace ten Pods per second. Measure the time until the watch reports each new endpoint."""
     samples: list[float] = []
     writes, began = cluster.writes, time.monotonic()
     waiting = []
@@ -167,10 +161,7 @@ async def one_after_the_other(cluster: Cluster, figures: Figures) -> None:
 
 
 async def fail_and_return(cluster: Cluster, figures: Figures) -> None:
-    """Let one Pod flap ten times a second for a minute.
-
-    The limit on writes per object must slow the writes down.
-    """
+    """Let one Pod flap ten times a second. The limit on writes per object must slow the writes down."""
     key, entry = pod(3 * PODS)
     writes, began = cluster.writes, time.monotonic()
     for step in range(RATE * SECONDS):

@@ -94,7 +94,6 @@ def api_server(_first: ApiServer) -> Iterator[ApiServer]:
 
 @pytest.fixture
 def two_api_servers(_first: ApiServer, _second: ApiServer) -> Iterator[tuple[ApiServer, ApiServer]]:
-    """Two clusters."""
     with _first.used(), _second.used():
         yield _first, _second
 
@@ -108,10 +107,7 @@ def module_api_servers(_first: ApiServer, _second: ApiServer) -> Iterator[tuple[
 
 @pytest.fixture
 def new_api_server(api_binaries: Binaries) -> Iterator[Callable[..., ApiServer]]:
-    """A function that starts an API server for this test only.
-
-    The function takes the options `flags` and `with_crds` of ApiServer.
-    """
+    """A function that starts an API server for this test only. It takes `flags` and `with_crds`."""
     with ExitStack() as stack:
         yield lambda **options: _start(stack, api_binaries, **options)
 

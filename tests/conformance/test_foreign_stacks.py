@@ -50,8 +50,6 @@ class SyncClient:
 
 
 class GrpclibClient:
-    """A client of grpclib."""
-
     def __init__(self, address):
         from grpclib.client import Channel
         from grpclib.const import Cardinality

@@ -77,17 +77,12 @@ def recorded_requests():
 
 
 class Mutator:
-    """Makes requests that no client would send."""
-
     def __init__(self, seed):
         self._random = random.Random(seed)
         self._seeds = recorded_requests()
 
     def next(self, nonces):
-        """Return a damaged copy of a recorded request, or a request with random fields.
-
-        *nonces* are the nonces of the responses that are not answered yet.
-        """
+        """*nonces* are the nonces of the responses that are not answered yet."""
         if self._random.random() < 0.5:
             return self._damaged()
         return self._random_request(nonces)
@@ -160,10 +155,7 @@ class Branches:
 
 
 def one_stream(mutator, outcomes):
-    """Send up to PER_STREAM requests to one state machine, and stop if it ends the stream.
-
-    Return how many of the requests could be decoded.
-    """
+    """Send up to PER_STREAM requests to one state machine. Return how many could be decoded."""
     driver = Driver(ztunnel_store(log_names=6))
     driver.publish(*WORLD)
     counted = 0

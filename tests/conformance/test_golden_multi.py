@@ -17,8 +17,7 @@ GOLDEN = Path(__file__).with_name("golden_multi")
 EXPECTED = json.loads((GOLDEN / "expected-east.json").read_bytes())["addresses"]
 SPLIT = "west/SplitHorizonWorkload/istio-system/eastwest/198.51.100.20/"
 
-# Istiod counted every endpoint, but peerd counts only ready endpoints (D27). One Pod of `reviews` is not
-# ready.
+# istiod counted every endpoint, peerd counts only ready ones (D27). One Pod of `reviews` is not ready.
 CAPACITY = {"reviews": 2, "headless": 2}
 # This service exists only in west. East has neither the Service nor its Namespace.
 ONLY_WEST = "only-west/ratings.only-west.svc.cluster.local"
@@ -40,7 +39,6 @@ def east():
 
 
 def local_names(services):
-    """Return only the entries of *services* whose names end in `.svc.cluster.local`."""
     return {name: entry for name, entry in services.items() if name.endswith(".svc.cluster.local")}
 
 
@@ -110,6 +108,5 @@ def test_except_for_global_names_only_what_istiod_serves_is_served(east):
 
 
 def test_unequal_ports_are_reported_on_the_service(east):
-    """Istiod only logs them."""
     (message,) = east.problems("Service/shop/ports")
     assert "80/TCP, 90/TCP in cluster west" in message

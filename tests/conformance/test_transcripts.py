@@ -71,7 +71,6 @@ def world():
 
 
 async def replay(stream, request, nonce="", versions=None):
-    """Send a recorded request with peerd's nonce and versions."""
     sent = discovery.DeltaDiscoveryRequest()
     sent.CopyFrom(request)
     if sent.response_nonce:
@@ -112,7 +111,6 @@ async def nothing_more(ads):
 
 
 async def status(ads):
-    """Return the status of each subscription of the only connection, by type URL."""
     (connection,) = ads.registry
     return {view.type_url: view for view in connection.views()}
 
@@ -142,7 +140,6 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
             address, authorization, ack_address, ack_authorization, *acks, nack, _unknown = client_messages(
                 name, 1
             )
-            # Both first answers are complete.
             policies, addresses = await connected(stream, address, authorization)
             assert names(policies) == recorded_names(recorded[1])
             assert names(addresses) == recorded_names(recorded[0]) | {SPEC_ADDRESS}
@@ -248,10 +245,7 @@ async def test_wildcard_an_older_ztunnel_with_empty_versions_gets_all_resources_
 
 
 async def test_on_demand_a_ztunnel_asks_for_what_it_needs():
-    """In `ztunnel-on-demand.json`, the client first gets the Pods of its own node.
-
-    Then it sends one request for a VIP, and two requests for an unknown name.
-    """
+    """Replays `ztunnel-on-demand.json`: the node's own Pods, then a VIP, then an unknown name twice."""
     name = "ztunnel-on-demand"
     recorded = server_messages(name, 1)
     async with running_ads(world()) as ads, stream_to(ads.address, DELTA_METHOD) as stream:

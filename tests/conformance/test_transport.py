@@ -100,13 +100,11 @@ async def running(kit, handler):
 
 @asynccontextmanager
 async def opened(kit, handler):
-    """Run a server with one handler, and open a stream to it."""
     async with running(kit, handler) as (channel, _):
         yield await channel.open(METHOD)
 
 
 async def within(awaitable):
-    """Return the result, or fail after some seconds."""
     return await asyncio.wait_for(awaitable, SOON)
 
 
@@ -440,7 +438,6 @@ async def test_rule_6_nobody_shows_a_certificate_on_plaintext(kit):
 
 
 async def test_rule_7_a_message_past_the_limit_ends_the_stream_with_resource_exhausted(kit):
-    """Other streams continue."""
     async with running(kit, echo) as (channel, _):
         other = await channel.open(METHOD)
         stream = await channel.open(METHOD)

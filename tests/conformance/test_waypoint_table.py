@@ -16,7 +16,6 @@ TABLE = {(row[1], row[2]): row[3] for row in _ROW.finditer(PAGE.read_text("utf-8
 
 
 def cluster(name, waypoint, *, endpoints):
-    """Return a cluster with the global Service, behind *waypoint* if there is one."""
     labels = {"solo.io/service-scope": "global"}
     number = 1 if name == "east" else 2
     objects = [system(name)]

@@ -1,7 +1,4 @@
-"""Runs `peerd demo` in real processes.
-
-Tests a complete run, runs in which a step fails, and the messages for wrong setups.
-"""
+"""Runs `peerd demo` in real processes: a complete run, failing steps, and wrong setups."""
 
 import os
 import re
@@ -66,7 +63,6 @@ NOT_ANSWERED = "does not answer: the gateway answers CONNECT"
     ],
 )
 def test_a_step_that_does_not_happen_fails_the_demo(results, fault, patience, reason):
-    """The message has the reason, and the directory with the logs."""
     result = results[fault].result()
     assert result.returncode == 1, result.stdout + result.stderr
     assert reason in result.stdout
@@ -83,7 +79,6 @@ def test_a_step_that_does_not_happen_fails_the_demo(results, fault, patience, re
     ],
 )
 def test_the_error_names_the_kind_of_wrong_setup(results, fault, reasons):
-    """A wrong CA, a wrong network name and a dead process have different messages."""
     result = results[fault].result()
     assert result.returncode == 1, result.stdout + result.stderr
     failure = result.stdout.partition("the demo failed")[2]

@@ -27,7 +27,6 @@ FRONT = "spiffe://cluster.local/ns/web/sa/front"
 
 @pytest.fixture
 async def west(tmp_path, certificates):
-    """Return a cluster that exports reviews, with one gateway."""
     cluster = GatewayCluster("west", tmp_path / "west", certificates, address_block())
     try:
         cluster.own_gateway(1)
@@ -43,7 +42,6 @@ async def west(tmp_path, certificates):
 
 @asynccontextmanager
 async def calling(cluster):
-    """Return a caller with one connection to the first replica."""
     caller = Caller(cluster.replicas[0].hbone, cluster.front, GATEWAY_IDENTITY, "east-net")
     try:
         yield caller
@@ -52,13 +50,11 @@ async def calling(cluster):
 
 
 async def answered(cluster):
-    """Send a request over a new connection, and return the answer."""
     async with calling(cluster) as caller:
         return await caller.request(NAME, (REVIEWS,), b"hello")
 
 
 async def until_answered(cluster, wanted):
-    """Wait for the expected answer."""
     last: object = None
     try:
         async with asyncio.timeout(PATIENCE):
@@ -115,7 +111,6 @@ async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
 
 
 async def test_a_replica_that_lost_its_directory_begins_anew(west):
-    """The replica gets a new key and a new certificate. Its configuration stays the same."""
     replica: GatewayReplica = west.replicas[0]
     before = (replica.directory / IDENTITY_FILE).read_text()
     await replica.close()
@@ -126,16 +121,12 @@ async def test_a_replica_that_lost_its_directory_begins_anew(west):
 
 
 def serial(certificate):
-    """The serial number of a PEM chain's leaf."""
     text = certificate.encode() if isinstance(certificate, str) else certificate
     return x509.load_pem_x509_certificates(text)[0].serial_number
 
 
 async def shown(gateway, own):
-    """Return the serial number of the gateway's certificate.
-
-    Raises an error if the gateway refuses the client certificate in *own*.
-    """
+    """Return the serial number of the gateway's certificate. Raise if the gateway refuses *own*."""
     pipe = SocketPipe(*await asyncio.open_connection(*gateway.hbone))
     http = await tunnel_through(pipe, own, (GATEWAY_IDENTITY,), "the gateway")
     try:
@@ -162,7 +153,6 @@ async def static(directory):
 
 
 async def test_certificates_are_renewed_under_traffic_and_no_request_fails(tmp_path):
-    """New connections see the new certificate. Open connections continue."""
     async with static(tmp_path) as gateway:
         own = material(gateway.ca, FRONT)
         given = settings(tmp_path, block=gateway.block)
@@ -196,10 +186,7 @@ async def test_certificates_are_renewed_under_traffic_and_no_request_fails(tmp_p
 
 
 async def test_a_root_that_was_taken_away_admits_nobody_any_more(tmp_path):
-    """Callers are refused from their next handshake on, because TLS sessions are not resumed (D42).
-
-    Open connections stay.
-    """
+    """TLS sessions are not resumed (D42), so the next handshake fails. Open connections stay."""
     async with static(tmp_path) as gateway:
         old = gateway.ca
         before = material(old, FRONT)

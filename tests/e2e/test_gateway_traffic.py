@@ -31,7 +31,6 @@ HOST = "reviews.shop.mesh.internal"
 
 @pytest.fixture
 async def clusters(tmp_path, certificates):
-    """Return east, west and north; none runs yet."""
     pair = [
         GatewayCluster(name, tmp_path / name, certificates, address_block())
         for name in ("east", "west", "north")
@@ -84,10 +83,7 @@ async def until_answered(east, by, host=HOST):
 
 
 async def test_a_request_arrives_at_the_right_pod_and_the_answer_returns(clusters):
-    """East calls a service of west.
-
-    Both tunnels check identities, and the gateway's log names the caller, the service and the Pod's address.
-    """
+    """Both tunnels check identities. The gateway logs the caller, the service and the Pod's address."""
     east, west, _ = clusters
     await west.deploy("reviews", 10, 11)
     await west.deploy("ratings", 20, everywhere=False)
@@ -133,7 +129,6 @@ async def test_a_request_arrives_at_the_right_pod_and_the_answer_returns(cluster
 
 
 def revocation_list(cluster):
-    """Return the ConfigMap with a revocation list that names the CA of *cluster*."""
     ca = cluster.bundle()
     text = revocations(ca, ca.certificate.serial_number).decode()
     return json.dumps(kube_object("ConfigMap", "istio-ca-crl", "istio-system", data={"ca-crl.pem": text}))
@@ -152,10 +147,7 @@ status: {{phase: Running, podIP: {address}, conditions: [{{type: Ready, status: 
 
 
 async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_path):
-    """The caller acts as a sidecar of another cluster.
-
-    The Pod sees the caller's certificate. Other SNIs fail.
-    """
+    """The caller acts as a sidecar of another cluster."""
     _, west, _ = clusters
     address = f"{west.block}.10"
     west.write(
@@ -334,12 +326,10 @@ class Load:
         self._ticking = asyncio.ensure_future(self._tick())
 
     async def until(self, count):
-        """Wait until this many requests have ended."""
         async with asyncio.timeout(3 * PATIENCE), self._changed:
             await self._changed.wait_for(lambda: self.done >= count)
 
     async def stop(self):
-        """Stop sending, and wait for the open requests to end."""
         self._ticking.cancel()
         await asyncio.gather(self._ticking, return_exceptions=True)
         await asyncio.gather(*self._tasks)
@@ -384,13 +374,11 @@ class LoadBalancer:
         self._probing: asyncio.Task[None] | None = None
 
     async def start(self):
-        """Listen on the ports of the gateway."""
         for port in (HBONE_PORT, PEERS_PORT):
             self._servers.append(await asyncio.start_server(self._handler(port), self._address, port))
         self._probing = asyncio.ensure_future(self._probe())
 
     async def stop(self):
-        """End all connections."""
         for server in self._servers:
             await stop_listening(server)
         self._stopped = True

@@ -39,7 +39,6 @@ class Clusters:
         self._count = 0
 
     def add(self, name, api):
-        """Add an empty cluster."""
         self._count += 1
         cluster = InstalledCluster(api, self._internet, self._count, ADDRESSES[name], NAMES)
         self._stack.callback(cluster.close)
@@ -54,7 +53,6 @@ class Clusters:
         return machine
 
     def ends(self, name, cluster, certificates):
-        """Return the workloads of a cluster."""
         ends = Ends(name, cluster, certificates / name)
         self._stack.callback(ends.close)
         return ends
@@ -62,7 +60,6 @@ class Clusters:
 
 @pytest.fixture
 def clusters(tmp_path):
-    """Create clusters, and remove them after the test."""
     if why := missing():
         pytest.fail(why) if os.environ.get(EVERYTHING) else pytest.skip(f"NO INSTALLED CLUSTERS: {why}")
     with ExitStack() as stack:
@@ -70,7 +67,6 @@ def clusters(tmp_path):
 
 
 def section(page, heading):
-    """The text under a heading of a page."""
     text = (ROOT / page).read_text("utf-8").partition(f"\n## {heading}\n")[2]
     return text.partition("\n## ")[0]
 
@@ -80,7 +76,6 @@ README = re.split(r"^\*\*", section("README.md", "Install two clusters"), flags=
 
 
 def commands(text):
-    """All shell blocks of a text, as they are written."""
     script = "\n".join(words for language, words in BLOCK.findall(text) if language == "bash")
     assert script
     return script
@@ -100,25 +95,21 @@ def in_west(text):
 
 
 def is_well(cluster, gateway):
-    """Whether all conditions of a Gateway are true."""
     tree = cluster.api.admin.get(kube_object("Gateway", gateway, SYSTEM))
     conditions = (tree or {}).get("status", {}).get("conditions", ())
     return bool(conditions) and all(each["status"] == "True" for each in conditions)
 
 
 def problem_of(cluster, gateway):
-    """Return the problem that peerd reports on a Gateway."""
     tree = cluster.api.admin.get(kube_object("Gateway", gateway, SYSTEM))
     conditions = {each["type"]: each["message"] for each in tree["status"]["conditions"]}
     return conditions.get("peering.peerd.io/Problem", "")
 
 
 async def install_by_readme(servers, clusters, istio=None):
-    """Run README's commands in order in both clusters. For west, the cluster names are swapped.
+    """Run README's commands in both clusters. East's directory has the certificates.
 
-    East's directory has the certificates.
-
-    With *istio* each cluster gets an istiod first, and peerd runs next to it.
+    With *istio*, each cluster gets an istiod first, and peerd runs next to it.
     """
     certificates, control_plane, links, _ = README
     (east, in_east), (west, there) = map(clusters.add, ADDRESSES, servers)
@@ -176,10 +167,7 @@ async def answers(ends, host, expected):
 
 
 async def test_readme_installs_two_clusters_and_a_gateway_gets_another_address(two_api_servers, clusters):
-    """The clusters call each other.
-
-    After a gateway's Service is deleted, peerd reports that the link to this gateway is outdated.
-    """
+    """After a gateway's Service is deleted, peerd reports that the link to this gateway is outdated."""
     installed = await install_by_readme(two_api_servers, clusters)
     (east, in_east), (west, there) = installed["east"], installed["west"]
     share = README[-1]
@@ -269,10 +257,7 @@ async def move_node_port(east, in_east, west, there):
 
 
 def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
-    """Run all commands of docs/install.md on one cluster.
-
-    After the uninstall, only the objects that the page names remain.
-    """
+    """Run all commands of docs/install.md. Only the objects that the page names may remain."""
     east, shell = clusters.add("east", api_server)
     install = section("docs/install.md", "Install")
     for name in ("base", "cni", "ztunnel"):
@@ -359,7 +344,6 @@ def test_other_values_start_too(api_server, clusters, values):
 
 
 def replicas(cluster, deployment, count):
-    """Whether a Deployment is ready with this many Pods."""
     tree = cluster.api.admin.get(kube_object("Deployment", deployment, SYSTEM))
     return tree["spec"]["replicas"] == count and cluster.ready(deployment)
 

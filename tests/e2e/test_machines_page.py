@@ -44,17 +44,14 @@ pytestmark = pytest.mark.timeout(900)
 
 
 def blocks(heading):
-    """The page's commands under a heading."""
     return [text for language, text in BLOCK.findall(section(PAGE, heading)) if language == "bash"]
 
 
 def outputs(heading):
-    """Return the output that the page shows for the commands."""
     return [text for language, text in BLOCK.findall(section(PAGE, heading)) if language == "text"]
 
 
 def play_ztunnel(file):
-    """Write a fake ztunnel program."""
     file.write_text(f'#!/bin/sh\nPYTHONPATH={ROOT} exec {sys.executable} {recorded_ztunnel.__file__} "$@"\n')
     file.chmod(0o755)
     return file
@@ -66,7 +63,6 @@ def log(machine):
 
 
 async def test_the_pages_commands_connect_a_machine(two_api_servers, clusters, tmp_path):
-    """Connect a new machine, make the first call, and remove the machine."""
     async with AsyncExitStack() as stack:
         if ZTUNNEL:
             installed = await install_by_readme(two_api_servers, clusters)
@@ -133,7 +129,6 @@ async def test_the_pages_commands_connect_a_machine(two_api_servers, clusters, t
 
 
 async def check_calls(mesh, machine, call, share):
-    """Check that the machine can call both clusters, and can be called."""
     front = mesh.pod("web", "front")
     for url, answer in (
         (f"http://{HOST}/", "reviews in west"),

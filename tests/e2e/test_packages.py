@@ -36,7 +36,6 @@ def tracked():
 
 
 def built(kind, source, target):
-    """Return the file that the build backend builds from *source*."""
     command = [sys.executable, "-c", _BUILD, f"build_{kind}", str(target)]
     done = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -59,7 +58,6 @@ def wheel(tmp_path_factory):
 
 
 def test_the_wheel_holds_every_file_of_the_package(wheel):
-    """The wheel also has the demo's manifests and templates."""
     with zipfile.ZipFile(wheel) as archive:
         held = {name for name in archive.namelist() if name.startswith("peerd/")}
     assert held == {name for name in tracked() if name.startswith("peerd/")}

@@ -115,7 +115,6 @@ def table(mode):
 
 
 def waypoint(name="waypoint", path="/admin"):
-    """Return a waypoint that denies calls to *path*."""
     return WAYPOINT.replace("NAME", name).replace("PATH", path)
 
 
@@ -125,7 +124,6 @@ def apply(shell, *manifests):
 
 
 def _definitions():
-    """Return the directory with the Gateway API's CustomResourceDefinitions."""
     command = ["go", "list", "-m", "-f", "{{.Dir}}", "sigs.k8s.io/gateway-api"]
     done = subprocess.run(command, cwd=ISTIO, capture_output=True, text=True, check=True)
     return Path(done.stdout.strip()) / "config/crd/standard"
@@ -153,14 +151,12 @@ def _answer(caller, call, works, name):
 
 
 def condition(shell, service):
-    """Return the reason of the condition Reachable of a Service."""
     path = """'{.status.conditions[?(@.type=="peering.peerd.io/Reachable")].reason}'"""
     return shell.run(f"kubectl get service {service} --namespace shop --output jsonpath={path}").strip()
 
 
 @pytest.mark.parametrize("mode", ["split", "beside"])
 async def test_calls_between_clusters_match_the_documented_table(two_api_servers, clusters, mode):
-    """Make the calls for each cell of the table in docs/beside-istiod.md. In `split`, also test waypoints."""
     istio = Istio(ISTIO, ISTIO / "out", _definitions(), mode)
     meshes: list[Ambient] = []
     try:
@@ -252,7 +248,6 @@ def _check_policies(there, west, front):
     there.run("kubectl label service reviews --namespace shop istio.io/use-waypoint-canary=canary")
 
     def denied():
-        """Return how many of 60 calls reach the new waypoint, which denies them."""
         return sum("403" in front.get(f"{url}/new") for _ in range(60))
 
     for weight, expected in ((50, range(11, 50)), (100, range(60, 61)), (0, range(1))):

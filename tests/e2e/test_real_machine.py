@@ -81,12 +81,10 @@ class Site:
         stack.callback(self.stop)
 
     def run(self, *words):
-        """Run a command of peerd."""
         done = subprocess.run([PEERD, *words], cwd=self._root, check=True, capture_output=True, text=True)
         return done.stdout
 
     def start(self):
-        """Start the control plane."""
         flags = {
             "cluster-id": "east",
             "source": "dir:objects",
@@ -105,7 +103,6 @@ class Site:
             )
 
     def stop(self):
-        """End the control plane."""
         self._peerd.terminate()
         self._peerd.wait()
 
@@ -129,7 +126,6 @@ _TRY = "set -a; . /etc/ztunnel/ztunnel.env; timeout --signal=KILL 4 /usr/local/b
 
 
 def test_expired_and_foreign_tokens_are_refused(site):
-    """ztunnel never becomes ready with such a token."""
     site.token("other", "shop/other")
     assert site.machines["other"].run("systemctl start ztunnel.service", 90).returncode == 0
     for account, seconds, reason in (

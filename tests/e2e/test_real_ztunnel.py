@@ -73,10 +73,7 @@ while True:
 
 
 async def test_a_drained_cluster_keeps_its_open_connections(two_api_servers, clusters, tmp_path):
-    """New connections go to east while west is drained.
-
-    They go to west again when east has no Pods left.
-    """
+    """New connections go to east while west is drained, and to west again when east has no Pods left."""
     installed = await install_by_readme(two_api_servers, clusters)
     (east, _), (west, there) = installed["east"], installed["west"]
     meshes = in_the_east, in_the_west = (

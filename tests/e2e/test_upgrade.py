@@ -53,7 +53,6 @@ print(count, "requests")
 
 
 def earlier(directory):
-    """Unpack the earlier commit."""
     directory.mkdir(mode=0o755)
     archive = subprocess.run(["git", "archive", FROM], cwd=images.ROOT, check=True, capture_output=True)
     subprocess.run(["tar", "x", "-C", str(directory)], input=archive.stdout, check=True)
@@ -61,17 +60,13 @@ def earlier(directory):
 
 
 def use_charts(of, operator):
-    """Make the operator's shell use the charts of the checkout *of*."""
     manifests = operator.directory / "manifests"
     manifests.unlink()
     manifests.symlink_to(of / "manifests")
 
 
 def wait_for_image(cluster, new):
-    """Wait until all Pods of the control plane and of the gateway run the wanted version.
-
-    That is the new version if *new* is true, and the earlier version otherwise.
-    """
+    """Wait until all peerd and gateway Pods run the new version, or the earlier one if not *new*."""
 
     def replaced(deployment):
         pods = [pod.manifest for pod in list(cluster.pods.values()) if pod.name.startswith(f"{deployment}-")]

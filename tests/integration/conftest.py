@@ -35,13 +35,11 @@ class Mesh:
         self._clusters = []
 
     async def add(self, name, api, **options):
-        """Add a cluster, prepare it, and return it. *options* are passed to KubeCluster."""
         self._clusters.append(KubeCluster(name, api, self._directory / name, self.issuer, **options))
         await self._clusters[-1].prepare()
         return self._clusters[-1]
 
     async def pair(self, apis, **options):
-        """Return east and west."""
         return [
             await self.add(name, api, **options) for name, api in zip(("east", "west"), apis, strict=True)
         ]

@@ -11,7 +11,6 @@ CASES = Path(__file__).parent / "alerts.yaml"
 
 
 def test_alerts_fire_and_stay_silent():
-    """promtool tests the alert rules, including the texts of the alerts."""
     promtool("test", "rules", str(CASES))
 
 

@@ -21,7 +21,6 @@ SHOP = kube_object("Namespace", "shop")
 
 
 def test_an_object_is_created_with_its_status(api_server):
-    """The server sets defaults, uid and times."""
     api_server.admin.create(SHOP)
     api_server.admin.create(POD)
     pod = api_server.admin.get(POD)
@@ -50,7 +49,6 @@ def test_every_kind_that_peerd_reads_is_served(api_server):
 
 
 def test_an_account_has_no_rights_of_its_own_and_is_recorded(api_server):
-    """RBAC is on. The audit log has user, verb, resource and the refusal."""
     mark = api_server.audit.mark()
     client = api_server.client(api_server.token("default", "nobody"))
     with pytest.raises(ApiFailure) as refusal:
@@ -63,7 +61,6 @@ def test_an_account_has_no_rights_of_its_own_and_is_recorded(api_server):
 
 
 def test_a_bound_token_names_its_pod(api_server):
-    """The TokenReview of a ztunnel's token returns account, Pod and audience."""
     api_server.admin.create(SHOP)
     pod = api_server.admin.create(POD)
     token = api_server.token("shop", "web", audiences=["istio-ca"], pod=pod)
@@ -79,7 +76,6 @@ def test_a_bound_token_names_its_pod(api_server):
 
 
 def assets(directory, binaries):
-    """Return a directory like envtest's, with `kube-apiserver` and `etcd`."""
     directory.mkdir()
     for name, command in (("etcd", binaries.etcd), ("kube-apiserver", binaries.kube_apiserver)):
         script = directory / name
@@ -89,7 +85,6 @@ def assets(directory, binaries):
 
 
 def test_binaries_of_envtest_are_taken_where_they_are_named(api_binaries, tmp_path, monkeypatch):
-    """The binaries in KUBEBUILDER_ASSETS are preferred to locally built binaries."""
     directory = assets(tmp_path / "assets", api_binaries)
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(directory))
     monkeypatch.setenv("PEERD_CRDS", str(api_binaries.crds))
@@ -100,7 +95,6 @@ def test_binaries_of_envtest_are_taken_where_they_are_named(api_binaries, tmp_pa
 
 @pytest.mark.parametrize("missing", ["etcd", "kube-apiserver"])
 def test_a_missing_envtest_binary_is_reported(api_binaries, tmp_path, monkeypatch, missing):
-    """The message names the missing binary, and nothing is started."""
     directory = assets(tmp_path / "assets", api_binaries)
     (directory / missing).unlink()
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(directory))

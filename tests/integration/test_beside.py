@@ -55,10 +55,7 @@ class East(BesideCluster):
 
 @pytest.fixture
 async def clusters(two_api_servers, tmp_path):
-    """Return east and west.
-
-    East has an istiod and is linked to west. West exports `reviews`. No peerd runs yet.
-    """
+    """East has an istiod and is linked to west, which exports `reviews`. No peerd runs yet."""
     async with linked(East, two_api_servers, tmp_path) as both:
         yield both
 
@@ -81,12 +78,7 @@ AWAY = {
 
 
 async def test_entries_for_imports_are_written_and_deleted(clusters):
-    """The generated entries follow a peer's service and its capacity.
-
-    The peer's entries are deleted when the link is deleted. Other objects stay.
-
-    peerd has exactly the rights of manifests/beside. It uses all of them, and none is missing.
-    """
+    """The test also checks that peerd needs exactly the rights of manifests/beside."""
     east, west = clusters
     mark = east.api.audit.mark()
     east.service("reviews", "20.1", 1, labels=GLOBAL)
@@ -138,10 +130,7 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
 
 
 async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
-    """If istiod's flags are wrong, peerd warns and writes the entries into the system namespace.
-
-    Once the flags are right, peerd moves the entries to the namespace of their Service.
-    """
+    """With wrong flags, entries go to the system namespace. With right flags, to the Service's namespace."""
     east, west = clusters
     east.istiod.flags({})
     east.istiod.rolled_out()
@@ -215,7 +204,6 @@ def _service(name):
 
 
 def _accepted(east, manifest):
-    """Return the status of condition Accepted."""
     tree = east.api.admin.get(manifest) or {}
     conditions = tree.get("status", {}).get("conditions", ())
     return next((each["status"] for each in conditions if each["type"] == "Accepted"), "Unknown")

@@ -75,10 +75,7 @@ def _namespaces(server, generated):
 
 
 async def test_api_server_holds_what_was_generated(api_server, transport):
-    """The API server accepts each object of each scenario step, and returns it unchanged.
-
-    tests/conformance/beside tests how istiod reads these objects.
-    """
+    """tests/conformance/beside tests how istiod reads these objects."""
     versions = {}  # the distinct versions of each object, from all scenarios
     for name in CORPUS:
         beside = Beside(name)

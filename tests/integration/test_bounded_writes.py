@@ -84,10 +84,7 @@ async def _flap(rig, link, seconds, times=50):
 
 
 async def test_peer_that_flaps_fast_costs_a_handful_of_writes(either_api):
-    """A peer turns stale and fresh again 50 times in 100 s.
-
-    peerd makes 5 writes at once, then one every 10 s.
-    """
+    """The peer turns stale and fresh 50 times in 100 s. peerd makes 5 writes at once, then one per 10 s."""
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
     await _linked(rig, west_with(20, "north"), "north")
@@ -100,10 +97,7 @@ async def test_peer_that_flaps_fast_costs_a_handful_of_writes(either_api):
 
 
 async def test_peer_that_flaps_slowly_costs_two_writes_each_time(either_api):
-    """A peer is stale for a minute, ten times.
-
-    Each time, the weight of its WorkloadEntry goes down and up.
-    """
+    """The peer is stale for a minute, ten times. Each time, its weight goes down and up."""
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
     await _linked(rig, west_with(20, "north"), "north")

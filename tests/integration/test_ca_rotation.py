@@ -49,7 +49,6 @@ class Mesh(Cluster):
         self.move("10.0.0.3")
 
     def move(self, address):
-        """Give the Pod `web` another address."""
         self.write("web", json.dumps(pod("web", "web", address)))
 
     async def issuer_of(self, flag):

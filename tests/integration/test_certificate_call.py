@@ -69,7 +69,6 @@ def _bearer(issuer, **options):
 
 
 async def test_a_foreign_client_gets_what_ztunnel_demands(call, issuer):
-    """The chain passes ztunnel's rules and `openssl verify`."""
     csr = cas.csr(uri=REVIEWS)
 
     answer = await call(CertificateRequest(csr, 86_400, REVIEWS), **_bearer(issuer))
@@ -92,7 +91,7 @@ async def test_a_foreign_client_gets_what_ztunnel_demands(call, issuer):
     ids=["expired token", "csr"],
 )
 async def test_refusals_arrive_with_code_and_text(call, issuer, options, code, text):
-    """The code and the text match istiod's, so ztunnel logs its usual hints.
+    """Code and text match istiod's, so ztunnel logs its usual hints.
 
     test_certificate_service.py tests all refusals.
     """

@@ -119,7 +119,6 @@ def test_every_value_of_the_chart_is_tried():
 
 @pytest.mark.parametrize("name", OTHER)
 def test_each_value_changes_the_rendered_objects(charts_cluster, name):
-    """The API server accepts all objects with strict validation."""
     base = NEEDS.get(name, {})
     before = template("peerd", with_values(base), namespace=SYSTEM)
     after = template("peerd", with_values(base | {name: OTHER[name]}), namespace=SYSTEM)
@@ -132,7 +131,6 @@ def test_each_value_changes_the_rendered_objects(charts_cluster, name):
     [("size", "medium"), ("mode", "both"), ("gatewayClasses.create", True), ("image.pullPolicy", "Never")],
 )
 def test_the_api_server_accepts_the_remaining_enum_values(charts_cluster, name, value):
-    """These are the enum values that the table OTHER does not cover."""
     dry_run(charts_cluster, template("peerd", with_values({name: value}), namespace=SYSTEM))
 
 
@@ -191,10 +189,7 @@ def test_the_api_server_accepts_the_control_plane(charts_cluster, mode, revision
 
 
 def test_each_mode_renders_its_own_objects():
-    """In mode standalone, objects have the names that tools expect istiod to have.
-
-    In mode beside, no object has these names (D35).
-    """
+    """Mode standalone uses the names that tools expect of istiod. Mode beside must not use them (D35)."""
     alone = by_name(template("peerd", PEERD, namespace=SYSTEM))
     beside = by_name(template("peerd", with_values({"mode": "beside"}), namespace=SYSTEM))
     assert alone["Service", "istiod"]["spec"]["ports"][0]["port"] == 15012
@@ -274,16 +269,12 @@ def test_the_schema_lists_options_without_a_chart_value_as_settings():
     ],
 )
 def test_wrong_values_are_refused_by_name(chart, values, message):
-    """helm names the misspelt or missing value."""
     with pytest.raises(HelmError, match=message):
         template(chart, values, namespace=SYSTEM)
 
 
 def test_the_kustomize_base_is_what_the_chart_makes(charts_cluster):
-    """The base is up to date and lists every file in its directory.
-
-    The API server accepts all its objects.
-    """
+    """The base must also list every file in its directory."""
     base = CHARTS.parent / "base"
     listed = yaml.safe_load((base / "kustomization.yaml").read_text())["resources"]
     files = {path.name for path in base.glob("*.yaml")} - {"kustomization.yaml"}
@@ -344,10 +335,7 @@ def test_the_control_plane_starts_where_system_priorities_need_a_quota(new_api_s
     ],
 )
 def test_gateways_are_refused_where_kubernetes_is_too_old(chart, values):
-    """Below Kubernetes 1.30, the error names the chart value that creates gateways.
-
-    Without gateways, the chart can be installed on these versions.
-    """
+    """Without gateways, the chart can also be installed below Kubernetes 1.30."""
     old = ("--kube-version", "1.29.9")
     with pytest.raises(HelmError, match=r"create: east-west gateways need Kubernetes 1\.30"):
         template(chart, values, *old, namespace=SYSTEM)

@@ -28,8 +28,6 @@ async def pair(module_api_servers, tmp_path_factory):
 
 @pytest.mark.parametrize("fault", FAULTS, ids=[fault.inject.__name__ for fault in FAULTS])
 async def test_each_fault_is_named_with_its_object_and_fix(pair, fault):
-    """A warning does not count as an error."""
-
     def named(report):
         return fault.named_in(report) and (fault.level is Level.ERROR or not report.count(Level.ERROR))
 
@@ -51,13 +49,11 @@ async def test_a_working_pair_is_fine(pair):
 
 
 async def run(pair, *arguments):
-    """Return exit code and output of the command."""
     done = await peerd("multicluster", "check", *arguments, config=pair.kubeconfig, code=None)
     return done.exit_code, done.output
 
 
 def files(root):
-    """All files below a directory."""
     return [path for path in root.rglob("*") if path.is_file()]
 
 

@@ -33,7 +33,6 @@ DOMAINS = {"hub": "cluster.local", "west": "west.local", "north": "cluster.local
 
 @pytest.fixture
 async def kubeconfig(two_api_servers, new_api_server, tmp_path):
-    """All three clusters, running."""
     issuer = ca_create.make_root("test", time.time())
     # The cluster `hub` uses an Istio revision. Its ztunnel and istio-cni run in a separate namespace.
     flags = {"hub": ("--revision=blue",)}
@@ -111,10 +110,6 @@ def write_objects(cluster, hbone, root):
 
 
 async def test_clusters_that_differ_from_the_usual_ones_are_fine(kubeconfig):
-    """The mesh has a hub with two spokes, and several trust domains.
-
-    The hub uses a revision and two namespaces. One spoke is in the middle of an upgrade.
-    """
     command = ("multicluster", "check", "--contexts", "hub,west,north", "--wait", "3m")
     output = (await peerd(*command, config=kubeconfig)).stdout
     for name in ("west", "north"):

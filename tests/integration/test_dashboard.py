@@ -20,10 +20,7 @@ NAMESPACE = kube_object("Namespace", "istio-system")
 
 @pytest.fixture
 async def kubelet(api_server, tmp_path, certificates):
-    """Run the replicas peerd-0 and peerd-1.
-
-    They belong to different clusters, east and west, so that a test can tell them apart.
-    """
+    """Run peerd-0 and peerd-1. They belong to different clusters, so that a test can tell them apart."""
     api_server.admin.create(NAMESPACE)
     replicas = [Cluster(name, tmp_path / name, certificates, unused_ports(1)[0]) for name in ("east", "west")]
     for replica in replicas:
@@ -50,14 +47,12 @@ async def run(api_server, *options, **environment):
 
 
 async def shown(address):
-    """Return the cluster that the page shows."""
     async with aiohttp.ClientSession() as session, session.get(address) as response:
         assert response.status == 200
         return next(read_page(await response.text()).all("h1")).text
 
 
 async def test_a_browser_opens_the_page_and_keeps_it_when_the_pod_is_replaced(api_server, kubelet, tmp_path):
-    """The address stays the same until Ctrl-C."""
     api_server.admin.create(peerd_pod("peerd-0", kubelet.node))
     browser, seen = tmp_path / "browser", tmp_path / "seen"
     browser.write_text(f'#!/bin/sh\necho "$1" > {seen}.new && mv {seen}.new {seen}\n')
@@ -84,8 +79,6 @@ async def test_a_browser_opens_the_page_and_keeps_it_when_the_pod_is_replaced(ap
 
 
 async def test_a_missing_pod_permission_or_port_is_reported(api_server, kubelet):
-    """If a Pod, a permission or a free port is missing, the command prints one line and opens no browser."""
-
     async def failure(*options, code=1):
         process = await run(api_server, *options)
         out, error = await process.communicate()

@@ -28,7 +28,6 @@ BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
 def blocks(page):
-    """Return language and text of each code block."""
     return BLOCK.findall((ROOT / page).read_text("utf-8"))
 
 
@@ -47,7 +46,6 @@ ALL = [(page, words) for page in PAGES for words in commands(page)]
 
 
 def of(program):
-    """Return the commands of one program, each once."""
     unique = {shlex.join(words): (page, words) for page, words in ALL if words[0] == program}
     return [pytest.param(words, id=f"{page}: {' '.join(words[1:4])}") for page, words in unique.values()]
 
@@ -67,11 +65,7 @@ def home(tmp_path_factory):
 
 
 def test_the_docs_cover_the_lifecycle_of_an_installation():
-    """The docs show how to install, upgrade, roll back and uninstall.
-
-    The other tests in this file run only the documented commands, so they would miss a step that the docs
-    omit.
-    """
+    """The other tests here run only documented commands, so they would miss a step that the docs omit."""
     shown = {(words[1], words[2]) for _, words in ALL if words[0] == "helm"}
     assert shown >= {
         ("install", "peerd"), ("install", "peering"), ("upgrade", "peerd"), ("rollback", "peerd"),
@@ -99,7 +93,6 @@ def test_documented_helm_installs_are_accepted(words, home, charts_cluster):
 
 
 def test_readme_describes_the_gateway_that_it_creates(home):
-    """The chart, with the README's values, creates the Gateway that the README later inspects."""
     (install,) = [words for words in commands("README.md") if words[:3] == ["helm", "install", "peering"]]
     values = yaml.safe_load((home / install[-1]).read_text())
     objects = by_name(template("peering", values, namespace=SYSTEM))
@@ -116,7 +109,6 @@ def test_documented_kustomize_directories_exist(words):
 
 
 def test_the_image_is_tagged_as_the_chart_asks_for_it():
-    """The documented repository and tag match the chart's."""
     ((_, build),) = [each for each in ALL if each[1][0] == "docker"]
     repository, _, tag = build[build.index("--tag") + 1].rpartition(":")
     chart = yaml.safe_load((ROOT / "manifests/charts/peerd/Chart.yaml").read_text())

@@ -27,10 +27,7 @@ spec:
 
 @pytest.fixture
 async def clusters(tmp_path, certificates):
-    """Return the clusters east, west and north.
-
-    East calls `reviews`, which has twenty Pods in each of the other two clusters.
-    """
+    """East links to west and north, which each have twenty Pods of `reviews`."""
     by_name = {
         name: Cluster(name, tmp_path / name, certificates, port)
         for name, port in zip(("east", "west", "north"), unused_ports(3), strict=True)
@@ -53,7 +50,6 @@ def connections(client, count=10_000):
 
 
 async def test_an_annotation_takes_traffic_away_from_a_cluster_and_gives_it_back(clusters):
-    """At draining weight 75, the cluster gets a quarter of its usual requests. At 100, it gets none."""
     east, west = clusters["east"], clusters["west"]
     await asyncio.gather(*(cluster.start() for cluster in clusters.values()))
     for name in ("west", "north"):

@@ -17,10 +17,6 @@ HERE, NEAR, FAR = Locality("r1", "a"), Locality("r1", "b"), Locality("r2", "c")
 
 
 async def test_calls_are_spread_by_weight_over_all_places(tmp_path):
-    """One endpoint is in the gateway's zone, and one is in its region.
-
-    Two more are far away, and have the weights 1 and 3.
-    """
     block = address_block()
     weights = {f"{block}.10": 1, f"{block}.11": 1, f"{block}.12": 1, f"{block}.13": 3}
     where = dict(zip(weights, (HERE, NEAR, FAR, FAR), strict=True))

@@ -40,7 +40,6 @@ async def gateway(tmp_path):
 
 
 def certified(gateway, *names):
-    """Return a certificate for *names*, issued by the mesh's CA."""
     key = pem.new_key()
     issued = certificate_signer.issue(gateway.ca, key.public_key(), list(names), 3600, time.time())
     chain = pem.write_certificates(issued) + gateway.ca.intermediates_pem
@@ -70,7 +69,6 @@ async def answer(gateway, shown, head):
 
 
 def entries(gateway):
-    """Return the access log, without Envoy's other messages."""
     lines = gateway.log.read_text("utf-8").splitlines()
     return [json.loads(line) for line in lines if line.startswith("{")]
 
@@ -91,10 +89,6 @@ LOOK_LIKE_OURS = (
 
 
 async def test_a_lookalike_trust_domain_is_refused(gateway):
-    """The caller is refused although our own CA signed its certificate.
-
-    A caller whose name is not a URI is refused too.
-    """
     for number, name in enumerate(LOOK_LIKE_OURS, 1):
         san = x509_builder.uri_san(name) if name else x509.DNSName("cluster.local")
         assert await answer(gateway, certified(gateway, san), CONNECT) == 0, name
@@ -105,7 +99,6 @@ async def test_a_lookalike_trust_domain_is_refused(gateway):
 
 
 async def test_several_identities_are_judged_by_the_first(gateway):
-    """The log names all identities of the caller."""
     ours, other = x509_builder.uri_san(FRONT), x509_builder.uri_san("spiffe://other.example/ns/web/sa/front")
     assert await answer(gateway, certified(gateway, other, ours), CONNECT) == 0
     assert await answer(gateway, certified(gateway, ours, other), CONNECT) == 200
@@ -113,7 +106,6 @@ async def test_several_identities_are_judged_by_the_first(gateway):
 
 
 async def test_a_revoked_certificate_is_refused(tmp_path, monkeypatch):
-    """Another certificate of the same issuer is accepted."""
     gateway = StaticEnvoy(tmp_path, {NAME: ["127.0.0.1"]})
     gateway.revoked, _ = revoked(cas.revocations(gateway.ca, 1, 2000).decode())
     good = material(gateway.ca, FRONT)
@@ -151,7 +143,6 @@ REQUESTS = (
 
 
 async def test_only_a_plain_connect_is_forwarded(gateway):
-    """The refused requests are extended CONNECT, broken HTTP/2 and random bytes. The log stays valid JSON."""
     for head, status in REQUESTS:
         before, new = len(entries(gateway)), []
         assert await answer(gateway, material(gateway.ca, FRONT), head) == status, head

@@ -24,14 +24,12 @@ FRONT = "spiffe://cluster.local/ns/web/sa/front"
 
 
 def lower(monkeypatch, module, name, value):
-    """Lower a limit, so that a test can reach it."""
     limit: Limit = getattr(limits, name)
     monkeypatch.setattr(module, name, limit._replace(value=value))
 
 
 @asynccontextmanager
 async def running(directory, pods=1):
-    """Return a gateway in front of a Pod."""
     block = address_block()
     envoy = StaticEnvoy(directory, {NAME: [f"{block}.{number}" for number in range(10, 10 + pods)]})
     receivers = [
@@ -61,10 +59,7 @@ async def connected(gateway):
 
 
 async def raw(http, *frames):
-    """Send raw frames, bypassing the h2 library.
-
-    Ignore errors, because Envoy may have closed the connection.
-    """
+    """Send frames without the h2 library. Ignore errors, because Envoy may have closed the connection."""
     with contextlib.suppress(OSError, HboneError):
         for frame in frames:
             await http._pipe.write(frame)
@@ -78,7 +73,6 @@ async def without_end(http, frames):
 
 
 async def test_ordinary_requests_reach_no_limit(tmp_path):
-    """The test sends a hundred requests in a row over one connection."""
     async with running(tmp_path) as gateway:
         caller = Caller(gateway.hbone, material(gateway.ca, FRONT), GATEWAY_IDENTITY, "east-net")
         for _ in range(100):
@@ -89,7 +83,6 @@ async def test_ordinary_requests_reach_no_limit(tmp_path):
 
 
 async def test_rapid_reset_ends_the_connection(tmp_path):
-    """The test reaches GATEWAY_RESETS by opening streams and resetting them at once."""
     async with running(tmp_path) as gateway, connected(gateway) as http:
         headers = http._state.encoder.encode([(":method", "CONNECT"), (":authority", NAME)])
         for number in range(limits.GATEWAY_RESETS.value * 3):
@@ -105,7 +98,6 @@ async def test_rapid_reset_ends_the_connection(tmp_path):
 
 
 async def test_many_headers_are_refused(tmp_path):
-    """The limit is GATEWAY_HEADERS."""
     async with running(tmp_path) as gateway, connected(gateway) as http:
         with pytest.raises(HboneError):
             await http.connect(
@@ -131,7 +123,6 @@ async def test_empty_frames_end_the_connection(tmp_path):
 
 
 async def test_a_priority_flood_ends_the_connection(tmp_path):
-    """The limit is GATEWAY_PRIORITY_FRAMES."""
     async with running(tmp_path) as gateway, connected(gateway) as http:
         await http.connect(NAME, {})
         await raw(http, PriorityFrame(1).serialize() * (limits.GATEWAY_PRIORITY_FRAMES.value * 10))
@@ -149,7 +140,6 @@ async def test_answers_that_nobody_reads_end_the_connection(tmp_path):
 
 
 async def test_a_tunnel_without_a_byte_ends(tmp_path, monkeypatch):
-    """GATEWAY_IDLE_TUNNEL_S, here one second."""
     lower(monkeypatch, limits, "GATEWAY_IDLE_TUNNEL_S", 1)
     async with running(tmp_path) as gateway, connected(gateway) as http:
         tunnel = await http.connect(NAME, {})
@@ -160,14 +150,12 @@ async def test_a_tunnel_without_a_byte_ends(tmp_path, monkeypatch):
 
 
 async def test_a_connection_without_a_tunnel_ends(tmp_path, monkeypatch):
-    """GATEWAY_IDLE_CONNECTION_S, here one second."""
     lower(monkeypatch, limits, "GATEWAY_IDLE_CONNECTION_S", 1)
     async with running(tmp_path) as gateway, connected(gateway):
         await gateway.until_counted("envoy_http_downstream_cx_idle_timeout")
 
 
 async def test_unfinished_headers_time_out(tmp_path, monkeypatch):
-    """The test lowers GATEWAY_HEAD_S to one second, and sends a HEADERS frame without END_HEADERS."""
     lower(monkeypatch, limits, "GATEWAY_HEAD_S", 1)
     async with running(tmp_path) as gateway, connected(gateway) as http:
         await http.connect(
@@ -179,7 +167,6 @@ async def test_unfinished_headers_time_out(tmp_path, monkeypatch):
 
 
 async def test_an_unfinished_handshake_times_out(tmp_path, monkeypatch):
-    """The test lowers GATEWAY_HANDSHAKE_S to one second, and opens a connection that sends nothing."""
     lower(monkeypatch, limits, "GATEWAY_HANDSHAKE_S", 1)
     async with running(tmp_path) as gateway:
         reader, writer = await asyncio.open_connection(*gateway.hbone)
@@ -206,7 +193,7 @@ async def third_is_refused(gateway):
 
 
 async def test_connections_above_the_limit_are_not_accepted(tmp_path, monkeypatch):
-    """The test lowers GATEWAY_CONNECTIONS to two. Probes and scrapes still work at the limit."""
+    """Probes and scrapes still work at the limit."""
     lower(monkeypatch, envoy_bootstrap, "GATEWAY_CONNECTIONS", 2)
     async with running(tmp_path) as gateway:
         async with asyncio.timeout(60):
@@ -217,7 +204,6 @@ async def test_connections_above_the_limit_are_not_accepted(tmp_path, monkeypatc
 
 
 async def test_tunnels_to_one_name_are_bounded(tmp_path, monkeypatch):
-    """GATEWAY_TUNNELS, here one."""
     common = envoy_clusters.pb.Cluster.FromString(envoy_clusters._COMMON)
     for field in ("max_connections", "max_pending_requests", "max_requests"):
         getattr(common.circuit_breakers.thresholds[0], field).value = 1
@@ -243,10 +229,7 @@ async def test_tunnels_on_one_connection_are_bounded(tmp_path):
 
 
 async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
-    """Envoy buffers a bounded amount of data, and then flow control stops the sender.
-
-    GATEWAY_BUFFER_BYTES and GATEWAY_WINDOW_BYTES set the amount.
-    """
+    """GATEWAY_BUFFER_BYTES and GATEWAY_WINDOW_BYTES bound the data that Envoy buffers."""
     sent = 0
     accepted: list[asyncio.StreamWriter] = []
 

@@ -32,7 +32,6 @@ metadata:
 
 @pytest.fixture
 async def west(tmp_path, certificates):
-    """Return a cluster with one global Service behind a waypoint that istiod manages."""
     cluster = GatewayCluster("west", tmp_path / "west", certificates, address_block())
     try:
         await cluster.deploy("reviews", 10)
@@ -52,7 +51,6 @@ async def west(tmp_path, certificates):
 
 
 async def until_answered(west, host, port=80):
-    """Wait until the waypoint answers a caller from another cluster."""
     async with asyncio.timeout(PATIENCE):
         while True:
             caller = Caller(west.replicas[0].hbone, west.front, GATEWAY_IDENTITY, "east-net")
@@ -65,10 +63,7 @@ async def until_answered(west, host, port=80):
 
 
 async def test_a_waypoint_of_istiod_answers_and_a_new_alias_and_port_at_once(west):
-    """ztunnel does not capture the waypoint's Pods.
-
-    After a new alias or port, peerd must resend the endpoints, or Envoy waits 15 s for them.
-    """
+    """ztunnel does not capture the waypoint's Pods."""
     answer = f"west {west.block}.20 hello"
     assert await until_answered(west, HOST) == answer
     west.write("segment", SEGMENT % '{pattern: "{service}.{namespace}.acme.example"}')

@@ -1,7 +1,4 @@
-"""On a real API server, peerd creates the objects that run a Gateway.
-
-The objects change when the Gateway changes, and are deleted with the Gateway.
-"""
+"""On a real API server, peerd creates, changes and deletes the objects that run a Gateway."""
 
 import asyncio
 import json
@@ -32,7 +29,6 @@ def rights(api, where):
 
 @pytest.fixture
 async def cluster(api_server, mesh):
-    """A cluster whose peerd runs gateways."""
     flags = ("--gateway-image=peerd:test", "--envoy-image=envoy:test", "--trust-domain=cluster.local")
     east = await mesh.add("east", api_server, flags=(*flags, f"--gateway-namespaces={EDGE}"))
     rights(api_server, EDGE)
@@ -74,7 +70,6 @@ def missing(wanted, actual, at=""):
 
 
 async def test_changes_follow_and_an_edit_is_undone(cluster):
-    """The objects, including a HorizontalPodAutoscaler, follow the Gateway and its parameters."""
     story = GatewayStory(cluster)
     await story.create(
         a_gateway("istio-eastwest", parameters="edge"), {"service": "spec: {type: ClusterIP}\n"}
@@ -109,7 +104,6 @@ async def test_changes_follow_and_an_edit_is_undone(cluster):
 
 
 async def test_roots_of_other_trust_domains_reach_the_gateway(cluster, tmp_path):
-    """peerd copies the roots from the mesh configuration into the Deployment, and later removes them."""
     story = GatewayStory(cluster)
     await story.create(a_gateway("istio-eastwest"))
     theirs = ca_create.root_files(ca_create.make_root("other", time.time()))["root-cert.pem"].decode()
@@ -140,7 +134,6 @@ async def test_roots_of_other_trust_domains_reach_the_gateway(cluster, tmp_path)
 
 
 async def test_bad_parameters_change_nothing_and_are_reported(cluster):
-    """The Gateway's status has the error message. The running Deployment stays."""
     story = GatewayStory(cluster)
     await story.create(
         a_gateway("istio-eastwest", parameters="edge"), {"deployment": "spec: {replicas: 3}\n"}
@@ -178,7 +171,6 @@ async def test_two_gateways_have_separate_objects_and_are_deleted_separately(clu
 
 
 async def test_objects_of_others_are_not_changed(cluster):
-    """If somebody else made a Deployment with the Gateway's name, peerd does not change it."""
     theirs = deployment("istio-eastwest", {"name": "c", "image": "i"}, labels={"app": "theirs"})
     cluster.api.admin.create(theirs)
     story = GatewayStory(cluster)
@@ -192,10 +184,7 @@ async def test_objects_of_others_are_not_changed(cluster):
 
 
 async def test_gateways_are_run_where_peerd_is_told_to(cluster):
-    """peerd runs gateways in the namespaces that --gateway-namespaces lists.
-
-    In any other namespace, the Gateway's status says why it is not run.
-    """
+    """Outside --gateway-namespaces, the Gateway's status says why it is not run."""
     admin = cluster.api.admin
 
     def lying_in(where, kind=""):

@@ -37,19 +37,13 @@ PLACES = {10: "a", 11: "b", 12: "c"}
 
 
 def nodes():
-    """Return the nodes, one in each zone."""
     regions = {"a": "r1", "b": "r1", "c": "r2"}
     return "---\n".join(NODE.format(zone=zone, region=region) for zone, region in regions.items())
 
 
 class West(GatewayCluster):
-    """A cluster that has three zones and exports `reviews`."""
-
     def reviews(self, prefers, ready=PLACES):
-        """Write the Service and its Pods.
-
-        *prefers* is the Service's `trafficDistribution`. Only the Pods in *ready* are ready.
-        """
+        """Write the Service, with *prefers* as its `trafficDistribution`, and its Pods."""
         service = manifests.service("reviews", 7, everywhere=True)
         objects = [service + (f"  trafficDistribution: {prefers}\n" if prefers else "")]
         for number, zone in PLACES.items():
@@ -67,7 +61,6 @@ class West(GatewayCluster):
         return {int(each.split()[1].rpartition(b".")[2]) for each in replies}
 
     async def until(self, replica, wanted):
-        """Wait until exactly the endpoints in *wanted* answer."""
         reached: set[int] = set()
         try:
             async with asyncio.timeout(PATIENCE):
@@ -82,7 +75,6 @@ class West(GatewayCluster):
 
 @pytest.fixture
 async def west(tmp_path):
-    """Return the cluster with its three Pods."""
     certificates = tmp_path / "certs"
     certificates.mkdir()
     now = time.time()
@@ -103,10 +95,7 @@ async def west(tmp_path):
 
 
 async def test_each_gateway_prefers_what_is_near_it_and_fails_over(west):
-    """A gateway prefers its own zone, then its region, then the rest, for both host names.
-
-    If the Service has no preference, the gateway treats all endpoints alike.
-    """
+    """A gateway prefers its zone, then its region. Without a preference, all endpoints are equal."""
     in_a = await west.replica(1, locality="r1/a")
     in_c = await west.replica(2, locality="r2/c")
     nowhere = await west.replica(3)
@@ -128,10 +117,7 @@ async def test_each_gateway_prefers_what_is_near_it_and_fails_over(west):
 
 
 async def test_no_request_fails_when_a_near_endpoint_accepts_no_connection(west):
-    """peerd still considers the failed endpoint healthy.
-
-    The gateway retries the first request in the next zone.
-    """
+    """peerd still considers the endpoint healthy. The gateway retries the request in the next zone."""
     in_a = await west.replica(1, locality="r1/a")
     await west.receivers[f"{west.block}.10"].stop()
     assert await west.answers(in_a) == {11}

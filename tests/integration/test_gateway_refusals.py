@@ -21,7 +21,6 @@ REVIEWS = ("spiffe://cluster.local/ns/shop/sa/reviews",)
 
 @pytest.fixture
 async def west(tmp_path, certificates):
-    """Return a cluster that has a gateway, exports `reviews`, and keeps `ratings` local."""
     cluster = GatewayCluster("west", tmp_path / "west", certificates, address_block())
     try:
         cluster.own_gateway(1)
@@ -46,7 +45,6 @@ async def refused(west, authority_, material=None):
 
 
 async def answered(west, name):
-    """Send a request through the gateway, and return the service's answer."""
     caller = Caller(west.replicas[0].hbone, west.front, GATEWAY_IDENTITY, "east-net")
     try:
         return await caller.request(name, REVIEWS, b"hello")
@@ -63,10 +61,6 @@ async def until_denied(replica, reason):
 
 
 async def test_callers_of_another_root_or_trust_domain_are_refused_by_tls(west):
-    """Each reason is in the log.
-
-    A caller is accepted if its certificate comes from another cluster's CA under the same root.
-    """
     foreign = cluster_bundle(new_root(), "evil")
     front = "spiffe://cluster.local/ns/web/sa/front"
     gateway = west.replicas[0]
@@ -93,10 +87,7 @@ async def test_callers_of_another_root_or_trust_domain_are_refused_by_tls(west):
 
 
 async def test_another_trust_domain_is_admitted_where_its_roots_are_handed_over(west):
-    """peerd gives the other trust domain's roots to the gateways that it runs.
-
-    The destination Pod still checks the caller itself (D29).
-    """
+    """The gateway admits the caller, but the destination Pod still checks the caller itself (D29)."""
     root = new_root()
     other = cluster_bundle(root, "other")
     west.own_gateway(1, 2)
@@ -119,7 +110,6 @@ async def test_another_trust_domain_is_admitted_where_its_roots_are_handed_over(
 
 
 async def test_plain_http_and_no_certificate_are_refused_by_tls(west):
-    """Neither a plain-text client nor a TLS client without a certificate gets an answer."""
     gateway = west.replicas[0]
     reader, writer = await asyncio.open_connection(*gateway.hbone)
     writer.write(b"CONNECT reviews.shop.mesh.internal:80 HTTP/1.1\r\nHost: reviews\r\n\r\n")
@@ -147,10 +137,7 @@ async def test_plain_http_and_no_certificate_are_refused_by_tls(west):
 
 
 async def test_an_authority_of_another_form_is_malformed(west):
-    """The gateway answers 404 if the authority has upper case, a trailing dot, or no valid port.
-
-    It also answers 404 to an IP address, and to the names of its own Envoy clusters.
-    """
+    """The names of the gateway's own Envoy clusters count as malformed too."""
     names = (
         "Reviews.shop.mesh.internal:80",
         HOST,
@@ -193,7 +180,6 @@ async def test_a_service_that_is_not_exported_is_unknown(west):
 
 
 async def test_a_service_is_unknown_as_soon_as_its_export_ends(west):
-    """The export ends when the Service's scope label is removed."""
     await answered(west, f"{HOST}:80")
     await west.deploy("reviews", 10, everywhere=False)
     status = 200
@@ -208,7 +194,6 @@ async def test_a_service_is_unknown_as_soon_as_its_export_ends(west):
 
 
 async def test_another_method_than_connect_is_refused(west):
-    """The gateway answers 405."""
     for method in ("GET", "POST", "OPTIONS"):
         pipe = SocketPipe(*await asyncio.open_connection(*west.replicas[0].hbone))
         http = await tunnel_through(pipe, west.front, (GATEWAY_IDENTITY,), "the gateway")
@@ -221,7 +206,6 @@ async def test_another_method_than_connect_is_refused(west):
 
 
 async def ask(http, method):
-    """Send a request with an ordinary *method* instead of CONNECT, and return the response's status."""
     stream = http._state.get_next_available_stream_id()
     tunnel = http._tunnels[stream] = Tunnel(http, stream, HOST, {})
     headers = [(":method", method), (":scheme", "https"), (":authority", f"{HOST}:80"), (":path", "/")]
@@ -253,7 +237,6 @@ async def test_an_inner_tunnel_without_a_certificate_is_refused_by_the_pod(west)
 
 
 async def test_the_caller_verifies_the_inner_identity(west):
-    """The caller refuses an endpoint that shows a different identity than the caller expects."""
     caller = Caller(west.replicas[0].hbone, west.front, GATEWAY_IDENTITY, "east-net")
     with pytest.raises(HboneError, match=r"expected spiffe://cluster\.local/ns/shop/sa/other"):
         await caller.request(f"{HOST}:80", ("spiffe://cluster.local/ns/shop/sa/other",), b"")

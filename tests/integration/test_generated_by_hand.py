@@ -1,7 +1,4 @@
-"""People edit generated objects on a real API server.
-
-peerd undoes and reports the edits, but keeps added labels and annotations.
-"""
+"""peerd undoes and reports edits of generated objects, but keeps added labels and annotations."""
 
 import pytest
 
@@ -15,7 +12,6 @@ REVERTED, TAKEN = "GeneratedObjectReverted", "GeneratedNameTaken"
 
 
 def entry(name, **spec):
-    """Return a ServiceEntry of namespace shop."""
     return kube_object("ServiceEntry", name, "shop", spec=spec)
 
 
@@ -34,17 +30,14 @@ async def east(api_server, mesh):
 
 
 def addresses(cluster):
-    """Return the recorded addresses of the global name."""
     return addresses_of(generated(cluster.api).get(KEY, {}))
 
 
 def addresses_of(tree):
-    """Return the addresses in a generated ServiceEntry."""
     return (tree.get("status") or {}).get("addresses")
 
 
 def messages(cluster, reason):
-    """Return messages of Events about generated ServiceEntries."""
     return [
         each["message"]
         for each in cluster.api.admin.items("v1", "Event", "shop")
@@ -53,10 +46,7 @@ def messages(cluster, reason):
 
 
 async def test_edits_and_deletions_are_undone_and_reported(east):
-    """The test changes a field, adds a field, removes our label, and deletes the object.
-
-    The address stays the same, and an Event reports each repair.
-    """
+    """The address must stay the same through all repairs."""
     before, recorded = generated(east.api)[KEY], addresses(east)
     admin = east.api.admin
 
@@ -84,7 +74,6 @@ async def test_edits_and_deletions_are_undone_and_reported(east):
 
 
 async def test_labels_and_annotations_of_others_stay(east):
-    """Added labels and annotations do not count as edits, and peerd's later writes keep them."""
     admin = east.api.admin
     admin.patch(OURS, {"metadata": {"labels": {"team": "blue"}, "annotations": {"tool": "x"}}})
     admin.patch(OURS, {"spec": {"hosts": ["evil.example.com"]}})
@@ -95,10 +84,6 @@ async def test_labels_and_annotations_of_others_stay(east):
 
 
 async def test_a_name_in_use_is_reported_and_used_once_it_is_free(east):
-    """If a user's object has the name that peerd needs, the object stays and gets an Event.
-
-    When the user deletes the object, peerd creates its own.
-    """
     admin = east.api.admin
     ports = [{"number": 443, "name": "tls"}]
     theirs = entry("autogen.shop.ratings", hosts=["api.example.com"], ports=ports, resolution="DNS")

@@ -58,7 +58,6 @@ def interrupt(api, *, before=lambda _number, _method: None, after=lambda _number
 
 
 async def start(api, *generated):
-    """Start a process whose desired objects are *generated*."""
     process = Process(api)
     process.kept.update(puts(*generated))
     process.kept.start(NOBODY)
@@ -67,7 +66,6 @@ async def start(api, *generated):
 
 
 def check(api):
-    """Check that exactly the objects of the final desired state exist."""
     there = api.objects
     assert set(there) == FINAL, "exactly the wanted objects must exist"
     assert there["workloadentries", "shop", endpoints().name]["spec"]["weight"] == 5
@@ -92,7 +90,6 @@ async def test_history_without_failures(either_api):
 )
 @pytest.mark.parametrize("at", range(REQUESTS))
 async def test_each_request_fails_once(either_api, at, failure):
-    """Each write, and each read before a write, fails once with each kind of failure."""
     process = await start(either_api)
     failed = False
 
@@ -123,10 +120,7 @@ async def test_each_request_fails_once(either_api, at, failure):
 )
 @pytest.mark.parametrize("at", range(WRITES))
 async def test_process_dies_after_each_write(either_api, at, lost):
-    """With *lost*, the process dies before it gets the answer to its write.
-
-    In both cases, a new process then corrects all objects.
-    """
+    """With *lost*, the process dies before it gets the answer to its write."""
     process = await start(either_api)
     written = 0
 

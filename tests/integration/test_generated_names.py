@@ -5,16 +5,11 @@ from tests.support.clusters import Cluster, namespace, pod, service, system
 
 GLOBAL = {"solo.io/service-scope": "global"}
 LONG, OTHER = "n" * 63, "s" * 63
-# Any text can be the id of a cluster. The last two ids differ only in the part that is cut off in object
-# names.
+# Any text can be a cluster id. The last two differ only in the part that is cut off in object names.
 CLUSTERS = ("west.prod", "west-prod", "West_Prod", "west/prod", "w" * 252 + "x", "w" * 252 + "y")
 
 
 async def test_every_peer_has_an_entry_whatever_it_is_called(either_api):
-    """Six clusters with unusual ids export a service whose name has the maximum length.
-
-    Each cluster gets its own WorkloadEntry. All entries are deleted later.
-    """
     rig = Rig(either_api)
     rig.api.namespace(LONG)
     rig.east.apply([namespace(LONG)])

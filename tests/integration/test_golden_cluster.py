@@ -1,7 +1,4 @@
-"""Recorded objects are loaded into a real API server.
-
-They keep their order, their relative ages, their references by uid, and their status.
-"""
+"""Recorded objects keep their order, relative ages, uid references and status in a real API server."""
 
 from datetime import datetime
 
@@ -14,7 +11,6 @@ _POD_SPEC = {"nodeName": "node", "containers": [{"name": "c", "image": "c"}]}
 
 
 def recorded(kind, name, created, version="v1", **more):
-    """Return an object as `kubectl get -o yaml` shows it."""
     meta = {"name": name, "uid": f"0000-{kind}-{name}", "creationTimestamp": created}
     if kind != "Namespace":
         meta["namespace"] = "shop"
@@ -22,10 +18,7 @@ def recorded(kind, name, created, version="v1", **more):
 
 
 def test_objects_are_made_oldest_first_with_new_uids(api_server, tmp_path):
-    """The file does not list the objects by age.
-
-    Creation times that differ in the file also differ on the server, and equal times stay equal.
-    """
+    """Creation times that differ in the file also differ on the server, and equal times stay equal."""
     endpoint = {
         "addresses": ["10.0.0.1"],
         "targetRef": {"kind": "Pod", "namespace": "shop", "name": "old", "uid": "0000-Pod-old"},

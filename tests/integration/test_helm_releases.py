@@ -35,13 +35,11 @@ class Releases:
         return helm(*command, stdin=yaml.safe_dump(values), home=self._home)
 
     def upgrade(self, values, *flags):
-        """Change the release `peerd`."""
         self.run("upgrade", "peerd", str(CHARTS / "peerd"), *flags, values=values)
 
 
 @pytest.fixture
 def releases(api_server, tmp_path):
-    """Return a cluster without releases."""
     api_server.admin.apply(kube_object("Namespace", SYSTEM))
     return Releases(api_server, tmp_path)
 
@@ -66,10 +64,7 @@ def _arguments(api, name="peerd"):
 
 
 def test_a_release_goes_through_all_modes_and_leaves_nothing(api_server, releases):
-    """The test upgrades the release with each of helm's flags for reusing values.
-
-    It also sets an Istio revision, and rolls the release back.
-    """
+    """The upgrades use each of helm's flags for reusing values."""
     before = _objects(api_server)
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east", "size": "medium"})
     first, arguments = _objects(api_server).keys(), _arguments(api_server)
@@ -86,7 +81,6 @@ def test_a_release_goes_through_all_modes_and_leaves_nothing(api_server, release
 
 
 def test_an_istiods_class_is_neither_taken_nor_deleted(api_server, releases):
-    """istiod's GatewayClass exists before the release is installed."""
     theirs = api_server.admin.create(THEIR_CLASS)
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east"})
     releases.upgrade({"size": "large"}, "--reuse-values")
@@ -98,10 +92,7 @@ def test_an_istiods_class_is_neither_taken_nor_deleted(api_server, releases):
 
 
 def test_a_second_release_is_refused_by_name(api_server, releases):
-    """A cluster can have only one release.
-
-    For a second release, helm names an object that belongs to the first, and changes nothing.
-    """
+    """helm names an object that belongs to the first release, and changes nothing."""
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east"})
     api_server.admin.create(kube_object("Namespace", "second"))
     before = _objects(api_server)

@@ -113,7 +113,6 @@ def as_nobody(command, **options):
 
 
 def test_the_image_runs_the_installed_peerd_as_user_nobody():
-    """The Dockerfile has the same user, entry point and paths as these tests."""
     steps = instructions()
     assert ("USER", f"{NOBODY}:{NOBODY}") in steps
     assert ("COPY", "--from=build /opt/peerd /opt/peerd") in steps
@@ -123,7 +122,6 @@ def test_the_image_runs_the_installed_peerd_as_user_nobody():
 
 
 def test_the_image_holds_pinned_run_time_dependencies_only(image):
-    """Each installed package has its pinned version, and no test tools are installed."""
     pinned = dict(
         line.lower().replace("_", "-").split("==")
         for line in (ROOT / "requirements.txt").read_text().splitlines()

@@ -53,10 +53,7 @@ def container(workload):
 
 @pytest.mark.parametrize(("mode", "fields"), SETUPS)
 def test_ztunnels_find_peerd(mode, fields):
-    """ztunnels dial peerd's Service, and peerd trusts their service account.
-
-    In mode beside, ztunnels dial istiod instead.
-    """
+    """In mode beside, ztunnels dial istiod instead."""
     plan = planned(mode, fields)
     peerd = ours(plan["peerd"])
     address = plan["ztunnel"].values["xdsAddress"]
@@ -73,7 +70,6 @@ def test_ztunnels_find_peerd(mode, fields):
 @pytest.mark.skipif(not ISTIO, reason="a part of `make test-istiod`")
 @pytest.mark.parametrize(("mode", "fields"), SETUPS)
 def test_istios_charts_render_consistent_names_addresses_and_versions(mode, fields):
-    """The rendered objects have the same names, addresses and versions everywhere."""
     plan = planned(mode, fields)
     trees: dict[tuple[str, str], Any] = {}
     for release in plan.values():

@@ -28,8 +28,6 @@ EXAMPLE = ROOT / "examples" / "consul"
 
 @pytest.fixture
 async def consul():
-    """The address of a Consul."""
-
     async def services(_request):
         return web.FileResponse(ANSWERS / "catalog-services.json")
 
@@ -57,10 +55,6 @@ def install(target):
 
 
 async def test_a_consul_catalogue_and_a_directory_are_one_cluster(consul, tmp_path, monkeypatch):
-    """`--source` is set as in docs/inventories.md.
-
-    Healthy Consul instances become endpoints of their service, also under its global name.
-    """
     install(tmp_path / "packages")
     monkeypatch.syspath_prepend(tmp_path / "packages")
     (tmp_path / "site").mkdir()

@@ -72,7 +72,6 @@ async def test_a_bound_token_names_its_pod_and_dies_with_it(api_server, transpor
 
 
 async def test_a_token_for_somebody_else_is_refused(api_server, transport):
-    """Tokens for the API server itself are refused, and so is random text."""
     token = await asyncio.to_thread(lambda: api_server.token(SYSTEM, "ztunnel"))
     verifier = TokenReviewVerifier(transport, ("istio-ca",), SystemClock())
     for bad in (token, "rubbish", token[:-3]):

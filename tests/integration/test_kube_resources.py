@@ -10,7 +10,6 @@ TABLE = {name: each for name, each in vars(resources).items() if isinstance(each
 
 @pytest.mark.parametrize("name", TABLE)
 def test_a_resource_is_served_as_the_table_has_it(api_server, name):
-    """The test compares group, version, plural and kind, and whether the resource is namespaced."""
     resource = TABLE[name]
     root = resource.path().rpartition("/")[0]
     served = {each["name"]: each for each in api_server.admin.request("GET", root)["resources"]}

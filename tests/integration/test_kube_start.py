@@ -43,7 +43,6 @@ def end(process):
 
 
 def test_peerd_waits_for_an_unreachable_api_server_until_sigterm(tmp_path):
-    """The log says why peerd waits. After SIGTERM, the exit code is 0."""
     kubeconfig = tmp_path / "kubeconfig"
     kubeconfig.write_text(
         yaml.safe_dump(
@@ -64,7 +63,6 @@ def test_peerd_waits_for_an_unreachable_api_server_until_sigterm(tmp_path):
 
 
 def test_a_missing_kubeconfig_prints_one_line_and_exits_with_2(tmp_path):
-    """The line names the flag, the file and the fix."""
     process = serve(tmp_path, tmp_path / "none")
     output, _ = process.communicate(timeout=_PATIENCE)
     assert process.returncode == 2

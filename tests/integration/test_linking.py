@@ -28,7 +28,6 @@ def own_gateway(cluster):
 
 
 def remote(cluster, name):
-    """A link of the cluster."""
     return cluster.api.admin.get(kube_object("Gateway", name, SYSTEM))
 
 
@@ -51,10 +50,7 @@ async def clusters(two_api_servers, mesh):
 
 
 async def test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves(clusters):
-    """Any replica can create the link back.
-
-    The generated Gateway looks like a manually created one. peerd does not change manually created Gateways.
-    """
+    """The generated Gateway looks like a manual one. peerd does not change manual Gateways."""
     east, west = clusters
     mark = east.api.audit.mark()
     await east.start("east-0")

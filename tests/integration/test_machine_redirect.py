@@ -35,10 +35,7 @@ def networks():
 
 
 def test_only_connections_to_the_machine_itself_go_through_ztunnel(networks, tmp_path):
-    """Connections that the machine forwards bypass ztunnel.
-
-    An example is a connection from one of its containers to a redirected port number on another host.
-    """
+    """Connections that the machine forwards, such as those of its containers, bypass ztunnel."""
     machine, neighbour = (["ip", "netns", "exec", name] for name in networks)
     scripts = Scripts(tmp_path, ports=(8080,))
     scripts.tool("curl", "exit 0")

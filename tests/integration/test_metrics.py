@@ -33,7 +33,6 @@ ZTUNNEL = (
 
 
 def scrape(cluster):
-    """Return `/metrics` of each running replica."""
     pages = {}
     for replica in cluster.replicas.values():
         url = f"http://127.0.0.1:{replica.ports['http']}/metrics"
@@ -54,10 +53,7 @@ async def clusters(two_api_servers, mesh):
 
 
 async def test_dashboards_have_data_and_alerts_fire(clusters, tmp_path):
-    """All panels of our dashboard have data, and so do the queries in ISTIOD.
-
-    An alert fires only for a dead peer.
-    """
+    """An alert fires only for a dead peer."""
     east, west = clusters
     client = await east.client(east.replicas["east-0"])
 

@@ -40,7 +40,6 @@ class Moving(BesideCluster):
     flags: Flags = Flags()
 
     async def mode(self, word):
-        """Restart the replica with `--mode=<word>`."""
         replica = self.replicas.get("east-0")
         if replica is not None and replica.pid:
             await replica.stop()
@@ -69,16 +68,13 @@ class Moving(BesideCluster):
         return endpoints
 
     async def until_written(self, *wanted):
-        """Wait until the generated objects are exactly those in *wanted*."""
         await self.until(lambda: {short(key) for key in generated(self.api)} == {*wanted}, 30, f"{wanted}")
         return generated(self.api)
 
     async def until_istiod_tells(self, host, *endpoints):
-        """Wait until istiod's ztunnels have exactly these endpoints of a host."""
         await self.until(lambda: self.seen_through_istiod().get(host) == sorted(endpoints), 30, host)
 
     def addresses(self):
-        """Return the recorded addresses of the global name."""
         status = generated(self.api)[ENTRY].get("status") or {}
         return sorted(each["value"] for each in status.get("addresses", ()) if each["host"] == HOST)
 
@@ -88,10 +84,7 @@ EAST, WEST = ("east-net", 1), ("west-net", 3)
 
 @pytest.fixture
 async def clusters(two_api_servers, tmp_path):
-    """Return east and west, with one CA for both.
-
-    East has an istiod with the right flags. West is running.
-    """
+    """East and west share a root. East has an istiod with the right flags. West is running."""
     async with linked(Moving, two_api_servers, tmp_path) as (east, west):
         _rights(east)
         east.service("reviews", "20.1", 1, labels=GLOBAL)
@@ -109,10 +102,7 @@ def _rights(east):
 
 
 async def test_from_standalone_to_beside_and_back(clusters):
-    """The mode goes from standalone through `both` to beside, and back the same way.
-
-    The test checks names, addresses and endpoints at every step.
-    """
+    """The mode goes from standalone through `both` to beside, and back the same way."""
     east, _ = clusters
     await east.mode("standalone")
     client = await east.client(east.replicas["east-0"])
@@ -133,7 +123,7 @@ async def test_from_standalone_to_beside_and_back(clusters):
     assert written[ENTRY]["metadata"]["uid"] == uid, "the entry must not be created again"
     assert east.addresses() == vips, "istiod reads the same addresses from the entry's status"
 
-    await east.mode("both")  # and back
+    await east.mode("both")
     again = await east.client(east.replicas["east-0"])
     await east.until(lambda: name in again.services and _capacity(again, name) == 4, 30, "both clusters")
     await east.mode("standalone")

@@ -26,7 +26,6 @@ EAST, WEST = "admin@east/eu:1", "arn:aws:eks:us-west-1:123456789012:cluster/west
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def running(module_api_servers, tmp_path_factory):
-    """Return two clusters that all tests share."""
     issuer, root = ca_create.make_root("test", time.time()), tmp_path_factory.mktemp("pair")
     first, second = module_api_servers
     async with operated("east", first, root, issuer) as east, operated("west", second, root, issuer) as west:
@@ -100,10 +99,7 @@ async def test_two_separate_clusters_become_a_pair(pair, tmp_path):
 
 
 async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
-    """`unlink` lists the names that will disappear, before it asks for confirmation.
-
-    A ztunnel then loses exactly these names.
-    """
+    """`unlink` lists the names before it asks for confirmation. A ztunnel then loses exactly these."""
     east, west = pair
     files = [write_kubeconfig(tmp_path / f"{each.name}.yaml", {each.name: each.api}) for each in pair]
     config = ":".join(map(str, files))
@@ -179,10 +175,7 @@ async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
     await peerd(*link, config=config)
 
     async def hand_over(address=""):
-        """Run the helm command that `link` prints.
-
-        If *address* is given, first write it into the values file, to make the link wrong.
-        """
+        """Run the helm command that `link` prints. *address* makes the link in the values file wrong."""
         done = await peerd(*link, "-o", "values", f"--dir={tmp_path / 'links'}", config=config)
         values = tmp_path / "links" / "east.yaml"
         if address:

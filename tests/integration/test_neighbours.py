@@ -54,7 +54,6 @@ def endpoints(client, name):
 
 
 async def test_on_one_network_each_pod_of_the_neighbour_is_an_endpoint(clusters):
-    """A replaced Pod is a new endpoint. No gateway is used."""
     east, west = clusters
     east.write("system", SYSTEM)
     west.write("system", SYSTEM)

@@ -17,8 +17,6 @@ RECORDED = Path(__file__).parents[1] / "unit" / "observe" / "prometheus-traffic.
 
 
 class Watched(Cluster):
-    """A cluster with the settings for Kiali and Prometheus."""
-
     prometheus = ""
     kiali = "127.0.0.1:0"
 
@@ -28,10 +26,7 @@ class Watched(Cluster):
         )
 
     async def page(self, path, flag="--http-addr"):
-        """Fetch a page over loopback, like a port-forward.
-
-        Return JSON for debug pages, and otherwise text.
-        """
+        """Fetch a page over loopback, like a port-forward. Return JSON for debug pages, else text."""
         url = f"http://{self.bound[flag]}{path}"
         async with aiohttp.ClientSession() as session, session.get(url) as response:
             assert response.status == 200

@@ -68,7 +68,6 @@ async def test_good_certificates_of_two_clusters_are_let_in(pair):
 
 @pytest.mark.parametrize("fault", FAULTS)
 async def test_the_dialler_refuses_a_server_with_an_unexpected_identity(pair, root, fault):
-    """The dialler shows the reason in the peer's status."""
     east, west = pair
     make, reasons, _ = FAULTS[fault]
     west.tls.material = make(cluster_bundle(root, "west"))
@@ -80,10 +79,7 @@ async def test_the_dialler_refuses_a_server_with_an_unexpected_identity(pair, ro
 
 @pytest.mark.parametrize("fault", FAULTS)
 async def test_a_client_that_is_no_peer_is_refused_by_the_server(pair, root, fault, caplog):
-    """The server logs the reason.
-
-    The client's peer status also shows the reason, unless the TLS handshake already failed.
-    """
+    """The server logs the reason. The client's status shows it too, unless the TLS handshake failed."""
     east, west = pair
     make, reasons, seen_by_tls = FAULTS[fault]
     east.tls.material = make(cluster_bundle(root, "east"))
@@ -97,10 +93,7 @@ async def test_a_client_that_is_no_peer_is_refused_by_the_server(pair, root, fau
 
 
 async def test_a_root_is_trusted_only_for_its_own_trust_domain(pair, root):
-    """Both roots are trusted.
-
-    A certificate is refused if its identity is in one trust domain, but its root belongs to the other domain.
-    """
+    """Both roots are trusted, but the certificate has an identity of the other root's trust domain."""
     east, west = pair
     other = new_root()
     theirs = cluster_bundle(other, "west")
@@ -138,10 +131,7 @@ async def test_two_trust_domains_peer_where_each_knows_the_others_root(pair, roo
 
 
 async def test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart(pair, root):
-    """The certificate has the right name, but another cluster's CA issued it.
-
-    So its issuer differs from the issuer that the Gateway pins.
-    """
+    """The certificate has the right name, but another cluster's CA issued it."""
     east, west = pair
     real = cluster_bundle(root, "west")
     west.tls.material = material(cluster_bundle(root, "mallory"))

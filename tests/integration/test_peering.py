@@ -100,7 +100,6 @@ async def test_a_peer_info_update_for_the_same_cluster_keeps_the_peer_live(pair)
 
 
 async def test_after_missed_changes_only_the_difference_is_sent(root, cluster):
-    """The server sends the changed resources and the removals, but no unchanged resources."""
     east = cluster("east")
     authority = Authority("west", root)
     one, two = (cluster("west", authority) for _ in range(2))
@@ -126,8 +125,7 @@ async def test_a_peer_whose_sources_are_not_complete_is_never_in_sync(cluster):
     await east.start()
     await west.start(service("reviews"), synced=False)
     key = east.link(west)
-    # West answers heartbeats, so the link is up. West has sent no resources yet, so east has no imports from
-    # it.
+    # West answers heartbeats, so the link is up, but west has sent no resources yet.
     async with asyncio.timeout(30):
         while not any(peer.last_heartbeat for peer in west.service.inbound()):  # noqa: ASYNC110 (no event)
             await asyncio.sleep(0.01)
@@ -405,10 +403,7 @@ async def test_incompatible_versions_are_refused_with_the_versions_of_both_sides
 
 
 async def test_heartbeats_alone_keep_a_peer_live(cluster):
-    """The client sends heartbeats but does not read its data stream for a long time.
-
-    The data stream still works afterwards. When the heartbeats stop, the link ends.
-    """
+    """The client does not read its data stream for a long time. The link ends only when heartbeats stop."""
     rules, clock = HeartbeatRules(4.0, 12.0), SteppedTime()
     west = cluster("west", rules=rules, clock=clock)
     east = cluster("east")

@@ -15,8 +15,7 @@ from tests.support.helm.made import by_name, dry_run
 PEERING = yaml.safe_load((CHARTS / "peering" / "values.yaml").read_text())
 SYSTEM = "istio-system"
 
-# EASTWEST has the values that a gateway requires. OTHER_EASTWEST has a non-default setting for each other
-# value.
+# EASTWEST has the values that a gateway requires. OTHER_EASTWEST changes each other value.
 EASTWEST = {"create": True, "cluster": "east", "network": "east-net"}
 OTHER_EASTWEST: dict[str, Any] = {
     "name": "edge",
@@ -86,7 +85,6 @@ remote:
 
 
 def test_every_value_of_peering_is_tried():
-    """The test tables cover every value of the chart, and every field of `remote.items`."""
     schema = json.loads((CHARTS / "peering" / "values.schema.json").read_text())["properties"]
     assert set(OTHER_EASTWEST) | set(EASTWEST) == set(schema["eastwest"]["properties"])
     fields = schema["remote"]["properties"]["items"]["items"]["properties"]
@@ -97,7 +95,6 @@ def test_every_value_of_peering_is_tried():
 
 @pytest.mark.parametrize("name", OTHER_EASTWEST)
 def test_each_gateway_value_changes_the_rendered_objects(charts_cluster, name):
-    """The API server accepts all objects with strict validation."""
     before = template("peering", {"eastwest": EASTWEST}, namespace=SYSTEM)
     after = template("peering", {"eastwest": EASTWEST | {name: OTHER_EASTWEST[name]}}, namespace=SYSTEM)
     assert before != after
@@ -106,7 +103,6 @@ def test_each_gateway_value_changes_the_rendered_objects(charts_cluster, name):
 
 @pytest.mark.parametrize("name", OTHER_REMOTE)
 def test_each_field_of_a_remote_changes_the_rendered_objects(charts_cluster, name):
-    """The API server accepts the Gateway with strict validation."""
     before, after = (
         template("peering", {"remote": {"create": True, "items": [item]}}, namespace=SYSTEM)
         for item in (REMOTE, REMOTE | OTHER_REMOTE[name])
@@ -116,7 +112,6 @@ def test_each_field_of_a_remote_changes_the_rendered_objects(charts_cluster, nam
 
 
 def test_the_documented_values_of_gateways_and_peers_work(charts_cluster):
-    """The API server accepts the Gateways."""
     rendered = template("peering", yaml.safe_load(DOCUMENTED), namespace="istio-eastwest")
     objects = by_name(rendered)
     own = objects["Gateway", "istio-eastwest"]

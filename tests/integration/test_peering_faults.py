@@ -26,8 +26,6 @@ def _quick_retries(monkeypatch):
 
 
 class Shifted(SystemClock):
-    """A wall clock that a test can set."""
-
     offset = 0.0
 
     def time(self):
@@ -176,10 +174,7 @@ async def test_a_process_that_is_paused_longer_than_the_heartbeat_recovers(link)
 
 
 async def test_a_link_recovers_after_our_own_pause(link):
-    """This process stops for longer than `stale_after`.
-
-    Afterwards, the link either keeps its connection or reconnects.
-    """
+    """The process stops for longer than `stale_after`. The link may keep its connection or reconnect."""
     time.sleep(FAST.stale_after * 1.3)  # noqa: ASYNC251 (the pause is what is tested)
     await healed(link)
 
@@ -194,10 +189,7 @@ async def test_rotated_certificates_of_both_sides_are_taken_up_by_the_next_dial(
 
 
 async def test_a_rebuilt_peer_replaces_its_old_services(link):
-    """The rebuilt peer has the same address and identity, but a new lineage and new services.
-
-    Its old services are removed.
-    """
+    """The rebuilt peer has the same address and identity, but a new lineage."""
     other = PeeringCluster("west", link.west.authority, lineage="built anew", rules=FAST)
     await other.start(service("s1", 3), service("fresh"))
     link.proxy.target = other.address

@@ -23,7 +23,6 @@ def root():
 
 
 def flat(name, authority, **fields):
-    """Return a cluster on the common network."""
     cluster = PeeringCluster(name, authority, **fields)
     cluster.info = renamed(cluster.info, network="flat")
     return cluster
@@ -65,7 +64,6 @@ async def test_a_replaced_pod_is_one_workload_each_way_and_at_once(pair):
 
 
 async def test_endpoints_are_removed_when_their_peer_leaves_the_network(pair):
-    """Both sides open new streams. A cluster without a network name shares a network with no peer."""
     east, west, key = pair
     for network in ("another", ""):
         east.importer.set_network(network)
@@ -117,7 +115,6 @@ async def test_a_bad_workload_is_refused_by_name_and_the_rest_is_used(pair):
 
 
 async def test_workloads_of_a_peer_that_is_not_on_our_network_are_refused(root):
-    """The workloads are refused even if the peer sends them to all its peers."""
     east, west = PeeringCluster("east", Authority("east", root)), flat("west", Authority("west", root))
     await east.start()
     await west.start(service("reviews", 2))

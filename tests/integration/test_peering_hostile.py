@@ -146,7 +146,6 @@ async def test_a_peer_that_breaks_the_protocol_is_cut_off_and_told_why(behave, w
 
 
 async def speaks_after_its_end(peer):
-    """Send data on a stream after announcing the end of that stream."""
     await peer.introduce()
     wire = peer.stream._connection
     peer.stream.finish(StatusCode.OK, "")
@@ -155,9 +154,7 @@ async def speaks_after_its_end(peer):
 
 
 async def test_what_a_peer_sends_after_its_end_is_dropped_and_the_end_is_no_error():
-    """A status of OK is a normal end, whatever follows. test_http2_strangers.py checks what the peer
-    receives.
-    """
+    """test_http2_strangers.py checks what the peer receives."""
     async with east_with_healthy_peer() as (root, east, west), hostile(root, speaks_after_its_end) as peer:
         key = east.link(peer[0])
         await east.until(lambda: east.row(key).attempts >= 3)
@@ -235,10 +232,7 @@ async def test_a_pod_that_a_peer_may_not_claim_is_refused_by_name_and_the_rest_i
 
 @pytest.mark.parametrize("kind", [FEDERATED_SERVICE, ADDRESS])
 async def test_a_million_resources_end_the_stream_long_before_they_have_come(kind, small_limits):
-    """peerd limits how many imports and refused resources it remembers.
-
-    At the limit, it tells the peer the reason and ends the stream.
-    """
+    """peerd limits how many imports and refused resources it remembers."""
     like = {
         FEDERATED_SERVICE: encode_federated_service(service("p0000000")),
         ADDRESS: encode_address(renamed(pod(1), uid="hostile//Pod/shop/p0000000", name="p0000000")),
@@ -267,7 +261,6 @@ async def test_a_million_resources_end_the_stream_long_before_they_have_come(kin
 
 
 async def test_a_peer_with_a_clock_of_1970_is_refused_with_the_reason():
-    """The peer's certificate was issued in 1970, so it has expired."""
     start = dt.datetime(1970, 1, 1, tzinfo=dt.UTC)
     async with east_with_healthy_peer() as (root, east, west):
         material = Authority("hostile", root).leaf(valid=(start, start + dt.timedelta(days=30)))
@@ -279,10 +272,7 @@ async def test_a_peer_with_a_clock_of_1970_is_refused_with_the_reason():
 
 
 async def test_a_peer_that_flaps_a_hundred_times_a_second_is_dialled_with_growing_waits(monkeypatch):
-    """The peer accepts each connection, sends PeerInfo and closes.
-
-    The delay between dials is reset only by a stream that stays open for a while.
-    """
+    """Only a stream that stays open for a while resets the delay between dials."""
     monkeypatch.setattr(link, "RETRY_LONGEST", 60.0)
     opened = 0
 

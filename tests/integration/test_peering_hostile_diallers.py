@@ -39,7 +39,6 @@ async def dial(west, other, hello):
 
 
 async def end_of(stream):
-    """Return how the other side ended the stream."""
     try:
         async with asyncio.timeout(60):
             while await stream.receive() is not None:
@@ -121,10 +120,6 @@ async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbe
 
 
 async def test_a_dialler_that_flaps_leaves_nothing_behind(clusters):
-    """The dialler makes a hundred connections.
-
-    On each, it subscribes to all services and then disconnects.
-    """
     west, east, other = clusters
 
     async def flap(number):

@@ -30,7 +30,6 @@ async def _page(reader, writer):
 
 
 async def test_bytes_go_both_ways_and_a_refusal_is_reported(api_server):
-    """Large data arrives completely. A refusal says whether the port is closed or the Pod is unknown."""
     api_server.admin.create(kube_object("Namespace", "istio-system"))
     server = await asyncio.start_server(_echo, "127.0.0.1", 0)
     ports = {("istio-system/peerd-0", 8080): server.sockets[0].getsockname()[1]}

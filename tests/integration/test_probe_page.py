@@ -22,8 +22,6 @@ GATEWAY = "spiffe://cluster.local/ns/istio-system/sa/istio-eastwest"
 
 
 class East(Cluster):
-    """A cluster whose debug pages an operator reads."""
-
     async def page(self, path):
         token = local_tokens.service_account_token(self._issuer, "istio-system", "default", time.time())
         headers = {"Authorization": f"Bearer {token}"}
@@ -60,7 +58,6 @@ async def pair(tmp_path, certificates):
 
 
 async def test_each_probe_is_a_new_dial(pair, certificates, monkeypatch):
-    """West is live at first, then port 15008 fails, and then all ports fail. The page shows each state."""
     monkeypatch.setattr(peer_dials, "PAUSE", 0.0)
     east, west = pair
     shown = material(load_bundle(certificates / "west", time.time()), GATEWAY)

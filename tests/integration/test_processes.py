@@ -76,7 +76,6 @@ class Pair:
         return kind(name, root / name, root / "certs" / name, ports, command)
 
     async def live(self):
-        """Start both, link them, and connect the client."""
         for cluster in (self.east, self.west):
             await cluster.start()
         for cluster in (self.east, self.west):
@@ -87,13 +86,11 @@ class Pair:
         self.nothing_was_removed()
 
     async def close(self):
-        """End everything."""
         await self.client.close()
         for cluster in (self.east, self.west):
             await cluster.stop()
 
     async def peer_is(self, *states, seconds=60.0):
-        """Wait until east reports that west is in one of *states*."""
         state = ""
         async with asyncio.timeout(seconds):
             while state not in states:
@@ -135,7 +132,6 @@ async def pair(tmp_path, monkeypatch):
 
 
 async def killed(cluster):
-    """Send SIGKILL, and wait until the process has ended."""
     os.killpg(cluster.pid, signal.SIGKILL)
     assert await cluster.stop() == -signal.SIGKILL
 
@@ -166,10 +162,7 @@ async def test_clients_lose_nothing_when_peerd_is_killed_while_the_peer_is_down(
 
 
 async def test_a_peer_that_is_paused_longer_than_the_heartbeat_grows_stale_and_recovers(pair):
-    """After SIGSTOP, the peer's connections stay open but carry no data.
-
-    After SIGCONT, the link reconnects.
-    """
+    """After SIGSTOP, the peer's connections stay open but carry no data."""
     os.killpg(pair.west.pid, signal.SIGSTOP)
     try:
         await pair.peer_is("stale", seconds=STALE_AFTER + 30)
@@ -229,7 +222,6 @@ async def test_a_full_disk_affects_only_the_saved_state(tmp_path, monkeypatch):
 
 
 def fill(path):
-    """Fill a disk to the last byte."""
     with path.open("wb", buffering=0) as filler:
         for size in (4096, 1):
             with contextlib.suppress(OSError):
@@ -238,7 +230,6 @@ def fill(path):
 
 
 def identities(pair):
-    """Return the identities that the client accepts for the global service."""
     return pair.client.services[NAME].subject_alt_names
 
 

@@ -64,7 +64,6 @@ async def alone(api, root):
 
 
 async def gateways(cluster):
-    """A gateway is created, scaled and deleted."""
     story = GatewayStory(cluster)
     scaled = {"horizontalPodAutoscaler": "spec: {maxReplicas: 3}\n"}
     await story.create(a_gateway("istio-eastwest", parameters="edge"), scaled)
@@ -74,7 +73,6 @@ async def gateways(cluster):
 
 
 async def linked(east_api, west_api, root):
-    """Two clusters share a service for a while."""
     issuer = ca_create.make_root("test", time.time())
     files = {"ca-crl.pem": revocations(issuer)}
     async with (
@@ -99,7 +97,6 @@ async def linked(east_api, west_api, root):
 
 
 async def exported(east, west):
-    """West's Service has a ServiceExport for a while. Meanwhile, east has a ServiceImport."""
     export = kube_object("ServiceExport", "reviews", "shop")
     both = [(cluster.api.admin, {**export, "kind": "ServiceImport"}) for cluster in (east, west)]
     east.api.admin.create(namespace("shop"))
@@ -144,7 +141,6 @@ async def statuses_and_events(east, replica):
 
 
 def conditions(tree):
-    """Return type and status of each condition."""
     assert tree is not None
     return {(each["type"], each["status"]) for each in tree.get("status", {}).get("conditions", ())}
 

@@ -1,7 +1,4 @@
-"""Virtual addresses are recorded in the cluster (D16, D28).
-
-One replica chooses an address, all replicas serve it, and it does not change.
-"""
+"""One replica records a virtual address in the cluster, and all replicas keep serving it (D16, D28)."""
 
 import asyncio
 import shutil
@@ -36,10 +33,7 @@ async def east(api_server, mesh):
 
 
 async def test_all_replicas_serve_what_one_recorded(east):
-    """Both clients get the addresses from the status of the generated ServiceEntry.
-
-    The same holds for a user's ServiceEntry.
-    """
+    """The addresses come from the status of the ServiceEntry, whether generated or a user's."""
     clients = await _two_clients(east)
     served = await _served(east, clients, NAME)
     assert served == _recorded(generated(east.api)[ENTRY], "reviews.shop.mesh.internal")
@@ -87,8 +81,6 @@ async def _two_clients(east):
 
 
 async def _served(east, clients, name):
-    """Wait until both clients have the same addresses for *name*, and return these addresses."""
-
     def both():
         ips = [
             sorted(ip_text(each.address) for each in client.services[name].addresses)

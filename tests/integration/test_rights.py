@@ -19,7 +19,6 @@ async def east(api_server, mesh):
 
 
 def role_without(verb, resource):
-    """Return the shipped ClusterRole without one right."""
     (role,) = (copy.deepcopy(each) for each in rbac.manifests() if each["kind"] == "ClusterRole")
     for rule in role["rules"]:
         if verb in rule["verbs"] and resource in rule["resources"]:
@@ -35,16 +34,11 @@ def federated(cluster, service):
 
 
 async def lacking(cluster):
-    """Return the reported problems of the system Namespace."""
     problems = await cluster.replicas["east-0"].debug("diagnostics")
     return [each for each in problems if each["object"] == "Namespace/istio-system"]
 
 
 async def test_a_removed_right_is_reported_and_blocks_nothing_else(east):
-    """peerd loses the right to write the status of Services.
-
-    The diagnostics page and one Event report the missing right. Everything else keeps working.
-    """
     admin = east.api.admin
     await east.start("east-0")
     admin.apply(role_without("patch", "services/status"))

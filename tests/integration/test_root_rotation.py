@@ -67,7 +67,6 @@ class Mesh:
         (directory / "bin" / "kubectl").chmod(0o755)
 
     async def start(self):
-        """Start everything, and connect it."""
         for name, cluster in self.clusters.items():
             for other in self.clusters.values():
                 if other is not cluster:
@@ -80,7 +79,6 @@ class Mesh:
         await self.connected()
 
     async def connected(self):
-        """Wait until all clusters are connected to each other."""
         for name, cluster in self.clusters.items():
             for other in self.clusters.keys() - {name}:
                 await cluster.until_peer(other, lambda row: row.status.state is PeerState.LIVE)

@@ -41,16 +41,12 @@ status: {phase: Running, podIP: %s, conditions: [{type: Ready, status: "True"}]}
 
 
 def peer(number, port):
-    """Return an istio-remote Gateway `peer-c<number>`."""
     return manifests.remote_gateway(f"c{number}", ["127.0.0.1"], port)
 
 
 @pytest.fixture
 async def cluster(tmp_path, certificates):
-    """Return a cluster that has one Pod and is not started yet.
-
-    Its process will be forked. test_first_start.py tests the start in a new Python interpreter.
-    """
+    """A cluster with one Pod, not started. Its process is forked; test_first_start.py starts a new Python."""
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests" / "system.yaml").write_text(SYSTEM)
     (tmp_path / "manifests" / "pod.yaml").write_text(POD % "10.0.0.1")
@@ -62,7 +58,6 @@ async def cluster(tmp_path, certificates):
 
 @pytest.fixture
 async def ztunnel(cluster, certificates):
-    """Return a client for the cluster's xDS port. The client is not connected yet."""
     roots = (certificates / "root-cert.pem").read_bytes()
     client = Ztunnel("east", f"127.0.0.1:{cluster.ports['xds']}", roots, cluster.token)
     yield client
@@ -70,16 +65,12 @@ async def ztunnel(cluster, certificates):
 
 
 def address(client):
-    """Return the address of the only Pod, as the client knows it."""
     workload = client.workloads.get("east//Pod/shop/web")
     return workload and workload.addresses[0][3]
 
 
 def refused(cluster, **changed):
-    """Run `peerd serve` in this process, with the flags in *changed* replaced.
-
-    Expect exit code 2, and return the only line of output.
-    """
+    """Run `peerd serve` in this process with *changed* flags. Expect exit code 2; return the error line."""
     flags = dict(flag.split("=", 1) for flag in cluster.arguments())
     flags |= {f"--{name.replace('_', '-')}": value for name, value in changed.items()}
     words = ["serve", *(f"{name}={value}" for name, value in flags.items())]
@@ -127,21 +118,18 @@ def test_a_bad_ca_directory_is_named_with_its_file(cluster, tmp_path, certificat
 
 @pytest.mark.parametrize("name", ["missing.json", "bad.json"])
 def test_a_bad_key_set_is_named(cluster, tmp_path, name):
-    """The file does not exist, or does not contain a key set."""
     (tmp_path / "bad.json").write_text("{}")
     assert "--jwks-file" in refused(cluster, jwks_file=tmp_path / name)
 
 
 @pytest.fixture
 async def started(cluster):
-    """Return the cluster, which is ready."""
     await cluster.start()
     await cluster.until_ready(60)
     return cluster
 
 
 def test_a_state_directory_serves_one_process(started):
-    """The second process names the first one in its error."""
     line = refused(started)
     assert f"{started.root}/state: is in use by another peerd (process {started.pid})" in line
 
@@ -154,7 +142,6 @@ def test_a_corrupt_state_directory_stops_the_start(cluster):
 
 
 async def test_sigterm_drains_within_ten_seconds_with_streams_open(cluster, ztunnel):
-    """peerd ends the ztunnel's stream and exits with code 0. Every line of its log is JSON."""
     await cluster.start()
     await cluster.until_ready(60)
     await ztunnel.connect(60)
@@ -167,7 +154,6 @@ async def test_sigterm_drains_within_ten_seconds_with_streams_open(cluster, ztun
 
 
 async def test_unreachable_peers_block_nothing(cluster, ztunnel):
-    """With twenty unreachable peers and an empty state directory, peerd becomes ready and serves the Pod."""
     with socket.socket() as dead:
         dead.bind(("127.0.0.1", 0))
         port = dead.getsockname()[1]
@@ -199,7 +185,6 @@ async def test_peering_off_dials_nobody(cluster, monkeypatch):
 
 
 async def test_edits_arrive_and_broken_ones_keep_the_last_good_state(cluster, ztunnel):
-    """The client gets only correct states, and the operator sees the problem."""
     await cluster.start()
     await cluster.until_ready(60)
     await ztunnel.connect(60)
@@ -220,7 +205,6 @@ async def test_edits_arrive_and_broken_ones_keep_the_last_good_state(cluster, zt
 
 
 async def test_bad_objects_are_named_and_the_rest_is_served(cluster, ztunnel):
-    """The test uses a file that is not YAML, an unknown kind, and a Gateway without an address."""
     (cluster.manifests / "broken.yaml").write_text("{")
     (cluster.manifests / "unknown.yaml").write_text("apiVersion: v2\nkind: Thing\nmetadata: {name: t}\n")
     gateway = peer(1, 15012).replace("  addresses: [{type: IPAddress, value: 127.0.0.1}]\n", "")
@@ -236,10 +220,7 @@ async def test_bad_objects_are_named_and_the_rest_is_served(cluster, ztunnel):
 
 
 async def test_debug_needs_no_token_over_loopback(cluster):
-    """A port-forward arrives over loopback.
-
-    Requests from web pages of other sites are refused (decision D42).
-    """
+    """A port-forward arrives over loopback. Requests from pages of other sites are refused (D42)."""
     await cluster.start()
     await cluster.until_ready(60)
     url = f"http://127.0.0.1:{cluster.ports['http']}/debug/peers"
@@ -270,7 +251,6 @@ async def test_debug_is_refused_without_a_token(cluster, monkeypatch):
 
 
 async def test_every_debug_view_answers_an_operator(cluster, ztunnel, certificates):
-    """docs/operations.md lists the views."""
     await cluster.start()
     await cluster.until_ready(60)
     await ztunnel.connect(60)

@@ -22,7 +22,6 @@ async def east(api_server, mesh):
 
 
 def conditions(cluster, manifest):
-    """Return status and reason of each condition, by type."""
     tree = cluster.api.admin.get(manifest)
     assert tree is not None
     return {each["type"]: (each["status"], each["reason"]) for each in tree["status"].get("conditions", ())}
@@ -40,10 +39,6 @@ def events(cluster, manifest):
 
 
 async def test_conditions_of_others_stay_and_edits_of_ours_are_undone(east):
-    """Each controller owns its own condition types.
-
-    If somebody overwrites peerd's conditions, peerd restores them.
-    """
     broken = east.gateway(NOBODY)
     broken["metadata"]["name"] = "broken"
     del broken["spec"]["addresses"]
@@ -107,7 +102,6 @@ async def at_rest(east, replica):
 
 
 def churn(east):
-    """Create and delete a hundred Pods."""
     admin = east.api.admin
     for number in range(1, 101):
         admin.delete(admin.create(pod(f"reviews-x{number}", "reviews", f"10.250.0.{number}")))

@@ -58,12 +58,6 @@ def is_live(row):
 
 
 async def test_a_root_that_is_not_configured_is_refused_until_it_is(clusters):
-    """The peer's status says why the peer is refused.
-
-    Editing the mesh configuration fixes that without a restart.
-
-    After the edit, each cluster knows the other cluster's root only from its mesh configuration.
-    """
     east, west = clusters
     east.trust(west, {})
     await east.start()
@@ -74,10 +68,7 @@ async def test_a_root_that_is_not_configured_is_refused_until_it_is(clusters):
 
 
 async def test_a_root_of_another_trust_domain_is_not_trusted_for_the_peer(clusters):
-    """East trusts west's root only for the trust domain `north`.
-
-    So east refuses west's identity, although the certificate chain is valid.
-    """
+    """East trusts west's root only for the trust domain `north`."""
     east, west = clusters
     east.trust(west, {"north": ROOTS["west"]})
     await east.start()
@@ -87,10 +78,6 @@ async def test_a_root_of_another_trust_domain_is_not_trusted_for_the_peer(cluste
 
 
 async def test_clusters_that_move_to_new_trust_domains_find_each_other_again(clusters):
-    """The trust domains change while the clusters run.
-
-    Each cluster then shows its own new identity, and expects the new identity of the other cluster.
-    """
     east, west = clusters
     east.trust(west, {"west": ROOTS["west"]})
     await east.start()

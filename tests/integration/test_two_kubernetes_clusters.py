@@ -48,7 +48,6 @@ class Pair:
         await self._all(lambda each: name in each.services and len(each.remote(name)) == remote, name)
 
     async def until_unknown(self, name):
-        """Wait until neither client knows the name."""
         await self._all(lambda each: name not in each.services, f"the end of {name}")
 
     async def _all(self, happened, what):
@@ -75,7 +74,6 @@ class Pair:
         return condition
 
     def events(self, tree):
-        """Return type and reason of each Event about an object in east."""
         items = self.east.api.admin.items("v1", "Event", tree["metadata"]["namespace"])
         about = tree["kind"], tree["metadata"]["name"]
         return [
@@ -85,14 +83,12 @@ class Pair:
         ]
 
     def entry(self, service):
-        """Return the ServiceEntry that records a global name in east."""
         for tree in self.east.api.admin.items("networking.istio.io/v1", "ServiceEntry"):
             if tree["metadata"]["name"] == f"autogen.shop.{service}":
                 return tree
         return None
 
     def writer(self):
-        """Return the replica of east that holds the Lease."""
         (lease,) = self.east.api.admin.items("coordination.k8s.io/v1", "Lease", SYSTEM)
         holder = lease["spec"]["holderIdentity"]
         (replica,) = [each for each in self.east.replicas.values() if each.name in holder]
@@ -112,20 +108,15 @@ QUIET_SECONDS = 6.0
 
 
 def updates(client):
-    """Return how many of a client's messages had resources or removals."""
     return sum(1 for message in client.messages if message.resources or message.removed)
 
 
 def what_it_holds(client):
-    """Return all resources of a client by name."""
     return {**client.services, **client.workloads, **client.policies}
 
 
 def settled(pair):
-    """Return whether both clients have the same resources and get no more messages.
-
-    The resources must count all of west's Pods.
-    """
+    """Return whether both clients have the same resources, with all of west's Pods, and get no messages."""
     one, other = pair.watchers.values()
     capacities = [each.capacity for name in (REVIEWS, RATINGS) for each in one.remote(name)]
     last = max(client.messages[-1].at for client in (one, other))
@@ -134,12 +125,10 @@ def settled(pair):
 
 
 def removed(client):
-    """Return how many resources were removed from a client."""
     return sum(message.removed for message in client.messages)
 
 
 async def test_a_shared_service_and_its_status_survive_a_killed_writer_or_peer(pair):
-    """The test adds and removes the Service's scope label, and kills the lease holder and the peer."""
     east, west = pair.east, pair.west
     marks = [(each.api, each.api.audit.mark()) for each in (east, west)]
     for condition in (
@@ -200,7 +189,6 @@ async def test_a_shared_service_and_its_status_survive_a_killed_writer_or_peer(p
 
 
 def synced(replica):
-    """Return whether the replica has ever been in sync with its peer."""
     return '"peer_synced"' in replica.log.read_text("utf-8")
 
 
@@ -240,10 +228,6 @@ async def a_writer_is_replaced(pair):
 
 
 async def a_dead_peer_is_kept_and_named(pair, ours):
-    """Both replicas of west are killed.
-
-    East keeps west's services, and later the status shows west as stale.
-    """
     before = [removed(client) for client in pair.watchers.values()]
     for replica in pair.west.replicas.values():
         await replica.kill()

@@ -22,10 +22,7 @@ IDENTITY = "spiffe://cluster.local/ns/shop/sa/reviews"
 
 @pytest.fixture
 async def clusters(tmp_path, certificates):
-    """Return east and west, linked but not started.
-
-    East has a local `web`. West has a global `reviews` with four Pods.
-    """
+    """East and west, linked but not started. East has a local `web`, west a global `reviews` with 4 Pods."""
     ports = unused_ports(2)
     east = Cluster("east", tmp_path / "east", certificates, ports[0])
     west = Cluster("west", tmp_path / "west", certificates, ports[1])
@@ -70,10 +67,6 @@ async def settled(cluster):
 
 
 async def test_ztunnel_gets_all_fields_of_a_service_that_only_a_peer_has(clusters):
-    """The Service has a name, VIPs, a port and identities.
-
-    Its only endpoint has a capacity, a network and a gateway.
-    """
     east, _, client = await peered(clusters)
     service = client.services[NAME]
     assert service.hostname == HOST
@@ -157,10 +150,6 @@ async def test_imports_are_removed_if_their_gateway_was_deleted_while_peerd_was_
 
 
 async def test_a_peer_of_another_network_than_its_gateway_says_is_refused(clusters):
-    """The message names the label, both values, and the object to change.
-
-    Editing that object is enough to repair the link.
-    """
     east, west = clusters
     east.link("west", west.peer_port, network="elsewhere")
     await east.start()
@@ -175,10 +164,6 @@ async def test_a_peer_of_another_network_than_its_gateway_says_is_refused(cluste
 
 
 async def test_a_service_in_both_clusters_has_local_and_remote_endpoints(clusters):
-    """The global name has a local and a remote endpoint.
-
-    The `svc.cluster.local` name has only local endpoints.
-    """
     east, west = clusters
     east.service("reviews", 1, first=50)
     await east.start()

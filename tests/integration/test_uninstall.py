@@ -162,10 +162,7 @@ async def peerd_uninstall(kubeconfig, arguments, extra=()):
 
 @pytest.mark.parametrize("purge", [False, True])
 async def test_an_uninstall_leaves_the_cluster_as_it_was(cluster, purge):
-    """Only Events, the CA and the roots remain.
-
-    With --purge, the CA and the roots are removed too. The hook has every right that it needs.
-    """
+    """Without --purge, only Events, the CA and the roots remain. The hook needs each of its rights."""
     before = everything(cluster)
     peerd_keeps(cluster)
     kept = everything(cluster)
@@ -216,7 +213,6 @@ async def test_the_control_plane_is_stopped_first(cluster):
 
 
 async def test_generated_objects_stay_while_another_revision_runs(cluster):
-    """Uninstalling one revision removes nothing that a running revision needs."""
     peerd_writes(cluster)
     cluster.admin.create(control_plane("peerd", 1))
     cluster.admin.create(control_plane("peerd-canary", 1))
@@ -232,7 +228,6 @@ async def test_generated_objects_stay_while_another_revision_runs(cluster):
 
 
 async def test_a_missing_right_is_named_in_the_error(cluster):
-    """The command prints one line that names the right, and exits with code 2."""
     cluster.admin.create(kube_object("ServiceAccount", "nobody", SYSTEM))
     kubeconfig = cluster.kubeconfig(cluster.token(SYSTEM, "nobody"), name="nobody")
     code, output = await peerd_uninstall(kubeconfig, ["uninstall"])
@@ -242,7 +237,6 @@ async def test_a_missing_right_is_named_in_the_error(cluster):
 
 
 def test_the_hook_passes_valid_options_to_the_command():
-    """The Job's arguments are options that the command has."""
     rendered = template("peerd", {"uninstall": {"purge": True}}, namespace=SYSTEM)
     job = next(yaml.safe_load(yaml.safe_dump(each)) for each in rendered if each["kind"] == "Job")
     from peerd.cli.uninstall import uninstall
@@ -267,7 +261,6 @@ async def clusters(two_api_servers, mesh):
 
 @pytest.mark.parametrize("purge", [False, True])
 async def test_after_real_clusters_were_linked_everything_is_as_before(clusters, purge):
-    """Uninstall removes everything that two peerds wrote. The roots are removed only with --purge."""
     east, west = clusters
     admin = east.api.admin
     admin.create(kube_object("ServiceEntry", "outside", "shop", spec=OUTSIDE))
@@ -277,7 +270,6 @@ async def test_after_real_clusters_were_linked_everything_is_as_before(clusters,
         await each.start(f"{each.name}-0")
 
     def written():
-        """Check that peerd has created its objects, and written the status of existing ones."""
         now = everything(east.api)
         created = {tree["metadata"]["name"] for path, tree in now.items() if path not in before}
         changed = {tree["metadata"]["name"] for path, tree in now.items() if before.get(path, tree) != tree}

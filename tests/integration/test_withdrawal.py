@@ -30,8 +30,6 @@ PER_SERVICE = 2  # resources per service: one Service, and one Workload behind t
 
 
 class Source:
-    """A source that gives the test access to its sink."""
-
     def __init__(self):
         self.sink: Sink
 
@@ -136,11 +134,7 @@ async def _healthy(cluster, changes):
 
 @contextlib.asynccontextmanager
 async def _beside(cluster):
-    """Change the small peer's service while the large peer is removed.
-
-    Check that batches are small, that the small peer's changes arrive, and that no import of the large peer
-    remains.
-    """
+    """Change the small peer's service while the large peer is removed, and check that batches stay small."""
     changes: list[int] = []
     healthy = asyncio.ensure_future(_healthy(cluster, changes))
     yield
@@ -173,7 +167,6 @@ async def test_a_large_peer_is_unlinked_in_small_batches(cluster):
 
 
 async def test_a_large_peer_that_is_linked_again_meanwhile_counts_as_new(cluster):
-    """No import of the old peer stays, and the new peer is dialled."""
     cluster.source.sink.apply([ObjectChange("Gateway", LARGE, None)])
     await until(lambda: cluster.importer.resource_count(LARGE) <= MANY - IMPORT_BATCH)
     assert cluster.importer.resource_count(LARGE) > 0

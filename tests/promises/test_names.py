@@ -26,7 +26,6 @@ def command(path):
 
 @pytest.mark.parametrize("path", RELEASED["commands"])
 def test_commands_keep_their_options(path):
-    """This covers every option, its environment variable and its choices."""
     options = [each for each in command(path).params if isinstance(each, click.Option)]
     parameters = {name: option for option in options for name in (*option.opts, *option.secondary_opts)}
     for name, released in RELEASED["commands"][path].items():

@@ -37,7 +37,6 @@ async def east(tmp_path, certificates):
 
 
 async def test_a_released_state_directory_is_read_completely(east):
-    """Imports, addresses, takeovers and the lineage are the same as when release 0.1.0 saved them."""
     ztunnel = await east.ztunnel()
     served = {
         name: sorted(ip_text(each.address) for each in service.addresses)
@@ -74,7 +73,6 @@ async def test_metrics_keep_their_names(east):
 
 
 async def test_released_generated_objects_are_recognised():
-    """peerd neither recreates nor orphans the objects that release 0.1.0 generated."""
     api = FakeObjects()
     for each in json.loads((HERE / "generated-1.json").read_text()):
         api.put(each["plural"], each["object"])

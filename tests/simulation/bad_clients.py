@@ -31,10 +31,7 @@ _HELLO = Hello("stranger", "stranger-1", "", "none").metadata()
 
 @dataclass(frozen=True)
 class BadClient:
-    """How a client behaves, and the status with which its stream must end in time.
-
-    If `status` is None, the stream must stay open.
-    """
+    """How a client behaves, and the status that must end its stream in time (None: it must stay open)."""
 
     name: str
     port: int
@@ -70,10 +67,7 @@ async def _refuses_all(stream):
 
 
 async def _settled(stream, type_url):
-    """ACK responses until the type's `@sync` arrives.
-
-    Return the digest in that `@sync`, and the payload of the last resource before it.
-    """
+    """ACK responses until the type's `@sync`. Return its digest, and the last payload before it."""
     payload = b""
     while (message := await stream.receive()) is not None:
         response = parse_delta_response(message)
@@ -167,12 +161,9 @@ BAD_CLIENTS = (
 
 
 async def visit(client, replica, random, host):
-    """Run a bad client on *host* against *replica*.
+    """Run a bad client against *replica*. Raise a Violation if its stream ends with a wrong status.
 
     Return False if the replica was disturbed meanwhile, so that the result cannot be judged.
-
-    Raises:
-        Violation: the stream did not end with the expected status.
     """
     began = replica.loop.time()
     host.certificate = PeerCertificate((client.identity,), f"{random.getrandbits(64):x}", EPOCH + 1e9)

@@ -4,10 +4,7 @@ from tests.simulation.history import Violation
 
 
 class Checks:
-    """Compares a run with the users' actions (truth.py).
-
-    Only the time since all clients were last up to date counts.
-    """
+    """Compares a run with the users' actions (truth.py), since all clients were last up to date."""
 
     def __init__(self, history, truth, replicas):
         self.history = history
@@ -17,7 +14,6 @@ class Checks:
         self.armed = False  # becomes true when all clients are up to date for the first time
 
     def check(self, guarantee, holds, problem):
-        """Count a check. Raise a Violation if the guarantee does not hold."""
         self.history.checks[guarantee] += 1
         if not holds:
             raise Violation(guarantee, problem)

@@ -90,8 +90,7 @@ class ClientChecks(Checks):
             now = replica.loop.time()
             for peer in peers:
                 wait = self.truth.expiry.get((cluster, peer), 0)
-                # peerd measures the wait with the wall clock, so the wait may end at any time after the clock
-                # was set.
+                # peerd waits by the wall clock, so the wait may end at any time after that clock was set.
                 over = now - replica.forgot_at >= wait or replica.skewed_at > replica.forgot_at
                 if wait and over:
                     given_up = True
@@ -129,7 +128,6 @@ class ClientChecks(Checks):
         self._expected.append((now, cluster, pod, present))
 
     def look(self, now, clients):
-        """Check that ztunnels have received every Pod change that is due."""
         due = [each for each in self._expected if now - each[0] > _LOCAL_BOUND]
         if not due:
             return

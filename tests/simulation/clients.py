@@ -81,11 +81,9 @@ class SimZtunnel(Client):
         self.rested_at = -1.0  # when its last pause ended
 
     def fresh(self):
-        """Return the same ztunnel in a new Pod, without any state."""
         return SimZtunnel(self.name, self.cluster, self.connect, self.world, self.on_demand)
 
     def versions(self, type_url):
-        """Return the version of each resource that the ztunnel has, by name."""
         return dict(self._machine.versions(type_url))
 
     def expected(self, type_url, served, replica):
@@ -147,7 +145,6 @@ class SimGateway(Client):
         self.endpoints = {}
 
     def fresh(self):
-        """Return the same gateway in a new Pod, without any state."""
         return SimGateway(self.name, self.cluster, self.connect, self.world)
 
     def expected(self, type_url, served):
@@ -203,7 +200,6 @@ class SimGateway(Client):
 
 
 def addresses(payload):
-    """Return the addresses in a ClusterLoadAssignment."""
     return frozenset(
         str(ip_address(each.endpoint.address.socket_address.address))
         for place in pb.ClusterLoadAssignment.FromString(payload).endpoints

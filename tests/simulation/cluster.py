@@ -13,18 +13,10 @@ IDENTITY = "spiffe://cluster.local/ns/istio-system/sa/peerd"
 
 
 class SimCluster:
-    """A cluster.
+    """A cluster with *replicas* peerds behind the gateway at *address*, which peers dial.
 
-    Args:
-        name: the cluster id.
-        address: the address of its gateway, which peers dial; all replicas are behind it.
-        network: the name of its network.
-        fabric: the network of all clusters.
-        root: where state directories are.
-        ca: a CA directory (all clusters can share one, because the simulation has no TLS).
-        seed: the seed for all random choices.
-        replicas: how many peerds there are.
-        prepare: called with each new Peerd before it starts, to watch it.
+    State directories are below *root*. All clusters can share the CA directory *ca*, because the simulation
+    has no TLS. *prepare* is called with each new Peerd before it starts.
     """
 
     def __init__(self, name, address, *, network, fabric, root, ca, seed, replicas=1, prepare=None):
@@ -110,6 +102,5 @@ class SimCluster:
                 server.certificate = self.certificate()
 
     def certificate(self):
-        """Return the certificate that the control plane shows to peers."""
         key = sha256(f"{self._ca_name}/{self._issuers}".encode()).hexdigest()
         return PeerCertificate((self.identity,), key, EPOCH + 1e9)

@@ -164,7 +164,6 @@ class SimDisk(Disk):
         raise OSError(number, os.strerror(number))
 
     def _changed(self, descriptor):
-        """Note new contents, which are not durable yet."""
         file, now = self._open[descriptor], self._now()
         while file.late and file.late[0][0] is not None and file.late[0][0] <= now:
             file.durable = file.late.pop(0)[1]

@@ -63,7 +63,6 @@ class DiskChecks(Checks):
         watch_calls(log, "forget", see_forget)
 
     def _loaded(self, replica, groups):
-        """Check *groups*, which a new process has read from its disk."""
         records, now = self._records[replica.name], replica.loop.time()
         for (group, name), (at, value) in records.items():
             if at <= replica.written_until:
@@ -79,7 +78,6 @@ class DiskChecks(Checks):
     # -- addresses ---------------------------------------------------------------------------------------
 
     def after(self, client, response):
-        """Note addresses that a ztunnel received from its replica."""
         replica = self.replicas.get(client.at)
         if response.type_url != ADDRESS or replica is None:
             return
@@ -122,7 +120,6 @@ class DiskChecks(Checks):
         return True
 
     def look(self, now):
-        """Check that failures were reported in time."""
         for replica in self.replicas.values():
             disk = replica.disk
             if not disk.failed or not replica.running or now - replica.disturbed_at < _LOGGED_WITHIN:

@@ -115,7 +115,6 @@ class EventChecks(Checks):
                 self.check(BOUNDED_STALENESS, fine, problem)
 
     def look(self, now):
-        """Check that the peer tables show every change that is due."""
         for replica in self.replicas.values():
             if not replica.running:
                 continue

@@ -21,7 +21,6 @@ def fault(weight, name=""):
 
 
 def user_action(weight):
-    """Add a function to USERS."""
     return partial(_add, USERS, weight, "")
 
 
@@ -31,7 +30,6 @@ def _add(events, weight, name, act):
 
 
 def draw(random, events):
-    """Draw the name of an event by weight."""
     return random.choices(list(events), [weight for weight, _ in events.values()])[0]
 
 
@@ -59,7 +57,6 @@ class Chaos:
         self._ending.append(asyncio.ensure_future(wait()))
 
     async def heal(self):
-        """End every fault."""
         self._over.set()
         while self._ending:  # ending one fault can cause another
             ending, self._ending = self._ending, []
@@ -81,12 +78,10 @@ class Chaos:
         return [random.choice(cluster.replicas).name for cluster in clusters]
 
     def running(self, random):
-        """Return a replica that runs."""
         return random.choice(some([each for each in self.world.replicas.values() if each.running]))
 
 
 def some(candidates):
-    """Return *candidates*. Raise NotNow if there are none."""
     if not candidates:
         raise NotNow
     return candidates

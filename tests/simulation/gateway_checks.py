@@ -37,7 +37,6 @@ class GatewayChecks(Checks):
             raise Violation(RESTART, f"{gateway.name} got an update of {authority}, which did not change")
 
     def _endpoints(self, gateway, name, targets):
-        """Check the endpoint addresses of one port of a Service."""
         service, pods = name.rpartition("/")[2].partition(":")[0], self.truth.pods
         foreign = [each for each in targets if not pods.get((gateway.cluster, each), "").startswith(service)]
         self.check(ORIGIN, not foreign, f"{gateway.name} routes {name} to wrong Pods: {sorted(foreign)}")
@@ -49,13 +48,10 @@ class GatewayChecks(Checks):
     def _touched(self, gateway, host):
         return self.truth.touched_since(gateway.cluster, host.partition(".")[0], self.quiet_at)
 
-    # -- time passes -------------------------------------------------------------------------------------
-
     def pod_deleted(self, cluster, address, now):
         self._deleted.append((now, cluster, address))
 
     def look(self, now, gateways):
-        """Check that gateways have stopped routing to deleted Pods in time."""
         due = [each for each in self._deleted if now - each[0] > _BOUND]
         if not due:
             return

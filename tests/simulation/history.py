@@ -17,10 +17,7 @@ class Violation(AssertionError):  # noqa: N818 (the usual term for a broken guar
 
 
 class History:
-    """The lines of a run, in order.
-
-    Each line has a time, a place and an event. *time* returns virtual seconds.
-    """
+    """The lines of a run, each with a time, a place and an event. *time* returns virtual seconds."""
 
     def __init__(self, time=lambda: 0.0):
         self._time = time
@@ -38,14 +35,12 @@ class History:
         self.lines.append(f"{self._time():10.3f}  {where:<12}  {what}")
 
     def text(self, plan):
-        """Return the history as text: first the plan, then one line for each event."""
         clusters = ", ".join(
             f"{name} ({count})" if count > 1 else name for name, count in plan.clusters.items()
         )
         return "\n".join((f"seed {plan.seed}; clusters {clusters}", *self.lines))
 
     def digest(self):
-        """Return a hash that is equal for equal runs."""
         counts = (self.checks, self.transitions)
         text = "\n".join(
             (*self.lines, str(self.deliveries), *(repr(sorted(each.items())) for each in counts))

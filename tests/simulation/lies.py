@@ -33,14 +33,12 @@ from peerd.xds.core.address import encode_address
 
 @dataclass(frozen=True)
 class Lie:
-    """`change` alters a peer's response of `type_url` ("" for heartbeats).
+    """`change` alters a peer's response of `type_url` ("" for heartbeats), given the peer's PeerInfo.
 
-    `change` also gets the peer's PeerInfo.
-
-    `change` returns the name of the false resource, or None if the lie does not fit this response. The
-    *viewer* is the peerd that receives the lie. It must refuse the false resource with a text that contains
-    `reason`. If there is no `reason`, the connection must end. A `harmless` lie has no effect. With `itself`,
-    the viewer mistakes the peer for its own cluster until the Gateway is edited.
+    It returns the name of the false resource, or None if the lie does not fit this response. The *viewer* is
+    the peerd that receives the lie. It must refuse the false resource with a text that contains `reason`. If
+    there is no `reason`, the connection must end. A `harmless` lie has no effect. With `itself`, the viewer
+    mistakes the peer for its own cluster until the Gateway is edited.
     """
 
     title: str
@@ -61,10 +59,7 @@ class Lie:
 
 
 def _add(response, frame, name=""):
-    """Add the resources in *frame* to *response*.
-
-    Return the name of the first added resource. If *name* is given, that resource is renamed to it.
-    """
+    """Add the resources in *frame*. Rename the first one to *name*, if given, and return its name."""
     message = DeltaDiscoveryResponse.FromString(frame)
     message.resources[0].name = name or message.resources[0].name
     response.resources.extend(message.resources)
@@ -97,8 +92,6 @@ def _service(called="lie", *, sent_as="", **fields):
 
 
 def _info(**fields):
-    """Change the peer's PeerInfo."""
-
     def change(response, info):
         del response.resources[:]
         return _add(response, encode_peer_info(msgspec.structs.replace(info, **fields)).frame)
@@ -125,7 +118,6 @@ def _workload(title, *, sent_as="", **fields):
 
 
 def _segment(domain, sent_as=""):
-    """Add segment `blue`."""
     return lambda response, _info: _add(response, encode_segment(Segment("blue", domain)).frame, sent_as)
 
 

@@ -127,7 +127,6 @@ class Mesh:
         await liar.replicas[0].start()
 
     def replicas(self):
-        """Return the replicas that run."""
         everyone = [replica for cluster in (*self.members, *self.others) for replica in cluster.replicas]
         return [replica for replica in everyone if replica.peerd is not None]
 
@@ -167,12 +166,10 @@ class Mesh:
 
 
 def _automatic(replica):
-    """Return the clusters to which a replica has automatic links."""
     return {row.cluster for row in replica.peerd.federation.table.snapshot() if row.remote.automatic}
 
 
 def _live(replica):
-    """Return the clusters to which a replica is connected."""
     federation, peers = replica.peerd.federation, set()
     for key, row in federation.table._rows.items():  # `snapshot()` would dominate the run time
         if row.status.state is PeerState.LIVE:
@@ -195,7 +192,7 @@ EVENTS = {
 
 
 def run_mesh(seed, root, ca):
-    """Run one history. Return the history and its failure, or None as the failure if it passed."""
+    """Run one history. Return the history and its failure, which is None if it passed."""
     home, random = root / f"mesh-{seed}", Random(f"{seed}/mesh")
     holder = []
 

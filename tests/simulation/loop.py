@@ -40,12 +40,10 @@ _PROCESS = ContextVar("process", default=None)
 
 
 def current_process():
-    """Return the process whose code is running."""
     return _PROCESS.get()
 
 
 def context_of(process):
-    """Return a context in which everything belongs to *process*."""
     context = Context()
     context.run(_PROCESS.set, process)
     return context
@@ -104,8 +102,6 @@ class _Handle(list):
 
 
 class VirtualLoop(asyncio.BaseEventLoop):
-    """The loop; use it with `run`."""
-
     def __init__(self):
         super().__init__()
         self._now = 0.0
@@ -153,11 +149,9 @@ class VirtualLoop(asyncio.BaseEventLoop):
     # -- processes ---------------------------------------------------------------------------------------
 
     def spawn(self, process, coro):
-        """Run *coro* as a part of *process*."""
         return self.create_task(coro, context=context_of(process))
 
     def pause(self, process):
-        """Stop running the callbacks of *process* until `resume`."""
         if not process.paused:
             process.rests.append((self._now, float("inf")))
         process.paused = process.stopped = True
@@ -248,7 +242,6 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
 
 def run(main):
-    """Run *main* in virtual time, starting at 0. Return its result."""
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(main)
 

@@ -32,13 +32,11 @@ class Liar:
         return self.last_at > 0
 
     def arrived(self, message):
-        """Note that a message has arrived at the viewer."""
         if message in self._messages:
             self.last_at = asyncio.get_running_loop().time()
             self.first_at = self.first_at or self.last_at
 
     def __call__(self, method, message):
-        """Return the changed message."""
         changed = None
         if not self._over and method == HEARTBEAT_METHOD and not self.lie.type_url:
             self._over = True
@@ -105,8 +103,7 @@ def stop_lying(world, liar, teller, viewer):
     world.fabric.tampered.pop(way, None)
     world.truth.rerouted(viewer.cluster.name, peer, world.loop.time())
     if liar.lie.itself:
-        # When a link has led peerd to its own cluster, peerd dials that link again only after the Gateway is
-        # edited.
+        # A link that led peerd to its own cluster is dialled again only after the Gateway is edited.
         world.move(peer)
         world.reroute(peer)
     for connection in world.fabric.between(*way):

@@ -60,7 +60,6 @@ def main(arguments=None):
 
 
 def _run(which, seeds):
-    """Run a mutant in its own process."""
     command = [sys.executable, "-m", "tests.simulation.mutate", "--one", which, "--seeds", str(seeds)]
     done = subprocess.run(command, cwd=mutants.ROOT, capture_output=True, text=True, check=False)
     try:

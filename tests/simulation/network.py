@@ -23,11 +23,8 @@ GATEWAYS = tuple(
 class Fabric:
     """Hosts, links between them, and every open connection.
 
-    Args:
-        random: chooses latencies.
-        latency: the default minimum and maximum one-way delay of a link, in seconds.
-        delivered: called with each message that arrives, as a Parcel.
-        sent: called with each message that goes out, whether or not it arrives.
+    *latency* is the default minimum and maximum one-way delay, in seconds. *sent* is called with each Parcel
+    that goes out, and *delivered* with each Parcel that arrives.
     """
 
     def __init__(self, random, latency=(0.0, 0.0), delivered=None, sent=None):
@@ -59,17 +56,13 @@ class Fabric:
         return host, self.servers.get(host + port)
 
     def between(self, one, other):
-        """Return the open connections between two hosts, in both directions."""
         return [each for each in self.connections if {each.client, each.server} == {one, other}]
 
     def of(self, host):
         return [each for each in self.connections if host in {each.client, each.server}]
 
     def host_died(self, host, *, silently):
-        """End the connections of a host whose process has ended.
-
-        With *silently*, the other hosts are not told.
-        """
+        """End the connections of a host whose process ended. With *silently*, no other host is told."""
         for name in [name for name, server in self.servers.items() if server.host == host]:
             del self.servers[name]
         for connection in self.of(host):
@@ -93,14 +86,12 @@ class Host:
         self.certificate = certificate
 
     def listen(self, address, handlers, _tls, max_message=MAX_MESSAGE):
-        """Return a server that asks for no certificate."""
         return SimServer(self, address, handlers, mutual=False, max_message=max_message)
 
     def prepare_peers(self):
         """Do nothing, because the simulated network has no modules to import."""
 
     def listen_peers(self, address, handlers, _tls):
-        """Return a server that shows a certificate and sees the caller's."""
         return SimServer(self, address, handlers, mutual=True)
 
     def connect(self, host, port, _tls=None):
@@ -189,7 +180,6 @@ class SimChannel:
         return "" if self._connection is None else self._connection.server
 
     async def open(self, method, metadata=None):
-        """Open a stream, if necessary over a new connection."""
         if self._connection is None or not self._connection.usable:
             await self._connect()
         connection, server, here = self._connection, self._server, self._at
@@ -228,7 +218,6 @@ class SimChannel:
         return StreamClosed(StatusCode.UNAVAILABLE, f"{self._address} cannot be reached: {reason}")
 
     async def close(self):
-        """End all streams and the connection."""
         connection, self._connection = self._connection, None
         if connection is None:
             return

@@ -46,7 +46,6 @@ async def drop(chaos, random):
 
 @fault(3, "half-open")
 async def half_open(chaos, random):
-    """Let one side lose a connection without the other noticing."""
     for connection in some(chaos.world.fabric.between(*chaos.two_hosts(random))):
         host = random.choice((connection.client, connection.server))
         chaos.note("network", f"half-open {connection.client} -> {connection.server}, lost at {host}")

@@ -22,8 +22,6 @@ from tests.support.ztunnel_rules import world_violations
 
 
 class Oracle:
-    """The expected results for the present objects and links."""
-
     def __init__(self, clusters, truth):
         self._clusters = clusters
         self._truth = truth
@@ -44,7 +42,6 @@ class Oracle:
         return self._versions
 
     def _imports(self, cluster, exports):
-        """Return the changes that a cluster must import from its peers."""
         changes = []
         for name in sorted(self._truth.links[cluster.name]):
             key, peer, (info, services, pods, segment_pods) = (
@@ -59,8 +56,7 @@ class Oracle:
                 for host, service in services.items()
                 if near or service.scope is FederationScope.GLOBAL
             ]
-            # A peer on the same network also exports its Pods, unless it runs the first version (decision
-            # D31).
+            # A peer on the same network also exports its Pods, unless it runs the first version (D31).
             if peer.network == cluster.network and not peer.older:
                 pods = segment_pods if near else pods
                 changes += [ImportedWorkloadChange(key, uid, pod) for uid, pod in pods.items()]

@@ -108,7 +108,6 @@ class PeerChecks(Checks):
         importer.check_peer, table.fire, federation.begin = see_check_peer, see_fire, see_begin
 
     def _watch_exports(self, replica, connections):
-        """Note what is exported, and when."""
         exports, now = connections.service._exports, replica.loop.time
         announce, commit_workloads = connections.exports._announce, exports.commit_workloads
 
@@ -165,7 +164,6 @@ class PeerChecks(Checks):
         self._generation[key] = generation
 
     def _pod_imported(self, replica, peer, change):
-        """Check an imported Pod of a peer on the same network."""
         self.imported_at[replica.name] = replica.loop.time()
         if change.workload is None:
             self._withdrawn(replica, peer, "flat", change.uid.rpartition("/")[2])
@@ -206,10 +204,7 @@ class PeerChecks(Checks):
             self.check(NOTHING_TWICE, max(self._bytes[way]) <= _RESUME_BYTES, problem)
 
     def _was_recognised(self, replica, peer, info):
-        """Note that the peer's PeerInfo was accepted.
-
-        From now on, answers to heartbeats prove that this peer is alive.
-        """
+        """Note that the peer's PeerInfo was accepted. From now on, answered heartbeats prove it alive."""
         way = replica.name, peer
         if way not in self._infos or self._infos[way][0] != info:
             self._infos[way] = info, replica.loop.time()
@@ -218,7 +213,6 @@ class PeerChecks(Checks):
             self._last_alive[way], self._last_alive_wall[way] = self._alive[way]
 
     def _fired(self, replica, peer, event, held):
-        """Note an event of the peer table."""
         way = replica.name, peer
         if event is PeerEvent.OPENED:
             self._opened[way] = replica.loop.time()
@@ -271,10 +265,7 @@ class PeerChecks(Checks):
     # -- messages ----------------------------------------------------------------------------------------
 
     def delivered(self, parcel, response):
-        """Note an answer that arrived at a replica.
-
-        The dialled address shows which link the answer belongs to.
-        """
+        """Note an answer that arrived at a replica. The dialled address shows which link it belongs to."""
         replica = self.replicas[parcel.target]
         peer = self.truth.dialled(replica.cluster.name, parcel.dialled)
         if peer is None or peer == replica.cluster.name:
@@ -361,5 +352,4 @@ def _was_sent(exported, exporters, imported, since):
 
 
 def peer_of(key):
-    """Return the cluster that a Gateway leads to."""
     return key.name.removeprefix("peer-")

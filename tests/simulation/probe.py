@@ -42,7 +42,6 @@ class Probe:
         await self._stream.send(delta_request(type_url, **request))
 
     def of(self, type_url):
-        """Return the responses of one type."""
         return [each for each in self.responses if each.type_url == type_url]
 
     @property

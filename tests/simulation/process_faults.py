@@ -33,7 +33,6 @@ async def ztunnel_stall(chaos, random):
 
 @fault(1)
 async def gateway_restart(chaos, random):
-    """Replace a gateway's Pod, or break its connection to peerd."""
     gateway, forgets = random.choice(some(chaos.world.gateways)), random.random() < 0.5
     chaos.note(gateway.name, "restarts without its state" if forgets else "its connection breaks")
     if forgets:
@@ -170,7 +169,6 @@ async def failing_disk(chaos, random):
 
 @fault(1)
 async def slow_disk(chaos, random):
-    """Let each flush take seconds."""
     replica = _with_good_disk(chaos, random)
     replica.disk.slow = random.choice((0.5, 5.0, 30.0))
     _mend_later(chaos, random, replica, f"slow, {replica.disk.slow} s for each flush")
@@ -188,7 +186,6 @@ def _mend_later(chaos, random, replica, what):
 
 @fault(1)
 async def recreate(chaos, random):
-    """Replace a cluster by a new one with the same name and objects."""
     cluster = chaos.cluster(random)
     if not all(replica.running for replica in cluster.replicas):
         raise NotNow

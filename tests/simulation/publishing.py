@@ -110,8 +110,6 @@ class KubeReplica(Replica):
 
 
 class Rig:
-    """Both clusters; `seed` determines everything."""
-
     def __init__(self, seed, root, ca):
         self.loop = asyncio.get_running_loop()
         self.random = Random(seed)
@@ -179,7 +177,6 @@ class Rig:
     # -- what there is -----------------------------------------------------------------------------------
 
     def shared_here(self):
-        """Return east's global Services."""
         return {
             name
             for (namespace, name), tree in self.server.objects("Service").items()

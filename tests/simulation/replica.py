@@ -25,7 +25,6 @@ WRITE_LAG = 5.0  # seconds within which imports are saved
 
 @cache
 def gateway_key(peer):
-    """Return the key of the istio-remote Gateway that leads to *peer*."""
     return ObjectKey("istio-system", f"peer-{peer}")
 
 
@@ -56,7 +55,6 @@ class DictSource:
             sink.apply(list(batch.values()))
 
     def changed(self, changes):
-        """Queue *changes*, which put or delete objects."""
         self._queue += changes
         self._more.set()
 
@@ -98,16 +96,12 @@ class Replica:
         return self.peerd is not None and not self.process.paused
 
     def set_clock(self, skew):
-        """Make the replica's wall clock wrong by *skew* seconds."""
         self.clock.skew = skew
         self.skewed_at = self.loop.time()
         self.set_back = self.set_back or skew == -3600
 
     def knows(self, kind, name):
-        """Return whether this replica's peerd knows an object in the namespace `shop`.
-
-        Replicas learn of objects at different times.
-        """
+        """Return whether this replica already knows an object in the namespace `shop`."""
         return self.source is not None and (kind, ObjectKey("shop", name)) in self.source.sent
 
     def versions(self):
@@ -123,10 +117,7 @@ class Replica:
         row = self.peerd.federation.table._rows.get(gateway_key(peer))
         return None if row is None else row.status.state
 
-    # -- processes ---------------------------------------------------------------------------------------
-
     async def start(self):
-        """Start a new peerd, and wait until it is ready."""
         self._runs += 1
         self.started = self.disturbed_at = self.loop.time()
         self.process = Process(f"{self.name}-{self._runs}")
@@ -159,10 +150,7 @@ class Replica:
         self.written_until = min(self.loop.time(), self.disk.troubled_since() - WRITE_LAG)
 
     async def crash(self, *, silently=False):
-        """Kill the process.
-
-        *silently* means a power loss: no other host notices, and unflushed data is lost.
-        """
+        """Kill the process. *silently* is a power loss: no other host notices; unflushed data is lost."""
         peerd, self.peerd = self.peerd, None
         self.disturbed_at = self.loop.time()
         if peerd is None:
@@ -201,7 +189,6 @@ class Replica:
             (self.state / name).write_text(text)
 
     def config(self):
-        """Return the configuration that the flags of `peerd serve` would produce."""
         return ServeConfig(
             source="dir:scripted",
             ca_dir=str(self._ca),

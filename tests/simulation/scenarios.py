@@ -73,17 +73,12 @@ def play(scenario, root, ca):
         shutil.rmtree(home, ignore_errors=True)
 
 
-# -- what scenarios do and look at -----------------------------------------------------------------------
-
-
 def must(guarantee, holds, problem):
-    """Raise a Violation if a guarantee does not hold."""
     if not holds:
         raise Violation(guarantee, problem)
 
 
 async def until(world, holds, within, what, *, step=1.0):
-    """Wait until *holds* returns true. Check it every *step* seconds."""
     end = world.loop.time() + within
     while not holds():
         must(LIVENESS, world.loop.time() < end, f"not within {within:.0f} s: {what}")
@@ -104,17 +99,14 @@ def ztunnel(world, name):
 
 
 def has(world, client, prefix):
-    """Return whether a ztunnel has a resource whose name starts with *prefix*."""
     return any(each.startswith(prefix) for each in ztunnel(world, client).addresses)
 
 
 def imports(replica, peer):
-    """Return the counts of a replica's imports from a peer."""
     return replica.peerd.federation._importer.counts(gateway_key(peer))
 
 
 def last_error(replica, peer):
-    """Return the last error that the status of a link shows."""
     return replica.peerd.federation.table.row(gateway_key(peer)).status.last_error
 
 
@@ -128,13 +120,11 @@ def mend(world, one, other):
 
 
 def drop(world, one, other):
-    """End the connections between two hosts."""
     for connection in world.fabric.between(one, other):
         connection.drop()
 
 
 def dialled(world, client, server):
-    """Return the open connections from *client* to *server*."""
     return [each for each in world.fabric.between(client, server) if each.client == client]
 
 
@@ -145,7 +135,6 @@ def data_stream(world, client, server):
 
 
 async def restart_without_disk(replica):
-    """Kill a peerd, delete its state and start it again."""
     await replica.crash()
     replica.lose_disk()
     await replica.start()

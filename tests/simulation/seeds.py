@@ -80,8 +80,7 @@ def plan_of(seed):
     flat = random.sample(names, random.randint(2, count)) if random.random() < 0.2 else ()
     steps = []
     for phase in range(_PHASES):
-        # The first phase often has only faults and no user actions. In such a phase, no ztunnel may receive a
-        # change.
+        # The first phase often has only faults. Then no ztunnel may receive a change.
         quiet = phase == 0 and random.random() < 0.5
         passed = 0.0
         while passed < _PHASE_SECONDS:
@@ -97,11 +96,7 @@ def run_seed(seed, root, ca):
 
 
 def run_plan(plan, root, ca, without=()):
-    """Run a plan.
-
-    The steps whose numbers are in *without* are skipped, but the waiting time before each of them still
-    passes.
-    """
+    """Run a plan. Steps whose numbers are in *without* are skipped, but their waiting time still passes."""
     home = root / f"seed-{plan.seed}"
     worlds = []
 

@@ -10,11 +10,7 @@ _TRIES = 400
 
 
 def shorten(plan, root, ca, tries=_TRIES):
-    """Return the numbers of the steps that remain; all of them if the seed does not fail.
-
-    The search first tries to leave out half of the steps, then a quarter, and so on, until every remaining
-    step is needed.
-    """
+    """Return the numbers of the steps that remain; all of them if the seed does not fail."""
     everything = {step.number for step in plan.steps}
     broken = _broken(plan, root, ca, ())
     kept, size = sorted(everything), max(1, len(everything) // 2)

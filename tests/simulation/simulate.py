@@ -89,8 +89,6 @@ def _run(job):
 
 
 class Total:
-    """Counts of all seeds."""
-
     def __init__(self):
         self.seeds = self.failed = 0
         self._virtual = 0.0

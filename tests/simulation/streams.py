@@ -63,10 +63,7 @@ class Link:
 
 
 class Connection:
-    """The state that all streams of one connection share.
-
-    One side can lose the connection without the other side noticing.
-    """
+    """The state that all streams of one connection share. One side can lose it unnoticed by the other."""
 
     def __init__(self, fabric, client, server, address):
         self.address = address  # the address that the client dialled, without port
@@ -170,7 +167,6 @@ class SimStream:
         return True
 
     def burst(self, messages):
-        """Send several messages that arrive together."""
         self._unread += sum(max(1, len(each)) for each in messages)
 
         def arrive():
@@ -194,7 +190,6 @@ class SimStream:
             self.post(0, lambda: self._far.end(closed))
 
     def lose(self):
-        """Handle the loss of the connection."""
         self._under_way.clear()
         self.end(StreamClosed(StatusCode.UNAVAILABLE, "the connection was lost"))
 
@@ -248,7 +243,6 @@ class SimStream:
             asyncio.get_running_loop().call_at(arrival, self._deliver, context=NEUTRAL)
 
     def _mended(self):
-        """Send the messages that were held back while the link was cut."""
         self._pumping = False
         now = self._last_arrival = asyncio.get_running_loop().time()
         held = list(self._under_way)
@@ -276,7 +270,6 @@ class SimStream:
 
 
 async def answer(handler, stream):
-    """Run the handler of a stream, and end the stream with the handler's status."""
     closed = StreamClosed(StatusCode.OK)
     try:
         await handler(stream)

@@ -63,7 +63,6 @@ class ApiSource:
 
 
 def manifest(kind_name, value):
-    """Return the JSON for a record."""
     kind = KINDS_BY_NAME[kind_name]
     version = f"{kind.group}/{kind.versions[0]}" if kind.group else kind.versions[0]
     tree = msgspec.to_builtins(value)
@@ -72,7 +71,6 @@ def manifest(kind_name, value):
 
 
 def test_every_guarantee_holds_over_an_api_server_that_keeps_failing(tmp_path, monkeypatch):
-    """The test also checks that every request fault and most watch faults of `Brisk` have happened."""
     expects_error = World.expects_error
 
     def expects_missing(world, process, event):

@@ -87,8 +87,6 @@ def test_a_paused_process_does_nothing_and_catches_up():
 
 
 def test_nothing_of_a_killed_process_runs_any_more():
-    """The process's tasks are cancelled, and so are the tasks that they started. Its timers are dropped."""
-
     async def main():
         seen = []
 

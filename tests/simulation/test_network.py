@@ -18,7 +18,6 @@ async def echo(stream):
 
 
 async def opened():
-    """Start an echo server on `b`, and open a stream from `a`, with a latency of 1 s in each direction."""
     fabric = Fabric(Random(1), latency=(1.0, 1.0))
     server = Host(fabric, "b").listen("b:1", {METHOD: echo}, None)
     await server.start()
@@ -43,7 +42,6 @@ def test_a_message_takes_its_time():
 def test_as_in_tcp_messages_on_a_cut_link_arrive_once_it_is_mended():
     async def main():
         fabric, stream = await opened()
-        # Only this direction is cut, so the request arrives but the answer does not.
         link = fabric.link("b", "a")
         link.cut = True
         await stream.send(b"x")

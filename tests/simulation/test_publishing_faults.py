@@ -30,8 +30,6 @@ _LOST = {"PeerLost", "PeerStale", "PeerExpired", "PeerRefused", "PeerUnreachable
 
 
 class Changes:
-    """Random changes of east."""
-
     def __init__(self, rig, random):
         self._rig = rig
         self._server = rig.server
@@ -43,7 +41,6 @@ class Changes:
     # -- people ------------------------------------------------------------------------------------------
 
     async def service(self):
-        """Write a Service in east, or delete it. A written Service is global or local at random."""
         name, what = self._random.choice(_NAMES), self._random.randrange(3)
         if what == 0:
             self._server.delete("Service", "shop", name)
@@ -51,12 +48,10 @@ class Changes:
             self._server.put(kinds.service(name, **(GLOBAL if what == 2 else {})))
 
     async def export(self):
-        """Change the endpoints of a service that west exports, or delete the service. `KEPT` always stays."""
         name = self._random.choice((*_NAMES, KEPT))
         self._rig.export(name, self._random.randrange(int(name == KEPT), 5))
 
     async def edit(self):
-        """Edit a field of a generated ServiceEntry, or delete the ServiceEntry."""
         entries = sorted(self._rig.entries().items())
         if not entries:
             return
@@ -82,7 +77,6 @@ class Changes:
         self._server.compact()
 
     async def restart(self):
-        """Stop the API server for up to a minute."""
         self._server.stop()
         await asyncio.sleep(self._random.uniform(0, 60))
         self._server.start()
@@ -129,21 +123,18 @@ class Changes:
         self._rig.unsettled = self._now + 60
 
     async def deny(self):
-        """Remove one right of peerd for a while."""
         verb, resource = self._random.choice(_RIGHTS)
         self._server.deny(verb, resource, self._random.uniform(5, 200))
 
     # -- peerd -------------------------------------------------------------------------------------------
 
     async def kill(self):
-        """Kill one replica and start it again."""
         replica = self._random.choice(self._rig.replicas)
         await replica.end()
         await asyncio.sleep(self._random.uniform(0, 30))
         replica.begin()
 
     async def go_on(self, until):
-        """Make random changes until the given time."""
         often = [self.service] * 4 + [self.export] * 4 + [self.edit] * 3 + [self.erase, self.namespace]
         seldom = [
             self.compact, self.restart, self.backup, self.backup, self.restore, self.lose_etcd,
@@ -189,7 +180,6 @@ async def _history(seed, root, ca):
 
 
 def _check_objects(rig):
-    """Check status, ServiceEntries with addresses, Events, root ConfigMaps and the Lease."""
     here, there, entries = rig.shared_here(), rig.shared_there(), rig.entries()
     assert entries.keys() == here | there
     recorded = {
@@ -235,10 +225,7 @@ def _check_objects(rig):
 
 
 def _check_writes(rig):
-    """Check that the write limit per object holds despite the faults.
-
-    The limit allows a small burst, and then one write every ten seconds.
-    """
+    """The write limit per object allows a small burst, and then one write every ten seconds."""
     most = OBJECT_WRITES.value + (_TALK + _CALM) / 10
     for (process, path), count in rig.writes.items():
         if "/events" not in path:

@@ -17,7 +17,6 @@ from tests.simulation.test_validators import drops_imports_with_the_stream
 
 
 def test_missing_events_are_reported():
-    """A run of many seeds fails if a fault, a user's action or a transition never happened."""
     total = Total()
     total.add(Result(plan_of(1), History(), None, 0.0))
     assert {
@@ -29,7 +28,6 @@ def test_missing_events_are_reported():
 
 
 def test_a_seed_gives_the_same_history_with_any_hash_seed(tmp_path):
-    """Two processes with different string hashes give the same history, bit for bit."""
     code = (
         "from pathlib import Path; from tests.simulation.seeds import make_ca, run_seed;"
         "root = Path({!r}); result = run_seed(3, root, make_ca(root));"
@@ -53,10 +51,7 @@ def test_a_seed_gives_the_same_history_with_any_hash_seed(tmp_path):
 
 
 def test_a_failing_seed_replays_and_becomes_shorter(tmp_path, monkeypatch):
-    """The broken peerd withdraws imports when a stream ends.
-
-    The shortened seed must break the same guarantee as the full seed.
-    """
+    """The shortened seed must break the same guarantee as the full seed."""
     ca = make_ca(tmp_path)
     drops_imports_with_the_stream(monkeypatch)
     failing = (run_seed(seed, tmp_path, ca) for seed in range(1, 20))

@@ -125,8 +125,6 @@ def believes_answers_that_waited(patch):
 
 @breaks(BOUNDED_STALENESS, in_scenario=past_bugs.somebody_listens_again)
 def revives_the_expired(patch):
-    """The patched importer changes an expired peer back to stale when a connection to that peer opens."""
-
     def age(self, key, now):
         peer = self._peers[key]
         expire_after = 0 if peer.connections else peer.remote.expire_after

@@ -13,11 +13,7 @@ _NEVER = -1.0
 
 @dataclass
 class Service:
-    """`shop/<name>` of one cluster.
-
-    `generation` determines a port number. The generation keeps growing even if the Service is deleted and
-    created again.
-    """
+    """`shop/<name>` of one cluster. `generation` sets a port number, and keeps growing across deletions."""
 
     name: str
     scope: str = LOCAL
@@ -55,7 +51,6 @@ class Truth:
         return self.heirs.get(address, owner) if owner == viewer else owner
 
     def domain(self, cluster):
-        """Return the domain of the cluster's own global names."""
         return f"{self.segments[cluster]}.internal" if self.segments[cluster] else "mesh.internal"
 
     # -- what happened -----------------------------------------------------------------------------------
@@ -69,19 +64,13 @@ class Truth:
         self.look(now)
 
     def touch_peer(self, viewer, peer, now):
-        """Note that a link appeared, ended or expired.
-
-        The viewer may then see a change in any service of the peer.
-        """
+        """Note that a link appeared, ended or expired, which may change any service of the peer."""
         for name in {*self.services[peer], *self.services[viewer]}:
             self._touched[viewer, name] = now
         self.look(now)
 
     def rerouted(self, viewer, peer, now):
-        """Note that a peer has a new address or network.
-
-        This changes all endpoints that *viewer* imports from that peer.
-        """
+        """Note that a peer has a new address or network, which changes all endpoints imported from it."""
         for name in self.generations:
             for kind in ("import", "endpoints"):
                 self._gone[kind, viewer, peer, name] = now

@@ -9,13 +9,11 @@ _SCOPES = (LOCAL, SEGMENT, GLOBAL, GLOBAL, GLOBAL, TAKEOVER)
 
 
 def _services(world, random):
-    """Choose a cluster. Return its name and its Services."""
     cluster = random.choice(list(world.clusters))
     return cluster, some(sorted(world.truth.services[cluster]))
 
 
 def _links(world, random):
-    """Choose a cluster. Return its name and the clusters that it has links to."""
     viewer = random.choice(list(world.clusters))
     return viewer, some(sorted(world.truth.links[viewer]))
 
@@ -28,7 +26,6 @@ async def scale(chaos, random):
 
 @user_action(3)
 async def label(chaos, random):
-    """Create a Service, or change its scope."""
     cluster, name = chaos.cluster(random).name, random.choice(NAMES)
     new = name not in chaos.world.truth.services[cluster]
     chaos.world.put_service(cluster, name, random.choice(_SCOPES))
@@ -123,7 +120,6 @@ async def inherit(chaos, random):
 
 @user_action(1)
 async def addresses(chaos, random):
-    """Add unreachable addresses to a Gateway, or remove them."""
     viewer, peers = _links(chaos.world, random)
     count, silent = random.choice((0, 1, 1, 2, 3)), random.random() < 0.5
     chaos.world.lengthen(viewer, random.choice(peers), count, silent=silent)
@@ -131,7 +127,6 @@ async def addresses(chaos, random):
 
 @user_action(1)
 async def drain(chaos, random):
-    """Drain a peer partly or completely, or stop draining it."""
     viewer, peers = _links(chaos.world, random)
     chaos.world.drain(viewer, random.choice(peers), random.choice(("0", "60", "100", "100")))
 

@@ -1,7 +1,4 @@
-"""Actions of users and operators of clusters.
-
-Each action changes objects and updates the truth (truth.py).
-"""
+"""Actions of users and operators. Each changes objects and updates the truth (truth.py)."""
 
 from tests.simulation.replica import gateway_key
 from tests.simulation.truth import GLOBAL, SEGMENT, TAKEOVER, Service
@@ -31,7 +28,6 @@ class Users:
     # -- Services ----------------------------------------------------------------------------------------
 
     def put_service(self, cluster, name, scope):
-        """Create a Service, or change its scope."""
         service = self.truth.services[cluster].setdefault(name, Service(name))
         service.scope = scope
         self.next_generation(cluster, name)
@@ -46,7 +42,6 @@ class Users:
         self.truth.touch(cluster, [name], self.loop.time())
 
     def delete_service(self, cluster, name):
-        """Delete a Service with its Pods."""
         for pod in list(self.truth.services[cluster][name].pods):
             self._delete_pod(cluster, name, pod)
         del self.truth.services[cluster][name]
@@ -55,7 +50,6 @@ class Users:
         self.truth.touch(cluster, [name], self.loop.time())
 
     def scale(self, cluster, name, count):
-        """Give a Service *count* ready Pods."""
         pods = self.truth.services[cluster][name].pods
         self.note(cluster, f"scale {name} from {len(pods)} to {count}")
         while len(pods) > count:
@@ -87,7 +81,6 @@ class Users:
     # -- policies ----------------------------------------------------------------------------------------
 
     def put_policy(self, cluster, app):
-        """Write an AuthorizationPolicy for the Pods of one Service."""
         self.policies[cluster].add(app)
         self.note(cluster, f"put policy for {app}")
         spec = {
@@ -106,7 +99,6 @@ class Users:
     # -- links -------------------------------------------------------------------------------------------
 
     def link(self, viewer, peer, expire_after):
-        """Create an istio-remote Gateway in *viewer* that leads to *peer*."""
         self.note(viewer, f"link {peer}, expiry {expire_after} s")
         self.truth.links[viewer].add(peer)
         for replica in self.clusters[viewer].replicas:
@@ -141,19 +133,13 @@ class Users:
         self._edit_gateway(viewer, peer, f"its Gateway to {peer} names {count} dead addresses")
 
     def drain(self, viewer, peer, weight):
-        """Set the draining weight of the Gateway to *peer*.
-
-        *weight* is a percentage of that peer's traffic (decision D47).
-        """
+        """Set the draining weight of the Gateway to *peer*, as a percentage of its traffic (D47)."""
         self._weights[viewer, peer] = weight
         (self.truth.drained.discard if weight == "0" else self.truth.drained.add)((viewer, peer))
         self._edit_gateway(viewer, peer, f"it drains {peer} by {weight} %")
 
     def mirror(self, viewer, peer, *, says_so):
-        """Point the Gateway for *peer* at *viewer* itself.
-
-        With *says_so*, the Gateway's labels name *viewer* too.
-        """
+        """Point the Gateway for *peer* at *viewer* itself. With *says_so*, its labels name *viewer* too."""
         self.mirrors[viewer] = peer, says_so
         note = f"its Gateway to {peer} leads to itself{', and says so' if says_so else ''}"
         self._edit_gateway(viewer, peer, note)
@@ -190,14 +176,12 @@ class Users:
     # -- addresses, networks, segments -------------------------------------------------------------------
 
     def new_address(self, cluster):
-        """Return an address that nobody had before."""
         self._addresses += 1
         address = f"192.0.{2 + self._addresses // 250}.{self._addresses % 250 + 1}"
         self.truth.owners[address] = cluster
         return address
 
     def move(self, cluster):
-        """Give the load balancer of the cluster's gateway another address."""
         self.clusters[cluster].move(self.new_address(cluster))
         self.note(cluster, f"its gateway moves to {self.clusters[cluster].address}")
         for replica in self.clusters[cluster].replicas:

@@ -2,5 +2,4 @@
 
 
 def pytest_addoption(parser):
-    """Add the option `--refresh-objects`."""
     parser.addoption("--refresh-objects", action="store_true", help="write the expected objects anew")

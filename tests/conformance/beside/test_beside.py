@@ -32,7 +32,6 @@ REVIEWED = [
 
 
 def _differences(standalone, beside):
-    """Return the differences, each as `<host>: <field>`."""
     for name, cluster in standalone.clusters.items():
         expected = shape(cluster.addresses.values(), cluster=name)
         actual = shape(beside.received(name).values(), cluster=name)
@@ -59,10 +58,7 @@ def _exports(cluster):
 
 @pytest.mark.parametrize("name", NAMES)
 def test_istiod_serves_what_standalone_peerd_would(name):
-    """istiod and peerd serve the same services, endpoints, gateways, capacities and identities.
-
-    Requests arrive where they should. EXCEPTIONS must list exactly the differences that occur.
-    """
+    """EXCEPTIONS must list exactly the differences that occur."""
     standalone, beside = Scenario(SCENARIOS / f"{name}.yaml"), Beside(name)
     differing, misled = set(), set()
     for step, _ in zip(beside.play(), standalone.play(), strict=True):
@@ -84,7 +80,6 @@ def refused(beside):
 
 @pytest.mark.parametrize("name", REVIEWED)
 def test_objects_are_as_reviewed(name, request):
-    """The objects of each cluster match the expected files at each step."""
     written = _written(Beside(name))
     assert written == _reviewed(name, written, request)
 

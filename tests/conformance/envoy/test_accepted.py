@@ -59,7 +59,6 @@ Resources = dict[tuple[str, str], Resource]
 
 
 def listeners(block):
-    """Return the route and listener resources for a Gateway that binds an address in *block*."""
     own = {
         "metadata": {
             "name": ACCOUNT,
@@ -78,7 +77,6 @@ def listeners(block):
 
 
 def names(cluster):
-    """Return Envoy's cluster and endpoint resources for the names that a cluster's gateways serve."""
     clusters = {(CLUSTER, name): encode_cluster(each) for name, each in cluster.gateway_clusters.items()}
     return clusters | {
         (ENDPOINT, name): encode_endpoints(each) for name, each in cluster.gateway_endpoints.items()
@@ -87,11 +85,7 @@ def names(cluster):
 
 @pytest.fixture(scope="module")
 def corpus():
-    """Return a free address block and a list of states.
-
-    A state is the gateway configuration of one cluster at one step of a scenario. The gateway listens on an
-    address in the block.
-    """
+    """Return a free address block, and the gateway configuration of each cluster at each scenario step."""
     block, states = address_block(), []
     own = listeners(block)
     for path in SCENARIOS:
@@ -102,7 +96,6 @@ def corpus():
 
 
 def test_the_scenarios_give_varied_gateway_configurations(corpus):
-    """The scenarios have names with and without endpoints, and several localities."""
     clusters = {name for state in corpus[1] for kind, name in state if kind == CLUSTER}
     places = [
         len(endpoint_pb2.ClusterLoadAssignment.FromString(decode_frame(each.frame).payload).endpoints)
@@ -148,14 +141,12 @@ def test_envoy_accepts_the_configuration_as_a_file(corpus, tmp_path):
 
 
 def as_envoy(kind, payload):
-    """Decode the message with Envoy's own types, and check that they know every field."""
     message = MESSAGES[kind].FromString(payload)
     assert unknown(message) == []
     return json_format.MessageToDict(message, preserving_proto_field_name=True)
 
 
 def unknown(message):
-    """Return the unknown fields of *message* and of all messages nested in it."""
     fields = [f"{message.DESCRIPTOR.full_name}: {each.field_number}" for each in UnknownFieldSet(message)]
     if isinstance(message, any_pb2.Any):
         kind = message_factory.GetMessageClass(
@@ -171,7 +162,6 @@ def unknown(message):
 
 
 def test_an_unknown_envoy_field_is_noticed():
-    """The check finds unknown fields in a message, and in an Any inside it."""
     inner = any_pb2.Any()
     inner.Pack(tls_pb2.DownstreamTlsContext())
     inner.value += b"\xd2\x3e\x00"
@@ -241,7 +231,6 @@ async def test_envoy_accepts_the_configuration_over_xds(corpus, tmp_path):
 
 
 async def settled(registry, state, read_log, revision):
-    """Wait until Envoy has ACKed everything in *state*."""
     wanted = {kind for kind, _ in state}
     try:
         async with asyncio.timeout(60):

@@ -40,10 +40,9 @@ def test_policies_match_istiod(case):
 
 @pytest.mark.parametrize("case", CASES)
 def test_ztunnel_accepts_all_of_it(case):
-    """Nothing that peerd derives from a recorded case breaks one of ztunnel's rules (wire-contract §1.6).
+    """ztunnel's rules are in wire-contract §1.6.
 
-    A workload with neither an address nor a gateway is unreachable. The test allows it, because istiod sends
-    it and ztunnel accepts it.
+    A workload with neither an address nor a gateway is allowed: istiod sends it and ztunnel accepts it.
     """
     commit = golden.derive(case)
     records = [record for _, record in (*commit.addresses, *commit.policies) if record is not None]

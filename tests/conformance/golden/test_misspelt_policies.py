@@ -52,8 +52,6 @@ CALLERS = [
 
 
 class Twice(dict[str, Any]):
-    """A mapping with one field twice."""
-
     def __init__(self, tree, name, first, second):
         super().__init__({key: value for key, value in tree.items() if key != name})
         self.name, self.first, self.second = name, first, second
@@ -85,12 +83,10 @@ def mappings(value, path=()):
 
 
 def level(path):
-    """Return *path* without its list indexes."""
     return tuple(part for part in path if isinstance(part, str))
 
 
 def put(tree, path, new):
-    """Return *tree* with *new* at *path*."""
     if not path:
         return new
     if isinstance(tree, list):

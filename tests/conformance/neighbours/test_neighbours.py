@@ -43,7 +43,6 @@ INTERNAL = "type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.
 
 
 def cluster(name, file, generate):
-    """Return a cluster with recorded objects."""
     trees = yaml.safe_load_all((HERE / file).read_text("utf-8"))
     objects = [IstiodChange(IstiodFlags(True)), *(put(tree["kind"], tree) for tree in trees)]
     return Cluster(name, objects, generate=generate)
@@ -94,10 +93,7 @@ def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
 
 
 def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
-    """As recorded, two waypoints each get half of the calls to `reviews`.
-
-    `side`, `old` and `bare` use one waypoint.
-    """
+    """As recorded, two waypoints each get half of the calls to `reviews`."""
     west = cluster("west", "canary.yaml", Generate.SPLIT)
     waypoint, canary, plain = "10.244.2.10", "10.244.2.12", "10.244.2.8"
     weights = {}
@@ -110,10 +106,7 @@ def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
 
 
 def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
-    """The two addresses below are those that Envoy got in the recording.
-
-    It got the first address for a Service, and the second for a Backend with a global name.
-    """
+    """In the recording, Envoy got the first address for a Service, the second for a global-name Backend."""
     west = cluster("west", "canary.yaml", Generate.SPLIT)
     east = cluster("east", "envoy-gateway.yaml", Generate.STANDALONE)
     east.pull("istio-remote-peer-west", west)
@@ -169,11 +162,7 @@ def test_istiod_sends_sidecars_and_ingress_gateways_to_a_pod_with_a_sidecar(mode
 
 @pytest.fixture
 async def waypoint(tmp_path, certificates):
-    """Run west's waypoint as an Envoy.
-
-    Return a function that sends a request for a path to the waypoint. The request has the identity of a
-    service account in the namespace `web`.
-    """
+    """Run west's waypoint. Yield a function that calls it as a service account of the namespace `web`."""
     block, files = address_block(), certificates / "west"
     ca = load_bundle(files, time.time())
     shown = material(ca, "spiffe://cluster.local/ns/shop/sa/wp")

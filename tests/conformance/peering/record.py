@@ -58,7 +58,6 @@ async def record(*, flat: bool) -> dict[str, list[tuple[str, bytes]]]:
 
 
 def main() -> None:
-    """Write one file for each stream, if it is not recorded yet."""
     for kind, flat in KINDS.items():
         folder = HERE / kind
         if folder.exists():

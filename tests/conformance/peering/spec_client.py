@@ -113,8 +113,6 @@ def request(
 
 @dataclass
 class Response:
-    """A DeltaDiscoveryResponse; `sync` is (state, digest)."""
-
     type_url: str
     nonce: str
     system_version: str
@@ -145,8 +143,6 @@ class Response:
 
 @dataclass
 class Ended(Exception):  # noqa: N818 (how a stream ended, good or bad)
-    """The status of a stream that has ended."""
-
     code: int
     message: str
 
@@ -188,7 +184,6 @@ class Connection:
         return self
 
     def uris(self) -> list[str]:
-        """Return the URI SANs of the server."""
         shown = self._writer.get_extra_info("peercert")
         return [value for kind, value in shown["subjectAltName"] if kind == "URI"]
 
@@ -272,8 +267,6 @@ class Connection:
 
 @dataclass
 class Holding:
-    """The client's resources of one type."""
-
     versions: dict[str, str] = field(default_factory=dict)
     payloads: dict[str, bytes] = field(default_factory=dict)
 
@@ -302,7 +295,6 @@ class SpecClient:
         self.system_versions: list[str] = []
 
     def start(self, connection: Connection) -> None:
-        """Ask for PeerInfo first."""
         self._connection = connection
         self._stream = connection.start(DATA, self.metadata)
         self.order = []
@@ -348,7 +340,6 @@ class SpecClient:
         return response
 
     async def sync(self) -> None:
-        """Continue until every type is complete."""
         while set(self.order) != set(ALL_TYPES):
             await self.step()
 

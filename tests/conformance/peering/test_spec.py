@@ -29,8 +29,6 @@ async def west(root):
 
 
 class Dial:
-    """The connections of one test, which are closed after it."""
-
     def __init__(self, root):
         self.authority = Authority("east", root)
         self.open = []
@@ -45,7 +43,6 @@ class Dial:
         return connection
 
     async def synced(self, cluster, *words, **fields):
-        """Return a client that has finished its first sync."""
         client = spec.SpecClient(*(words or ("east", "one")), **fields)
         client.start(await self(cluster))
         await client.sync()
@@ -211,10 +208,7 @@ async def test_services_of_a_segment_are_for_that_segment(root, dial):
 
 
 async def test_workloads_are_for_a_dialler_on_the_same_network(west, dial):
-    """Other diallers get no workloads.
-
-    A changed Pod is sent as one resource, and a resume sends nothing again.
-    """
+    """Other diallers get no workloads."""
     one, two = workload("west", 1), workload("west", 2)
     west.export((one.uid, one), (two.uid, two))
     for network in ("", "east-net"):

@@ -141,7 +141,6 @@ def pods(*numbers):
 
 
 def renonced(message, nonces):
-    """Return a recorded request with the nonce of the present server."""
     request = parse_delta_request(message)
     if not request.nonce:
         return message

@@ -2,7 +2,6 @@
 
 
 def pytest_addoption(parser):
-    """Add the option `--refresh-views`."""
     parser.addoption(
         "--refresh-views", action="store_true", help="write the expected views of scenarios anew"
     )

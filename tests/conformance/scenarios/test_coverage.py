@@ -18,17 +18,15 @@ BULLETS = [
     "PreferRegion", "PreferSameNode", "PreferSameZone",
 ]  # fmt: skip
 DECISIONS = [f"D{number}" for number in (21, 23, *range(25, 33))]
-# Faults that users of the commercial product report. The list leaves out faults that do not involve
-# derivation. The omitted faults concern subsets (each version is a service of its own), using `link` together
-# with Helm, running `check` in one namespace, and scattered documentation.
+# Faults that users of the commercial product report. Left out, as they do not involve derivation: subsets
+# (each version is a service of its own), `link` with Helm, `check` in one namespace, scattered documentation.
 FAULTS = [
     "network mismatch", "network label missing", "trust domain", "double istio-remote", "address kept",
     "gateway address missing", "takeover diverts", "waypoint and takeover", "node port", "stale entries",
     "segment switch", "slow host name",
 ]  # fmt: skip
-# Issues of open source Istio. The list leaves out issues that do not involve derivation: credentials (53992),
-# reuse of tunnels (58039), ingress (58804, 60971), leaks (60032), sidecars (57878), MCS (57632), and issue
-# 58476.
+# Issues of open source Istio. Left out, as they do not involve derivation: credentials (53992), reuse of
+# tunnels (58039), ingress (58804, 60971), leaks (60032), sidecars (57878), MCS (57632), and issue 58476.
 ASKS = [
     57395, 60888, 57394, 58064, 57710, 57779, 60985, 61092, 60806, 58427, 61609, 57537, 56960, 56355, 60835,
     59401, 58269, 58176, 61713, 42137, 58133, 43906, 60801,
@@ -40,7 +38,6 @@ WANTED = [
 
 
 def covered():
-    """Return, for each item, the scenarios that list it under `covers`."""
     scenarios = defaultdict(list)
     for name, scenario in sorted(SCENARIOS.items()):
         for item in scenario["covers"]:

@@ -28,8 +28,6 @@ Tree = dict[str, Any]
 
 
 class Rig(Protocol):
-    """One cluster. `put` and `delete` change it, `source` returns a new source."""
-
     validates: bool
     """Whether the cluster refuses malformed objects, so that they never reach a source."""
 
@@ -43,8 +41,6 @@ class Rig(Protocol):
 
 
 class DirectoryRig:
-    """One file for each object."""
-
     validates = False
 
     def __init__(self, root: Path) -> None:
@@ -129,8 +125,6 @@ class JoinedRig:
 
 
 class FakeRig:
-    """The fake API server, with or without streamed lists."""
-
     validates = False
 
     def __init__(self, server: FakeApiServer) -> None:
@@ -164,8 +158,6 @@ class PagingTransport(HttpTransport):
 
 
 class RealRig:
-    """A real kube-apiserver with etcd. *transport* is the class that connects to it."""
-
     validates = True
 
     def __init__(self, server: ApiServer, transport: type[HttpTransport] = HttpTransport) -> None:

@@ -56,8 +56,6 @@ class _Witness(RecordedSink):
 
 
 class _History:
-    """A random history of a cluster."""
-
     def __init__(self, random, server, truth):
         self._random = random
         self._server = server
@@ -85,7 +83,6 @@ class _History:
             self._server.put(kinds.service_entry(name, host))
 
     def definition(self):
-        """Delete a CustomResourceDefinition, or create it again."""
         if not self._server.defined("ServiceEntry"):
             self._define()
             return
@@ -97,17 +94,15 @@ class _History:
         self._server.compact()
 
     def backup(self):
-        """Make a backup. Then simulate the many writes of other objects that a real cluster would have.
+        """Make a backup, then advance the resource version as the many writes of a real cluster would.
 
-        Without these writes, a resource version could be reused soon after a restore. No client could detect
-        that.
+        Otherwise a version could be reused soon after a restore, and no client could detect that.
         """
         if self._now() >= self._settled:
             self._backup = self._server.storage.snapshot()
             self._server.storage.version += 1_000_000
 
     async def restore(self):
-        """Restore an earlier state."""
         if self._backup is None:
             return
         before = self._present()
@@ -143,10 +138,7 @@ class _History:
         self._backup = None
 
     def deny(self):
-        """Remove one RBAC permission for a while.
-
-        The source must keep the objects that it knows, and must go on watching all other kinds.
-        """
+        """Remove one RBAC right for a while. The source must keep its objects and watch all other kinds."""
         verb, resource = self._random.choice(_RIGHTS)
         self._server.deny(verb, resource, self._random.uniform(5, 200))
 

@@ -60,7 +60,6 @@ async def test_an_object_made_again_under_its_name_is_the_new_one(rig):
 
 
 async def test_objects_of_one_name_in_two_namespaces_are_two(rig):
-    """Deleting one of the two objects does not delete the other."""
     await rig.put(namespace("other"), service("web"), service("web", "other"))
     async with running(await rig.source()) as sink:
         await rig.delete(service("web", "other"))
@@ -94,10 +93,7 @@ async def test_kinds_that_peerd_does_not_read_are_not_reported(rig):
 
 
 async def test_a_malformed_object_is_reported_and_keeps_its_last_good_state(rig):
-    """The problem names the object, the field and the fix.
-
-    It is reported until the object is correct. Other objects are not affected.
-    """
+    """The problem is reported until the object is correct or deleted."""
     if rig.validates:
         pytest.skip("this API server refuses such objects itself")
     await rig.put(service_entry("ext", "good.example"), service_entry("other", "other.example"))

@@ -45,7 +45,6 @@ _SOON = 3.0
 
 @contextmanager
 def smaller(limit, value):
-    """Lower *limit* to *value* everywhere in peerd."""
     small = limit._replace(value=value)
     places = [
         (module, name)

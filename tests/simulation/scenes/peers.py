@@ -1,8 +1,4 @@
-"""Rare cases of links.
-
-The scenarios combine every peer state with every event. They also cover addresses, certificates, clocks and
-disks.
-"""
+"""Rare cases of links: every peer state with every event; addresses, certificates, clocks and disks."""
 
 import msgspec
 
@@ -55,7 +51,6 @@ async def _shows(world, state, within=100.0):
 
 
 def _cut_off(world):
-    """End all connections between the clusters, and let no message through."""
     cut(world, "east", "west")
     cut(world, "west", "east")
     drop(world, "east", "west")
@@ -267,13 +262,11 @@ async def recreated_in_a_moment(world):
 
 
 def _of_nothing(response, _info):
-    """Say that the sync is complete, without sending a PeerInfo."""
     _replace(response, encode_sync(Sync(SyncState.COMPLETE, digest(()))))
     return ""
 
 
 def _of_the_same_name(response, info):
-    """Send a PeerInfo that has the name of the receiving cluster."""
     _replace(response, encode_peer_info(msgspec.structs.replace(info, cluster="east")).frame)
     return "self"
 
