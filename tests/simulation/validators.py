@@ -29,7 +29,6 @@ class Validators:
         self.disks = DiskChecks(*run)
 
     def quiet(self, now):
-        """Note a quiet moment: all clients are up to date with the truth."""
         for checks in (self.peers, self.clients, self.gateways):
             checks.quiet_at, checks.armed = now, True
         self.work.quiet()
@@ -51,7 +50,6 @@ class Validators:
         self.peers.ended(replica.name, until)
 
     def delivered(self, parcel):
-        """Check a message that arrived at a host."""
         self._history.deliveries += 1
         if parcel.answer and parcel.source in self._replicas and parcel.target in self._replicas:
             response = parse_delta_response(parcel.message) if parcel.method == DELTA_METHOD else None
@@ -60,7 +58,6 @@ class Validators:
                 self.work.delivered(parcel, response)
 
     def sent(self, parcel):
-        """Check a message that left a host."""
         if parcel.source in self._replicas and parcel.target in self._replicas:
             self.peers.sent(parcel)
 

@@ -73,7 +73,6 @@ class WorkChecks(Checks):
     # -- what ztunnels and peers are sent ----------------------------------------------------------------
 
     def before(self, client, response):
-        """Check a response to a ztunnel before it is applied."""
         held = client.versions(response.type_url)
         if client.connected_since < 0:
             if not held and not client.on_demand:
@@ -93,7 +92,6 @@ class WorkChecks(Checks):
             self._check(not again, f"{client.name} got unchanged resources again: {sorted(again)}")
 
     def delivered(self, parcel, response):
-        """Check a response from one peerd to another."""
         gone = self._removed.setdefault((parcel.target, parcel.source, response.type_url), set())
         gone.difference_update(each.name for each in response.resources)
         again = gone.intersection(response.removed)
@@ -147,10 +145,7 @@ class WorkChecks(Checks):
                 self._check(before is None or before != change.view, problem)
 
     def _wrote(self, replica, group, name, value):
-        """Check that a write changes the record.
-
-        If *value* is None, the write is a deletion, and the record must not be deleted already.
-        """
+        """Check that a write changes the record. A *value* of None is a deletion."""
         key = replica.name, group, name
         if name == _HEARTBEAT:
             at = msgspec.msgpack.decode(value, type=float) if value is not None else 0.0

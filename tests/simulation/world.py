@@ -41,12 +41,10 @@ class World(Users):
     """Everything in one run.
 
     Args:
-        seed: the seed for all random choices.
         root: the parent of the replicas' state directories.
-        ca: a CA directory.
         names: the clusters, and how many replicas of peerd each has.
         on_demand: clusters that also have a ztunnel that asks for single names.
-        gateways: clusters that have an east-west gateway. The cluster's peerd configures it.
+        gateways: clusters that have an east-west gateway.
         networks: the initial network of each cluster that does not start on `<name>-net`.
     """
 
@@ -95,7 +93,6 @@ class World(Users):
         self.loop.set_exception_handler(self._loop_failed)
 
     def _connect(self, client, name, port=XDS_PORT):
-        """Return a function that opens a channel from a client to its cluster's peerd."""
         for replica in self.clusters[name].replicas:
             for source, target in ((client, replica.name), (replica.name, client)):
                 self.fabric.link(source, target).latency = (0.0001, 0.002)
@@ -108,7 +105,6 @@ class World(Users):
     # -- life --------------------------------------------------------------------------------------------
 
     async def start(self):
-        """Start every cluster and every client."""
         await asyncio.gather(*(replica.start() for replica in self.replicas.values()))
         for client in (*self.ztunnels, *self.gateways):
             self._start_client(client)
@@ -160,7 +156,6 @@ class World(Users):
         self.note("world", f"quiet: all views equal after {now - began:.0f} s")
 
     def _differences(self):
-        """Describe each difference from the expected final state."""
         if stopped := [name for name, replica in self.replicas.items() if replica.peerd is None]:
             return [f"{name} does not run" for name in stopped]
         wrong = [
@@ -220,12 +215,10 @@ class World(Users):
             self.failure = failure
 
     def before(self, client, response):
-        """Check a response before the client applies it."""
         checks = self.validators.gateways if isinstance(client, SimGateway) else self.validators
         self.guard(checks.before, client, response)
 
     def after(self, client, response):
-        """Check the client after it has applied the response."""
         self.guard(self.validators.after, client, response)
 
     def expects_error(self, process, event):

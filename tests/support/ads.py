@@ -18,7 +18,6 @@ SOON = 30.0
 
 
 async def anybody(_stream):
-    """Authenticate every client as the loopback caller."""
     return Caller(CallerKind.LOOPBACK)
 
 

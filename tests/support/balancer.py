@@ -25,15 +25,11 @@ class Balancer:
         self.port = int(self._server.sockets[0].getsockname()[1])
 
     async def pause(self) -> None:
-        """Refuse new connections until `start`.
-
-        Open connections continue, as they would behind a firewall.
-        """
+        """Refuse new connections until `start`. Open connections continue, as behind a firewall."""
         assert self._server is not None
         await stop_listening(self._server)
 
     async def close(self) -> None:
-        """Close the port and every connection."""
         if self._server is not None:
             await stop_listening(self._server)
         self._closed = True

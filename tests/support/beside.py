@@ -145,14 +145,10 @@ class Beside(Scenario):
             cluster.apply([] if flags is None else [IstiodChange(flags)])
 
     def domain(self, cluster):
-        """The cluster domain."""
         return str(self._settings[cluster].get("domain", "cluster.local"))
 
     def received(self, cluster, flags=None, *, without=False):
-        """Return the resources that an istiod with *flags* sends to ztunnels.
-
-        If *without* is true, istiod does not get the objects that peerd generates.
-        """
+        """Return what istiod sends to ztunnels. With *without*, istiod lacks peerd's generated objects."""
         domain = self.domain(cluster)
         generated = {} if without else self.clusters[cluster].generated
         return sent_by_istiod(self.objects(cluster), generated, cluster, flags, domain)

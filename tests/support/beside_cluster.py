@@ -14,12 +14,9 @@ from tests.support.kube_cluster import SYSTEM, KubeCluster, namespace
 
 
 class BesideCluster(KubeCluster):
-    """A cluster with an istiod."""
-
     istiod: Istiod
 
     def istiod_flags(self) -> tuple[str, ...]:
-        """Return the flags with which a replica connects to this cluster's istiod."""
         token = self.root / "istio-token"
         token.write_text(self.api.token(SYSTEM, "peerd", audiences=["istio-ca"]))
         return (
@@ -36,10 +33,7 @@ _Made = TypeVar("_Made", bound=BesideCluster)
 async def linked(
     kind: type[_Made], apis: tuple[ApiServer, ApiServer], root: Path
 ) -> AsyncIterator[tuple[_Made, KubeCluster]]:
-    """Make cluster east, of class *kind*, with an istiod and a link to west. West exports `reviews`.
-
-    No peerd runs yet.
-    """
+    """Yield east, which has an istiod, and west, which exports `reviews`. No peerd runs yet."""
     issuer = ca_create.make_root("test", time.time())
     apis[0].admin.create(namespace(SYSTEM))
     east = kind("east", apis[0], root / "east", issuer)

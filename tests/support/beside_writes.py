@@ -67,7 +67,6 @@ class Rig:
             self._kept.observe([GeneratedChange(KINDS[plural], ObjectKey(where, name), tree)])
 
     async def work(self, seconds=0):
-        """Write the objects of the present derivation, and let some seconds pass."""
         now = self.east.generated
         changed = [(key, obj) for key, obj in now.items() if self._before.get(key) != obj]
         self._kept.update([*changed, *((key, None) for key in self._before if key not in now)])

@@ -56,7 +56,6 @@ def wrong_network(cluster: str) -> None:
 
 
 def dead_peer(cluster: str) -> None:
-    """West's process ends at once."""
     if cluster == "west":
         sys.exit(3)
 

@@ -1,7 +1,4 @@
-"""CA files for tests, and a clock that the test sets.
-
-A CA has two or three levels, and its keys are EC or RSA.
-"""
+"""CA files for tests, and a clock that the test sets."""
 
 import datetime as dt
 import shutil
@@ -26,8 +23,6 @@ NOW = 1_800_000_000.0  # 2027-01-15; no test reads the real clock
 
 @dataclass
 class Turned:
-    """A clock that moves only when a test sets it."""
-
     now: float = NOW
 
     def time(self):
@@ -106,10 +101,7 @@ def openssl_verify(chain, now, *, purpose, strict=True):
 
 
 def revocations(issuer, *serials):
-    """Make a revocation list with these serial numbers.
-
-    The first serial number has the latest revocation date.
-    """
+    """Make a revocation list. The first serial number has the latest revocation date."""
     now = dt.datetime.now(dt.UTC)
     crl = (
         x509.CertificateRevocationListBuilder()

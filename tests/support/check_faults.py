@@ -30,7 +30,6 @@ class Fault(NamedTuple):
     level: Level = Level.ERROR
 
     def named_in(self, report: Report) -> Finding | None:
-        """Return the finding in *report* that describes this fault, or None."""
         for section in report.sections:
             for result in section.results:
                 for finding in result.line.findings:
@@ -46,7 +45,6 @@ class Fault(NamedTuple):
 
 @asynccontextmanager
 async def patched(cluster: KubeCluster, tree: Tree, patch: Tree, undo: Tree) -> AsyncIterator[None]:
-    """Change an object for the duration of the `with` block."""
     admin = cluster.api.admin
     await asyncio.to_thread(admin.patch, tree, patch)
     try:
@@ -87,8 +85,6 @@ async def no_data_port(pair: CheckedPair) -> AsyncIterator[None]:
 
 
 def unknown_host(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """The link names a host that does not exist."""
-
     def change(tree: Tree) -> None:
         tree["spec"]["addresses"] = [{"type": "Hostname", "value": "gone.invalid"}]
 
@@ -96,8 +92,6 @@ def unknown_host(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
 
 
 def wrong_trust_domain(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """The link names a trust domain that west does not have."""
-
     def change(tree: Tree) -> None:
         tree["metadata"]["annotations"] = {"gateway.istio.io/trust-domain": "west.local"}
 
@@ -110,19 +104,16 @@ def wrong_network_of_link(pair: CheckedPair) -> AbstractAsyncContextManager[None
 
 
 def no_network(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """East's system Namespace does not name its network."""
     tree = kube_object("Namespace", SYSTEM)
     return patched(pair.east, tree, _labelled(NETWORK, None), _labelled(NETWORK, "east-net"))
 
 
 def wrong_network_of_gateway(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """East's own gateway names a network that is not east's."""
     tree = own_gateway(pair.east, pair.hbone["east"])
     return patched(pair.east, tree, _labelled(NETWORK, "other"), _labelled(NETWORK, "east-net"))
 
 
 def wrong_network_of_ztunnel(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """East's ztunnels have another network."""
     right, wrong = ztunnel_daemon_set("east-net"), ztunnel_daemon_set("other")
     return patched(pair.east, right, {"spec": wrong["spec"]}, {"spec": right["spec"]})
 
@@ -157,7 +148,6 @@ def pod_outside_the_mesh(pair: CheckedPair) -> AbstractAsyncContextManager[None]
 
 
 def other_ports(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """East and west serve the same global name on different ports."""
     tree = kube_object("Service", "both", "shop")
     ports = [
         {"spec": {"ports": [{"name": "http", "port": number, "targetPort": 8080}]}} for number in (81, 80)
@@ -186,13 +176,11 @@ def other_root(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
 
 
 def ending_ca(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    """West's CA expires in two days."""
     return other_ca(pair, pair.issuer, 62)
 
 
 @asynccontextmanager
 async def no_lease(pair: CheckedPair) -> AsyncIterator[None]:
-    """East's peerd may not use its Lease."""
     role = next(
         tree for tree in rbac.manifests() if tree["kind"] == "Role" and tree["metadata"]["name"] == "peerd"
     )

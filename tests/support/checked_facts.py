@@ -1,7 +1,4 @@
-"""Facts of healthy clusters for the checks of `peerd multicluster check`.
-
-Each test changes one of the facts.
-"""
+"""Facts of healthy clusters for `peerd multicluster check`. Each test changes one fact."""
 
 from peerd.identity import ca_create, pem
 from peerd.operate.check.facts import ClusterFacts, Mesh, ReplicaFacts
@@ -64,13 +61,11 @@ def link(name, cluster="", *, address="203.0.113.7", **annotations):
 
 
 def roots_config_map(*roots):
-    """Return the ConfigMap with the roots, which ztunnels mount."""
     text = pem.write_certificates(*(root.certificate for root in roots)).decode()
     return {"metadata": metadata("istio-ca-root-cert"), "data": {"root-cert.pem": text}}
 
 
 def east_west(cluster, **annotations):
-    """The cluster's own gateway."""
     return {
         "metadata": metadata(
             "istio-eastwest", labels={"topology.istio.io/network": f"{cluster}-net"}, annotations=annotations
@@ -185,7 +180,6 @@ def mesh(*clusters, precheck=False):
 
 
 def problems(lines):
-    """Return the findings that are problems."""
     return [each for line in lines for each in line.findings if each.level > Level.INFO]
 
 

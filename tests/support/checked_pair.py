@@ -44,7 +44,6 @@ class CheckedPair:
         self._kubelets = AsyncExitStack()
 
     async def begin(self) -> None:
-        """Start everything, and wait until both clusters are connected."""
         for cluster in (self.east, self.west):
             await cluster.prepare()
             await self.start_gateway(cluster)
@@ -70,13 +69,11 @@ class CheckedPair:
         cluster.service("both", "0.11", 1, labels=GLOBAL)
 
     async def start_gateway(self, cluster: KubeCluster) -> None:
-        """Start a stand-in for the gateway on the cluster's HBONE port."""
         shown = identities.material(identities.cluster_bundle(self.issuer, cluster.name), GATEWAY_IDENTITY)
         self.stand_ins[cluster.name] = AsyncExitStack()
         await self.stand_ins[cluster.name].enter_async_context(gateway_of(shown, self.hbone[cluster.name]))
 
     async def stop_gateway(self, cluster: KubeCluster) -> None:
-        """Stop the stand-in for the cluster's gateway."""
         await self.stand_ins[cluster.name].aclose()
 
     def _write_kubeconfig(self) -> None:
@@ -110,7 +107,6 @@ class CheckedPair:
     async def until(
         self, done: Callable[[report.Report], object], seconds: float = 90.0, *, dial: bool = True
     ) -> report.Report:
-        """Repeat the check until *done* returns true, as `--wait` does."""
         end = time.monotonic() + seconds
         while True:
             result = await self.check(dial=dial)
@@ -121,11 +117,9 @@ class CheckedPair:
             await asyncio.sleep(1.0)  # a check takes much processor time
 
     async def until_fine(self) -> report.Report:
-        """Wait until there is no problem."""
         return await self.until(lambda result: not result.count(Level.ERROR) + result.count(Level.WARNING))
 
     async def close(self) -> None:
-        """Stop everything but the API servers."""
         for stand_in in self.stand_ins.values():
             await stand_in.aclose()
         await self._kubelets.aclose()
@@ -157,7 +151,6 @@ def own_gateway(cluster: KubeCluster, hbone: int) -> Tree:
 
 
 def gateway_pod() -> Tree:
-    """The gateway's Pod."""
     tree = pod("istio-eastwest-1", "istio-eastwest", "10.244.0.3", namespace=SYSTEM)
     tree["metadata"]["labels"] = {"gateway.networking.k8s.io/gateway-name": "istio-eastwest"}
     return tree

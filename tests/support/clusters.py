@@ -1,7 +1,4 @@
-"""Runs the derivation of several clusters, without a network.
-
-Each cluster imports the others' exports directly.
-"""
+"""Runs the derivation of several clusters. Each imports the others' exports directly, without a network."""
 
 from typing import Any
 
@@ -45,10 +42,7 @@ class Cluster(Seen):
         self.apply(objects)
 
     def apply(self, changes, *, allocate=True):
-        """Apply *changes*, run derivation, and allocate addresses for new global names.
-
-        Check the results against ztunnel's rules.
-        """
+        """Derive, allocate addresses for new global names, and check the result against ztunnel's rules."""
         self.changed = set()
         queue = list(changes)
         while True:
@@ -71,7 +65,6 @@ class Cluster(Seen):
         return gone + [TakeoverChange(name, takeover) for name, takeover in new]
 
     def _allocate(self):
-        """Return an address for each global name that needs one."""
         known, wanted = self._allocations, self.wanted_hosts
         taken = {address for allocation in known.values() for address in (allocation.ipv4, allocation.ipv6)}
         new = sorted(wanted.keys() - known.keys())
@@ -120,7 +113,6 @@ def exports_to(home, peer):
 
 
 def imports(key, exports):
-    """Return the changes that the importer of a link passes on."""
     services, workloads = (sorted(each.items()) for each in exports)
     return [
         *(ImportChange(key, name, record) for name, record in services),
@@ -129,7 +121,6 @@ def imports(key, exports):
 
 
 def withdrawals(key, before, now=({}, {})):
-    """Return the importer's withdrawals when the peer's exports change from *before* to *now*."""
     services, workloads = (sorted(old.keys() - new.keys()) for old, new in zip(before, now, strict=True))
     return [
         *(ImportChange(key, name, None) for name in services),
@@ -152,7 +143,6 @@ def namespace(name, labels=None):
 
 
 def system(network, labels=None):
-    """Return the system Namespace on *network*."""
     return namespace("istio-system", {"topology.istio.io/network": network, **(labels or {})})
 
 
@@ -178,7 +168,6 @@ def node(name, region, zone):
 
 
 def remote_gateway(name, network, *addresses, annotations=None, created=CREATED, **options):
-    """Return an istio-remote Gateway in the system namespace with an HBONE listener on port 15008."""
     notes = {"gateway.istio.io/service-account": "eastwest", **(annotations or {})}
     tree = kube_objects.remote_gateway(
         name, network, *addresses, annotations=notes, created=created, **options
@@ -187,7 +176,6 @@ def remote_gateway(name, network, *addresses, annotations=None, created=CREATED,
 
 
 def eastwest_gateway(address="", *, labels=None):
-    """Return the cluster's own Gateway `istio-system/eastwest`. Its status has *address*, if given."""
     listeners = [{"name": "mesh", "port": 15008, "protocol": "HBONE"}]
     spec = {"gatewayClassName": "istio-eastwest", "listeners": listeners}
     status = {"addresses": [{"type": "IPAddress", "value": address}] if address else []}

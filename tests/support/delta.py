@@ -18,8 +18,6 @@ NODE = Node(
 
 
 class FakeClock:
-    """A clock that moves only when the test sets it."""
-
     def __init__(self, now=1000.0):
         self.now = now
 
@@ -31,7 +29,6 @@ class FakeClock:
 
 
 def resource(name, payload=b"", *, type_url=ADDRESS, aliases=(), groups=(), resend_group=""):
-    """Return a resource with any payload."""
     version = version_of(payload)
     return Resource(
         name, version, frame(name, version, any_header(type_url), payload), aliases, groups, resend_group
@@ -39,7 +36,6 @@ def resource(name, payload=b"", *, type_url=ADDRESS, aliases=(), groups=(), rese
 
 
 def put(name, payload=b"", **options):
-    """Return a change that puts an Address. The options are those of `resource`."""
     type_url = str(options.get("type_url", ADDRESS))
     return ResourceChange(type_url, name, resource(name, payload, **options))
 
@@ -80,10 +76,7 @@ class Missing:
 
 
 class Driver:
-    """Connects a `DeltaServer` to a `DeltaClient`, without a network.
-
-    `step` passes on one response and its ACK. `log` has everything that was sent.
-    """
+    """Connects a `DeltaServer` to a `DeltaClient`, without a network. `log` has every response."""
 
     def __init__(
         self,
@@ -112,16 +105,13 @@ class Driver:
         self.log: list[DeltaResponse] = []
 
     def open(self):
-        """Pass the client's first requests to the server."""
         for message in self.client.start():
             self.request(message)
 
     def request(self, message):
-        """Pass a request to the server."""
         self.server.receive(parse_delta_request(message), self.clock.now)
 
     def ask(self, *names, type_url=ADDRESS):
-        """Subscribe to names."""
         self.request(delta_request(type_url, subscribe=names))
 
     def outgoing(self):
@@ -142,14 +132,12 @@ class Driver:
         return response
 
     def step(self):
-        """Pass one response to the client, and its ACK to the server."""
         response = self.send()
         if response is not None:
             self.request(self.client.accept(response))
         return response
 
     def settle(self):
-        """Pass all responses to the client, and their ACKs to the server."""
         taken = []
         while (response := self.step()) is not None:
             taken.append(response)

@@ -8,7 +8,6 @@ from tests.support.worlds import from_scratch
 
 
 def derive(text, *more, settings=None):
-    """Run derivation on the objects in a YAML text, followed by the changes in *more*."""
     return from_scratch([*changes(textwrap.dedent(text).encode()), *more], settings)
 
 

@@ -53,5 +53,4 @@ def with_commands():
 
 
 def commands(page, heading):
-    """Return the shell blocks under a heading."""
     return [text for where, title, text in with_commands() if (where, title) == (page, heading)]

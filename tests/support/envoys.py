@@ -85,14 +85,12 @@ def settings(
 
 
 def make_ca(directory: Path) -> CaBundle:
-    """Make a cluster's CA, and write its root certificate into *directory*."""
     bundle = identities.cluster_bundle(identities.new_root(), "west")
     (directory / "root-cert.pem").write_bytes(bundle.roots_pem)
     return bundle
 
 
 def identity_of(ca: CaBundle, given: GatewaySettings) -> Identity:
-    """Return the certificate that *ca* gives to a gateway."""
     own = material(ca, str(given.identity))
     return read_identity(
         own.certificate_chain.decode(), own.private_key.decode(), ca.roots_pem.decode(), given.applicant
@@ -109,7 +107,6 @@ class StaticEnvoy:
     """An Envoy with the hbone listener and fixed clusters. It needs no peerd, so tests can check Envoy alone.
 
     Args:
-        directory: a directory for its files.
         clusters: endpoint addresses by authority, all with weight 1 and without a locality.
         places: endpoints with localities and weights; if given, every authority uses these endpoints.
         locality: the locality of the Envoy itself.
@@ -135,11 +132,9 @@ class StaticEnvoy:
 
     @property
     def hbone(self) -> tuple[str, int]:
-        """The port for HBONE."""
         return f"{self.block}.1", 15008
 
     async def start(self) -> None:
-        """Start Envoy and wait until it listens."""
         given = msgspec.structs.replace(
             settings(self._directory, block=self.block), locality=self._locality or Locality()
         )
@@ -189,7 +184,6 @@ class StaticEnvoy:
                     return
 
     async def statistics(self) -> str:
-        """Return all metrics of Envoy, as Prometheus reads them."""
         return await ask(self._directory, "GET", "/stats/prometheus")
 
     async def counter(self, name: str) -> int:
@@ -199,7 +193,6 @@ class StaticEnvoy:
         return sum(int(float(line.rpartition(" ")[2])) for line in lines)
 
     async def until_counted(self, name: str) -> None:
-        """Wait until a statistic is greater than 0."""
         try:
             async with asyncio.timeout(60):
                 while not await self.counter(name):  # noqa: ASYNC110 (Envoy can only be polled)
@@ -208,7 +201,6 @@ class StaticEnvoy:
             raise AssertionError(f"{name} stays 0") from None
 
     async def until_logged(self, text: str) -> None:
-        """Wait until Envoy's log contains *text*."""
         try:
             async with asyncio.timeout(60):
                 while text not in self.log.read_text("utf-8", "replace"):  # noqa: ASYNC110 (no event)
@@ -217,7 +209,6 @@ class StaticEnvoy:
             raise AssertionError(f"{text!r} is not logged") from None
 
     async def stop(self) -> None:
-        """Stop Envoy."""
         if self._process is not None and self._process.returncode is None:
             self._process.kill()
             await self._process.wait()

@@ -46,8 +46,6 @@ class RecordedApi:
 
 
 class FakeObjects(RecordedApi):
-    """Stores the objects in memory."""
-
     def __init__(self):
         super().__init__()
         self.objects = {}  # (plural, namespace, name) -> tree

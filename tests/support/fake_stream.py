@@ -8,8 +8,6 @@ from peerd.transport.base import PeerCertificate
 
 @dataclass
 class FakeStream:
-    """One call, as its handler sees it."""
-
     messages: list[bytes] = field(default_factory=list)
     metadata: Mapping[str, str] = field(default_factory=dict)
     certificate: PeerCertificate | None = None

@@ -27,8 +27,6 @@ class Faults:
 
 
 class FaultProxy:
-    """Listens on a port of its own and passes everything to *target*, which can be changed."""
-
     def __init__(self, target: str) -> None:
         self.target = target
         self.faults = Faults()

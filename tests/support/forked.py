@@ -41,13 +41,11 @@ class Forked:
         self.returncode: int | None = None
 
     def poll(self) -> int | None:
-        """Return the exit code, or None while the command runs."""
         with contextlib.suppress(BlockingIOError):
             self._wait(socket.MSG_DONTWAIT)
         return self.returncode
 
     def wait(self) -> int:
-        """Wait until the command has ended."""
         self._wait(0)
         assert self.returncode is not None
         return self.returncode

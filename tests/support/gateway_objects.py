@@ -42,17 +42,12 @@ def a_gateway(name: str, *, parameters: str = "") -> Tree:
 
 
 class GatewayStory:
-    """One cluster's gateways."""
-
     def __init__(self, cluster: KubeCluster) -> None:
         self._cluster = cluster
         self._admin = cluster.api.admin
 
     async def create(self, gateway: Tree, parameters: Mapping[str, str] | None = None) -> None:
-        """Create a Gateway with its ConfigMap.
-
-        Wait until peerd has created the objects that run the gateway.
-        """
+        """Create a Gateway with its ConfigMap, and wait until peerd has created the objects that run it."""
         name = gateway["metadata"]["name"]
         if parameters is not None:
             self.parameters(gateway["spec"]["infrastructure"]["parametersRef"]["name"], parameters)
@@ -63,7 +58,6 @@ class GatewayStory:
         )
 
     def parameters(self, name: str, data: Mapping[str, str]) -> None:
-        """Replace the ConfigMap."""
         tree = kube_object("ConfigMap", name, SYSTEM)
         if (present := self._admin.get(tree)) is None:
             self._admin.create({**tree, "data": dict(data)})
@@ -72,7 +66,6 @@ class GatewayStory:
             self._admin.patch(tree, {"data": gone | dict(data)})
 
     def gateway(self, name: str) -> Tree:
-        """Return the present Gateway."""
         tree = self._admin.get(a_gateway(name))
         assert tree is not None
         return tree
@@ -81,25 +74,21 @@ class GatewayStory:
         return str(self.gateway(name)["metadata"]["uid"])
 
     def conditions(self, name: str) -> set[tuple[str, str]]:
-        """Return the status of each condition by type."""
         return {
             (each["type"], each["status"])
             for each in self.gateway(name).get("status", {}).get("conditions", ())
         }
 
     def change(self, name: str, patch: Tree) -> None:
-        """Change fields of a Gateway."""
         self._admin.patch(a_gateway(name), patch)
 
     def delete(self, name: str) -> None:
         self._admin.delete(a_gateway(name))
 
     def object(self, kind: str, name: str) -> Any:
-        """Return one object, or None."""
         return self._admin.get(kube_object(kind, name, SYSTEM))
 
     def objects(self, name: str) -> list[Tree]:
-        """Return all objects of a Gateway, each with its kind."""
         return [
             {**each, "kind": kind}
             for kind in sorted(KINDS)
@@ -107,5 +96,4 @@ class GatewayStory:
         ]
 
     async def until(self, look: Callable[[], Any], what: str) -> None:
-        """Wait until *look* returns true."""
         await self._cluster.until(look, PATIENCE, what)

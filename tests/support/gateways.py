@@ -66,12 +66,7 @@ def envoy() -> str:
 
 
 class GatewayCluster(Cluster):
-    """A cluster with Pods that answer requests, and an east-west gateway with any number of replicas.
-
-    Args:
-        name, root, certificates: as Cluster's.
-        block: `127.a.b`, its addresses.
-    """
+    """A cluster with Pods that answer requests, and an east-west gateway. *block* is `127.a.b`."""
 
     def __init__(self, name: str, root: Path, certificates: Path, block: str) -> None:
         peer, self.gateway_port, self.plain_port = unused_ports(3)
@@ -85,19 +80,16 @@ class GatewayCluster(Cluster):
         self.discovery: Discovery | None = None
 
     def config(self) -> ServeConfig:
-        """Return the settings, with a gateway port."""
         return msgspec.structs.replace(super().config(), gateway_addr=f"127.0.0.1:{self.gateway_port}")
 
     # -- certificates ------------------------------------------------------------------------------------
 
     def bundle(self) -> CaBundle:
-        """The cluster's CA."""
         return load_bundle(self.certificates / self.name, time.time())
 
     def material(
         self, account: str, *, namespace: str = "shop", trust_domain: str = "cluster.local"
     ) -> TlsMaterial:
-        """A workload's certificate."""
         return identities.material(self.bundle(), f"spiffe://{trust_domain}/ns/{namespace}/sa/{account}")
 
     # -- objects -----------------------------------------------------------------------------------------
@@ -109,10 +101,7 @@ class GatewayCluster(Cluster):
         self.write("gateway", text)
 
     def link_through(self, other: "GatewayCluster", *numbers: int) -> None:
-        """Write an istio-remote Gateway.
-
-        Data and control traffic both go through *other*'s gateway replicas.
-        """
+        """Write an istio-remote Gateway that sends data and control traffic through *other*'s replicas."""
         addresses = (f"{other.block}.{number}" for number in numbers)
         text = manifests.remote_gateway(other.name, addresses, PEERS_PORT)
         self.write(f"peer-{other.name}", text)
@@ -154,7 +143,6 @@ class GatewayCluster(Cluster):
         return replica
 
     def gateway_token(self) -> str:
-        """A token of the gateway's account."""
         return local_tokens.service_account_token(self._issuer, "istio-system", ACCOUNT, time.time())
 
     # -- requests ----------------------------------------------------------------------------------------
@@ -200,11 +188,9 @@ class GatewayCluster(Cluster):
 
     @cached_property
     def front(self) -> TlsMaterial:
-        """The caller's certificate."""
         return self.material("front", namespace="web")
 
     async def close(self) -> None:
-        """Stop everything after a test."""
         for replica in self.replicas:
             await replica.close()
         for caller in self._callers:
@@ -227,11 +213,9 @@ class GatewayReplica:
 
     @property
     def hbone(self) -> tuple[str, int]:
-        """Its HBONE address."""
         return self.address, HBONE_PORT
 
     def arguments(self) -> list[str]:
-        """Return the flags of this replica's `peerd gateway` command."""
         cluster, token = self.cluster, self.directory.with_suffix(".token")
         token.write_text(cluster.gateway_token())
         given = {
@@ -258,13 +242,11 @@ class GatewayReplica:
         return [f"--{name}={value}" for name, value in given.items() if value]
 
     async def start(self, *, ready: bool = True) -> None:
-        """Start the process. With *ready*, wait until Envoy is ready."""
         self.process = Forked(["gateway", *self.arguments()], self.log, os.environ)
         if ready:
             await self.until_ready()
 
     async def until_ready(self) -> None:
-        """Wait until the readiness probe returns 200."""
         try:
             async with asyncio.timeout(PATIENCE):
                 while await asyncio.to_thread(self.status) != 200:
@@ -285,13 +267,11 @@ class GatewayReplica:
             return 0
 
     def stats(self) -> str:
-        """Return the metrics that Prometheus scrapes."""
         with urllib.request.urlopen(f"http://{self.address}:15020/stats/prometheus", timeout=5) as answer:
             text: str = answer.read().decode()
             return text
 
     def entries(self) -> list[dict[str, object]]:
-        """The access log so far, line by line."""
         lines = self.log.read_text("utf-8", "replace").splitlines()
         return [json.loads(line) for line in lines if line.startswith("{") and "direction" in line]
 
@@ -326,7 +306,6 @@ class GatewayReplica:
 
     @property
     def bootstrap(self) -> Path:
-        """Envoy's bootstrap file."""
         return self.directory / BOOTSTRAP_FILE
 
 

@@ -36,7 +36,6 @@ def expected_of(case):
 
 
 def derive(case, settings=None):
-    """Derive a recorded case."""
     return derived(input_of(case), settings)
 
 
@@ -54,7 +53,6 @@ def address_json(record):
 
 
 def policy_json(record):
-    """Return a policy in the form of `expected.json`."""
     return _json(security_pb2.Authorization.FromString(policy_payload(record)))
 
 

@@ -23,10 +23,7 @@ Tree = dict[str, Any]
 
 
 def load(server: ApiServer, file: Path) -> None:
-    """Create all objects of *file*.
-
-    If a Namespace already exists, such as `default`, only its labels are set.
-    """
+    """Create all objects of *file*. An existing Namespace, such as `default`, only gets its labels."""
     trees = [tree for tree in yaml.load_all(file.read_bytes(), Loader=yaml.CSafeLoader) if tree]
     _make_missing_namespaces(server, trees)
     uids = dict.fromkeys((tree["metadata"]["uid"] for tree in trees), "")
@@ -88,10 +85,7 @@ def _create(server: ApiServer, tree: Tree, uids: dict[str, str]) -> Tree:
 
 
 def _with_uids(value: Any, uids: dict[str, str]) -> Any:
-    """Replace the uids of recorded objects everywhere in *value*.
-
-    An object must be created before any object that refers to its uid.
-    """
+    """Replace recorded uids. An object must be created before any object that refers to its uid."""
     if isinstance(value, dict):
         return {key: _with_uids(inner, uids) for key, inner in value.items()}
     if isinstance(value, list):

@@ -7,8 +7,6 @@ _INLINE = {"a", "b", "bdi", "code", "small", "span", "time"}
 
 
 class Element:
-    """An element with its attributes and children. Each child is an element or a text."""
-
     def __init__(self, name, attributes=()):
         self.name = name
         self.attributes = dict(attributes)
@@ -33,7 +31,6 @@ class Element:
 
     @property
     def text(self):
-        """The text inside the element, with whitespace collapsed."""
         return " ".join("".join(self._texts()).split())
 
     def _texts(self):

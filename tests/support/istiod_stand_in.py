@@ -41,7 +41,6 @@ class Istiod:
         self.address = ""
 
     async def start(self, flags: dict[str, str] | None = None) -> None:
-        """Start the CA, and write a Deployment with *flags*."""
         bundle, clock = load_bundle(self._root / "ca", time.time()), SystemClock()
         self._transport = await connect(self._api.kubeconfig())
         verifier = TokenReviewVerifier(self._transport, ("istio-ca",), clock)
@@ -78,13 +77,11 @@ class Istiod:
         self._api.admin.set_status(gateway, {"addresses": gateway["spec"]["addresses"]})
 
     async def stop(self) -> None:
-        """Stop the CA."""
         await self._server.close(0)
         await self._transport.close()
 
 
 def generated(api: ApiServer) -> dict[str, dict[str, Any]]:
-    """Return the generated objects, by `<Kind>/<namespace>/<name>`."""
     return {
         f"{kind}/{tree['metadata']['namespace']}/{tree['metadata']['name']}": tree
         for kind in ("ServiceEntry", "WorkloadEntry")

@@ -66,7 +66,6 @@ class Replica(Cluster):
         self._flags = flags
 
     def arguments(self) -> list[str]:
-        """`Cluster.arguments`."""
         return [
             f"--source=kube:{self._cluster.kubeconfig}",
             f"--cluster-id={self._cluster.name}",
@@ -79,11 +78,9 @@ class Replica(Cluster):
         ]
 
     def token(self) -> str:
-        """`Cluster.token`: of the cluster's ztunnel."""
         return self._cluster.ztunnel_token()
 
     def operator_token(self) -> str:
-        """`Cluster.operator_token`."""
         return self._cluster.operator_token
 
     def _started(self) -> Any:
@@ -92,7 +89,6 @@ class Replica(Cluster):
         return Forked(["serve", *self.arguments()], self.log, {**os.environ, "POD_NAME": self.name})
 
     async def kill(self) -> None:
-        """Send SIGKILL, and wait until the process has ended."""
         os.killpg(self.pid, signal.SIGKILL)
         assert await self.stop() == -signal.SIGKILL
 
@@ -102,8 +98,7 @@ class KubeCluster:
 
     Args:
         name: the cluster id; its network is `<name>-net`.
-        api: its API server, running, with nothing in it.
-        root: a directory of its own.
+        api: must be running and empty.
         issuer: the mesh's root CA. With None, peerd makes a CA of its own, which no peer trusts.
         flags: further flags of `peerd serve`.
         ca_files: further files of the Secret `cacerts`, such as `ca-crl.pem`.
@@ -134,11 +129,9 @@ class KubeCluster:
 
     @property
     def peer_port(self) -> int:
-        """The port that this cluster's peers dial."""
         return self._balancer.port
 
     async def prepare(self) -> None:
-        """Create everything that peerd needs before it starts."""
         self.root.mkdir(parents=True, exist_ok=True)
         await self._balancer.start()
         await asyncio.to_thread(self._prepare)
@@ -177,7 +170,6 @@ class KubeCluster:
         return link
 
     def link(self, other: "KubeCluster", *, hbone: int = 15008) -> Tree:
-        """Create the istio-remote Gateway to *other*, and return it."""
         return self.api.admin.create(self.gateway(other, hbone=hbone))
 
     def service(self, name: str, ip: str, pods: int, *, labels: Mapping[str, str] | None = None) -> Tree:
@@ -193,10 +185,7 @@ class KubeCluster:
     # -- processes ---------------------------------------------------------------------------------------
 
     async def start(self, name: str, *, seconds: float = 30.0, code: Path | None = None) -> Replica:
-        """Start a new or stopped replica, and wait until it is ready.
-
-        *code* is a folder with the package `peerd` of another version.
-        """
+        """Start a replica and wait until it is ready. *code* is a folder with another version of `peerd`."""
         replica = self.replicas.get(name)
         if replica is None:
             replica = self.replicas[name] = Replica(self, name, self._flags, code)
@@ -233,10 +222,7 @@ class KubeCluster:
         self._ways[dead.name].ports = [other.ports["xds"]]
 
     async def until(self, look: Callable[[], Any], seconds: float, what: str) -> Any:
-        """Poll *look* (sync or async) and return its first true result.
-
-        Try again if *look* raises AssertionError or LookupError.
-        """
+        """Return the first true result of *look* (sync or async). Retry on AssertionError or LookupError."""
         last: object = None
         seconds *= BUSY
         end = time.monotonic() + seconds
@@ -255,12 +241,10 @@ class KubeCluster:
         raise AssertionError(f"{self.name}: not within {seconds:.0f} s: {what}; last seen: {last!r}")
 
     async def disconnect(self) -> None:
-        """Close all clients."""
         while self._clients:
             await self._clients.pop().close()
 
     async def close(self) -> None:
-        """Stop everything but the API server."""
         await self.disconnect()
         for replica in self.replicas.values():
             if replica.pid:

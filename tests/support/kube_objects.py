@@ -33,10 +33,7 @@ def namespace(name, labels=None):
 
 
 def pod(name, app, ip, *, namespace="shop", ready=True, ambient=True, node=NODE, account="", ports=None):
-    """Return a running Pod with the label `app`. By default it is ready, in the mesh, and has account *app*.
-
-    *ports* are named ports of its container.
-    """
+    """Return a running Pod with the label `app`. *ports* are named ports of its container."""
     named = [{"name": each, "containerPort": ports[each], "protocol": "TCP"} for each in ports or {}]
     return kube_object(
         "Pod",

@@ -63,5 +63,4 @@ def pod(name, number, address, *, ready=True):
 
 
 def address_list(addresses):
-    """Return addresses in the form of a Gateway's `spec.addresses`."""
     return ", ".join(f"{{type: IPAddress, value: {each}}}" for each in addresses)

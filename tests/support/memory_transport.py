@@ -11,8 +11,6 @@ from tests.simulation.streams import MAX_MESSAGE
 
 
 class MemoryNetwork(Fabric):
-    """A network: it finds servers by their address."""
-
     def __init__(self):
         super().__init__(Random(0))
 
@@ -22,18 +20,12 @@ class MemoryNetwork(Fabric):
         return link
 
     def channel(self, address, *, source="memory", certificate=None, max_message=MAX_MESSAGE):
-        """Return a channel from the host *source*, which presents *certificate*.
-
-        *max_message* limits the size of received messages.
-        """
+        """The host *source* presents *certificate*. *max_message* limits the size of received messages."""
         return SimChannel(Host(self, source, certificate=certificate), address, max_message)
 
 
 class MemoryServer(SimServer):
-    """For each stream, runs the handler that *handlers* has for the method's path.
-
-    Clients see *certificate*.
-    """
+    """*handlers* are keyed by the method's path. Clients see *certificate*."""
 
     def __init__(self, network, address, handlers, *, certificate=None, max_message=MAX_MESSAGE):
         host = Host(network, address.partition(":")[0], certificate=certificate)

@@ -11,8 +11,6 @@ PEERD = "spiffe://cluster.local/ns/istio-system/sa/peerd"
 
 
 class Authority:
-    """A CA: self-signed, or signed by another."""
-
     def __init__(self, name, parent=None):
         self.name = name
         self.parent = parent
@@ -33,11 +31,7 @@ class Authority:
         return public_key_sha256(self.certificate)
 
     def leaf(self, uri=PEERD, *, days=1.0, roots=None, valid=None):
-        """Issue a certificate for *uri*, and return it with its key and this CA's chain.
-
-        The result trusts *roots*, by default this CA's root. The certificate is valid for *days* from now on,
-        or between the two times in *valid*.
-        """
+        """The result trusts *roots*, by default this CA's root. *valid*, two times, overrides *days*."""
         key, now = pem.new_key(), dt.datetime.now(dt.UTC)
         names = [x509_builder.uri_san(uri)]
         valid = valid or (now, now + dt.timedelta(days=days))

@@ -19,7 +19,6 @@ def beside(pid: int, command: Sequence[str]) -> list[str]:
 
 
 def can_be_alone() -> bool:
-    """Whether network namespaces can be made here."""
     try:
         return subprocess.run(alone(["true"]), capture_output=True, check=False).returncode == 0
     except OSError:
@@ -31,7 +30,6 @@ ON_A_DISK_OF_ITS_OWN = ["unshare", "--mount", "sh", "-c"]
 
 
 def can_mount() -> bool:
-    """Whether a process can have its own mounts here."""
     try:
         mount = [*ON_A_DISK_OF_ITS_OWN, "mount -t tmpfs tmpfs /mnt"]
         return subprocess.run(mount, capture_output=True, check=False).returncode == 0

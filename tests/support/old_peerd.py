@@ -11,10 +11,7 @@ BEFORE_COMMANDS = "2cf9844d5458da9da0dd054d6cb28bbc4fc772d3"
 
 
 def unpack(commit: str, directory: Path) -> Path:
-    """Unpack the package `peerd` of a commit into *directory*, and return the directory.
-
-    The old code runs with today's libraries.
-    """
+    """Unpack the package `peerd` of a commit. The old code runs with today's libraries."""
     command = ["git", "-C", str(ROOT), "archive", commit, "peerd"]
     done = subprocess.run(command, capture_output=True, check=False)
     if done.returncode:

@@ -33,10 +33,7 @@ Tree = dict[str, Any]
 
 
 class OperatedCluster(KubeCluster):
-    """A KubeCluster whose east-west gateway accepts HBONE on `gateway_port`.
-
-    This is the local port to which the load balancer forwards.
-    """
+    """`gateway_port` is the local port to which the load balancer forwards HBONE."""
 
     gateway_port = 0
 

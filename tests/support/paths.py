@@ -71,10 +71,7 @@ def _direct(clusters, client, target):
 
 
 def _behind_gateway(name, far, host, port, target):
-    """Return the answers to a request for `host:port` through the gateway of cluster *name*.
-
-    An answer is an error if the caller does not accept the endpoint's identity.
-    """
+    """Return the answers through the gateway of cluster *name*. The caller checks each identity."""
     known = Ztunnel(far.addresses.values())
     inside = Client(far.network, "istio-system", name)
     service = known.named(inside, host)
@@ -99,10 +96,7 @@ def _behind_gateway(name, far, host, port, target):
 
 
 def _local(far, service, port):
-    """Return the healthy endpoints in the gateway's network that accept HBONE on port 15008.
-
-    *port* 0 means any.
-    """
+    """Return the healthy endpoints in the gateway's network that accept HBONE. *port* 0 means any."""
     members = []
     for member in far.workloads_of(service.resource_name):
         (entry,) = [entry for entry in member.services if entry.service == service.resource_name]
@@ -118,10 +112,7 @@ def _local(far, service, port):
 
 
 def _listens_itself(entry):
-    """Whether the Service has port 15008.
-
-    A waypoint's Pod listens on that port itself, because ztunnel does not capture it.
-    """
+    """A waypoint's Pod listens on port 15008 itself, because ztunnel does not capture it."""
     return any(port.service_port == 15008 for port in entry.ports)
 
 

@@ -39,11 +39,7 @@ status:
 class Cluster:
     """One cluster. Its directory stays when its peerd stops, and `start` runs a new peerd there.
 
-    Args:
-        name: the cluster id; its network is `<name>-net`.
-        root: a directory of its own.
-        certificates: the directory of the root CA; it has a subdirectory with each cluster's CA.
-        peer_port: the port that peers dial.
+    *certificates* is the directory of the root CA; it has a subdirectory with each cluster's CA.
     """
 
     def __init__(self, name: str, root: Path, certificates: Path, peer_port: int) -> None:
@@ -70,11 +66,9 @@ class Cluster:
         draft.rename(self.manifests / f"{name}.yaml")
 
     def delete(self, name: str) -> None:
-        """Delete one manifest."""
         (self.manifests / f"{name}.yaml").unlink()
 
     def link(self, other: str, port: int, network: str = "") -> None:
-        """Write an istio-remote Gateway that leads to *other* on *port*."""
         text = manifests.remote_gateway(other, ["127.0.0.1"], port, network=network)
         self.write(f"peer-{other}", text)
 
@@ -88,7 +82,6 @@ class Cluster:
     # -- processes ---------------------------------------------------------------------------------------
 
     def config(self) -> ServeConfig:
-        """Return the settings of this cluster's peerd."""
         return ServeConfig(
             source=f"dir:{self.manifests}",
             ca_dir=str(self._certificates / self.name),
@@ -103,31 +96,25 @@ class Cluster:
         )
 
     async def start(self) -> None:
-        """Start a peerd and wait until it is ready."""
         self.peerd = Peerd(self.config(), Parts(DirectorySource(self.manifests)))
         self.bound = await self.peerd.start()
         async with asyncio.timeout(PATIENCE):
             await self.peerd.ready()
 
     async def stop(self) -> None:
-        """Stop the peerd. The streams of its clients end."""
         peerd, self.peerd = self.peerd, None
         if peerd is not None:
             await peerd.stop(0)
 
     async def close(self) -> None:
-        """End everything after a test."""
         for client in self._clients:
             await client.close()
         await self.stop()
 
-    # -- who looks ---------------------------------------------------------------------------------------
+    # -- for tests ---------------------------------------------------------------------------------------
 
     async def ztunnel(self, before: Ztunnel | None = None) -> Ztunnel:
-        """Return a ztunnel that has received its first addresses and policies.
-
-        If *before* is given, the new ztunnel resumes with the state of *before*.
-        """
+        """Return a ztunnel that has its first addresses and policies. It resumes from *before*, if given."""
         roots = (self._certificates / "root-cert.pem").read_bytes()
         client = Ztunnel(self.name, self.bound["--xds-addr"], roots, self._token)
         self._clients.append(client)
@@ -139,13 +126,11 @@ class Cluster:
         return client
 
     def peer(self, other: str) -> PeerSnapshot:
-        """Return the status of the peer *other*."""
         assert self.peerd is not None
         key = ObjectKey("istio-system", f"peer-{other}")
         return next(row for row in self.peerd.federation.table.snapshot() if row.key == key)
 
     async def until_peer(self, other: str, condition: Callable[[PeerSnapshot], bool]) -> PeerSnapshot:
-        """Wait until the status of the peer *other* meets *condition*, and return that status."""
         last: PeerSnapshot | None = None
         try:
             async with asyncio.timeout(PATIENCE):
@@ -166,8 +151,5 @@ class Cluster:
 
 
 def received(client: Ztunnel, since: int = 0) -> int:
-    """Count the Address resources and removals that a ztunnel received.
-
-    Start at the message with index *since*.
-    """
+    """Count the Address resources and removals in the messages from index *since* on."""
     return sum(each.resources + each.removed for each in client.messages[since:] if each.type_url == ADDRESS)

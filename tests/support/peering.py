@@ -32,8 +32,6 @@ from tests.support.mesh_certs import PEERD, Authority
 
 
 class SystemClock:
-    """The real clocks."""
-
     def time(self) -> float:
         return time.time()
 
@@ -241,7 +239,6 @@ class PeeringCluster:
 
 
 def renamed(info: PeerInfo, **fields: object) -> PeerInfo:
-    """Return a copy of *info* with changed *fields*."""
     return msgspec.structs.replace(info, **fields)  # type: ignore[arg-type]
 
 

@@ -33,9 +33,6 @@ def unused_ports(count):
 
 
 def address_block():
-    """Return a prefix `127.a.b` for 256 addresses that no other test uses.
-
-    On Linux, all of 127.0.0.0/8 is loopback.
-    """
+    """Return a prefix `127.a.b` that no other test uses. On Linux, all of 127.0.0.0/8 is loopback."""
     number = next(_blocks)
     return f"127.{number >> 8}.{number & 255}"

@@ -35,7 +35,6 @@ class Recording:
 
     @property
     def end(self) -> str:
-        """The time of the last scrape."""
         return f"{(self._count - 1) * SCRAPED_EVERY}s"
 
     def series(self) -> list[dict[str, str]]:
@@ -51,10 +50,7 @@ class Recording:
 
 
 def board(*, ztunnel: bool = False) -> list[str]:
-    """Return the expressions of our dashboard as Grafana sends them.
-
-    With *ztunnel*, return those about ztunnel's metrics; otherwise return those about peerd's metrics.
-    """
+    """Return the dashboard's expressions as Grafana sends them: about peerd, or about *ztunnel*."""
     panels = json.loads(BOARD.read_text())["panels"]
     queries = [target["expr"] for panel in panels for target in panel.get("targets", ())]
     for name, value in (("$__rate_interval", "1m"), ("$cluster", ".*"), ("$peer", ".*")):
@@ -88,20 +84,14 @@ def check_traffic(
 
 
 def check_data(recording: Recording, expressions: Iterable[str], directory: Path) -> None:
-    """Check that every expression returns a number at the last scrape.
-
-    Otherwise raise PromtoolError, which lists the failed expressions.
-    """
+    """Raise PromtoolError unless every expression returns a number at the last scrape."""
     # `x == x` filters out NaN.
     number = {f"clamp_max(count(({each}) == ({each})), 1)": {"": 1} for each in expressions}
     check_values(recording, number, directory)
 
 
 def check_alerts(recording: Recording, expected: Mapping[str, float], directory: Path) -> None:
-    """Check which alerts fire two hours after the last scrape.
-
-    *expected* maps the name of every firing alert to the number of its instances.
-    """
+    """*expected* maps each alert that fires two hours after the last scrape to its number of instances."""
     firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
     counts = {f'alertname="{name}"': count for name, count in expected.items()}
     check_values(recording, {firing: counts}, directory, at="2h")
@@ -110,10 +100,7 @@ def check_alerts(recording: Recording, expected: Mapping[str, float], directory:
 def check_values(
     recording: Recording, expected: Mapping[str, Mapping[str, float]], directory: Path, *, at: str = ""
 ) -> None:
-    """Check the results of expressions at the time *at*, by default at the last scrape.
-
-    For each expression, *expected* maps labels to values.
-    """
+    """*expected* maps each expression to its values by labels. *at* defaults to the last scrape."""
     tests = [
         {
             "expr": expression,

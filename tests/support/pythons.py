@@ -58,7 +58,6 @@ def _dependencies(python: Path, version: str) -> Path:
 
 
 def needed() -> list[str]:
-    """Return the requirements in pyproject.toml."""
     dependencies: list[str] = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
     return dependencies
 

@@ -1,7 +1,4 @@
-"""Random objects of every kind that peerd reads.
-
-There are only a few names, so the objects often refer to each other.
-"""
+"""Random objects of every kind that peerd reads. With so few names, they often refer to each other."""
 
 import operator
 
@@ -60,7 +57,6 @@ _all_labels = st.builds(lambda app, more: {"app": app, **more}, apps, _labels)
 
 
 def _and(labels):
-    """Return random labels, merged with *labels*."""
     return st.builds(operator.or_, _all_labels, labels)
 
 
@@ -241,6 +237,5 @@ TREES = {
 
 
 def change(kind, tree):
-    """Return the change for an object, from its JSON tree."""
     obj = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
     return ObjectChange(kind, obj.key, obj)

@@ -45,7 +45,6 @@ _SELDOM = one_of(False, False, False, True)
 
 @st.composite
 def _federated(draw, domain="", network=""):
-    """Return a random exported service. *domain* and *network* are random unless they are given."""
     space, name = draw(spaces), draw(names)
     own, healthy = f"{name}.{space}", draw(st.integers(0, 3))
     place = network or draw(_NETWORKS)
@@ -120,11 +119,7 @@ _NOTES = one_of(
 
 @st.composite
 def _way(draw, name="", network=""):
-    """Return a random istio-remote Gateway.
-
-    *name* and *network* are random unless they are given. Without *network*, the Gateway may have no network
-    label.
-    """
+    """Without *network*, the Gateway may have no network label."""
     values = draw(one_of(["192.0.2.1"], ["192.0.2.2"], ["192.0.2.1", "192.0.2.2"]))
     addresses = [{"type": "IPAddress", "value": value} for value in values]
     label = network or draw(one_of("net2", "net1", ""))

@@ -29,10 +29,7 @@ _ROLES = (
 
 @dataclass(frozen=True, order=True)
 class Grant:
-    """One verb on one resource.
-
-    An empty `namespace` means all namespaces, and an empty `name` means all objects.
-    """
+    """One verb on one resource. An empty `namespace` or `name` means all."""
 
     group: str
     resource: str
@@ -75,10 +72,7 @@ def manifests(directory: Path = BASE) -> list[dict[str, Any]]:
 
 
 def install(server: ApiServer) -> Path:
-    """Create the system namespace and the shipped account, roles and bindings in *server*.
-
-    Return peerd's kubeconfig with a real token.
-    """
+    """Install the shipped account, roles and bindings. Return peerd's kubeconfig with a real token."""
     system = kube_object("Namespace", NAMESPACE)
     for tree in [system, *manifests()]:
         server.admin.apply(tree)
@@ -92,7 +86,6 @@ def install(server: ApiServer) -> Path:
 
 
 def bind(server: ApiServer, role: str, account: str) -> None:
-    """Give a ClusterRole to an account of the system namespace."""
     subject = {"kind": "ServiceAccount", "namespace": NAMESPACE, "name": account}
     reference = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role}
     server.admin.create(kube_object("ClusterRoleBinding", role, roleRef=reference, subjects=[subject]))
@@ -119,7 +112,6 @@ def _allowed(server: ApiServer, grant: Grant) -> bool:
 
 
 def granted(directory: Path = BASE) -> list[Grant]:
-    """Return every verb of every shipped role, one by one."""
     return grants_of(manifests(directory))
 
 
@@ -137,11 +129,9 @@ def grants_of(trees: Iterable[dict[str, Any]]) -> list[Grant]:
 
 
 def unused(grants: Iterable[Grant], requests: Iterable[Request]) -> list[Grant]:
-    """Return the rights that no request needed."""
     requests = list(requests)
     return [grant for grant in grants if not any(grant.covers(request) for request in requests)]
 
 
 def refused(requests: Iterable[Request]) -> list[Request]:
-    """Return the requests that were refused."""
     return [request for request in requests if request.refused]

@@ -21,7 +21,6 @@ class RealObjects(RecordedApi):
         self._transport = None
 
     async def open(self, *namespaces):
-        """Connect, and create the namespaces."""
         self._transport = await connect(self._server.kubeconfig())
         for name in namespaces:
             self.namespace(name)
@@ -29,12 +28,10 @@ class RealObjects(RecordedApi):
     # -- for tests
 
     def namespace(self, name):
-        """Create another namespace."""
         self._server.admin.create(kube_object("Namespace", name))
 
     @property
     def objects(self):
-        """Return all objects by (plural, namespace, name)."""
         return {
             (plural, tree["metadata"]["namespace"], tree["metadata"]["name"]): tree
             for plural, resource in RESOURCES.items()

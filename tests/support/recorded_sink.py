@@ -65,7 +65,6 @@ class RecordedSink:
         return {key.name for each, key in self.objects if each == kind}
 
     def times_sent(self, kind, name):
-        """Return how often an object was sent."""
         return sum(each.kind == kind and each.key.name == name for batch in self.batches for each in batch)
 
     async def until(self, holds, seconds=30.0):
@@ -81,10 +80,7 @@ class RecordedSink:
 
 @asynccontextmanager
 async def running(source, seconds=30.0):
-    """Run a source until the block ends.
-
-    Yield the sink after the source has synced. If *seconds* is 0, do not wait.
-    """
+    """Yield the sink after the source has synced. If *seconds* is 0, do not wait."""
     sink = RecordedSink()
     task = asyncio.ensure_future(source.run(sink))
     try:

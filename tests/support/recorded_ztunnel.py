@@ -25,16 +25,12 @@ RECORDED = Path(__file__).parents[1] / "conformance" / "transcripts" / "ztunnel-
 
 
 def requests(stream: int) -> list[bytes]:
-    """Return the messages that the real ztunnel sent on a stream.
-
-    Stream 1 is xDS, and stream 2 is the certificate request.
-    """
+    """Return what the real ztunnel sent on a stream: 1 is xDS, 2 is the certificate request."""
     entries = json.loads(RECORDED.read_text())
     return [base64.b64decode(each["bytes"]) for each in entries if each["stream"] == stream]
 
 
 def say(**what: object) -> None:
-    """Write a line into the log."""
     print(json.dumps(what), flush=True)
 
 
@@ -46,7 +42,6 @@ async def open_stream(channel: GrpcChannel, method: str) -> ClientStream:
 
 
 async def certify(channel: GrpcChannel) -> None:
-    """Ask for the certificate of the machine's account."""
     stream = await open_stream(channel, CREATE_CERTIFICATE_METHOD)
     await stream.send(requests(2)[0])
     answer = await stream.receive()
@@ -90,7 +85,6 @@ async def pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 
 
 async def main() -> None:
-    """Run until the process is ended."""
     target = os.environ["XDS_ADDRESS"].removeprefix("https://")
     roots = Path(os.environ["XDS_ROOT_CA"]).read_bytes()  # noqa: ASYNC240 (blocking is harmless)
     channel = GrpcChannel(target, roots=roots, server_name=os.environ["ALT_XDS_HOSTNAME"])

@@ -18,17 +18,10 @@ _PAUSE = 1.0
 
 
 class Workload:
-    """A mutual TLS server, and a client that keeps calling all other workloads.
+    """A mutual TLS server, and a client that keeps calling all other workloads, each time with a handshake.
 
-    Each call makes a new handshake. Like a ztunnel, the workload asks its cluster's CA for a certificate and
-    for the roots to trust.
-
-    Args:
-        cluster: its cluster id.
-        ca: the address of the CA.
-        roots: returns the mounted roots, which verify the CA.
-        token: returns a token of `ACCOUNT`.
-        directory: a directory for its files.
+    Like a ztunnel, it asks the CA at the address *ca* for a certificate and for the roots to trust. *roots*
+    returns the mounted roots, which verify the CA. *token* returns a token of `ACCOUNT`.
     """
 
     def __init__(
@@ -54,7 +47,6 @@ class Workload:
         self._address = ""
 
     def current(self) -> TlsMaterial:
-        """`TlsSource.current`."""
         assert self._material is not None
         return self._material
 
@@ -73,12 +65,10 @@ class Workload:
         Path(self._applicant.token_file).write_text(self._token())
 
     async def start(self) -> None:
-        """Get the first certificate, and start the server."""
         await self.renew()
         self._address = await self._server.start()
 
     async def call(self, others: "Mapping[str, Workload]") -> None:
-        """Call every other workload until cancelled."""
         while True:
             for name, other in others.items():
                 if other is not self:
@@ -86,13 +76,11 @@ class Workload:
             await asyncio.sleep(_PAUSE)
 
     async def until_answered(self, more: int) -> None:
-        """Wait until the number of answered requests has grown by *more*."""
         wanted = self.answered + more
         while self.answered < wanted:  # noqa: ASYNC110 (polling is simpler than an event)
             await asyncio.sleep(0.1)
 
     async def stop(self) -> None:
-        """Stop answering."""
         await self._server.close(0)
 
     async def _ask_other(self, name: str, other: "Workload") -> None:
@@ -122,7 +110,6 @@ def _ask(applicant: Applicant) -> GrpcChannel:
 
 @contextlib.asynccontextmanager
 async def traffic(workloads: "Mapping[str, Workload]"):
-    """Let all workloads call each other."""
     for each in workloads.values():
         await each.start()
     calls = [asyncio.create_task(each.call(workloads)) for each in workloads.values()]

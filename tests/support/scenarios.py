@@ -75,10 +75,7 @@ class Link:
 
 
 class Scenario:
-    """The clusters of one file. `play` and `steps` run it.
-
-    All clusters have *settings* (peerd/model/mesh.py).
-    """
+    """The clusters of one file, all with *settings* (peerd/model/mesh.py). `play` and `steps` run it."""
 
     def __init__(self, path, **settings):
         self._common = settings
@@ -302,10 +299,7 @@ class Scenario:
         ]
 
     def _gateway(self, link, options):
-        """Return the Gateway of a link.
-
-        By default it has one address, from a range reserved for documentation.
-        """
+        """The default address is from a range reserved for documentation."""
         number = 10 * (list(self._settings).index(link.to) + 1)
         addresses = [
             {"type": "Hostname" if re.search("[a-z]", value) else "IPAddress", "value": value}
@@ -345,7 +339,6 @@ def _parts(key):
 
 
 def _service_spec(name, namespace, spec):
-    """Fill in port numbers, a selector and a cluster IP where they are missing."""
     number = sum(position * ord(letter) for position, letter in enumerate(f"{namespace}/{name}", 1)) % 65_000
     ports = [
         port if isinstance(port, dict) else {"port": port, "name": f"p{port}", "targetPort": port + 8000}

@@ -30,7 +30,6 @@ class SteppedTime:
             await asyncio.sleep(0)
 
     async def advance(self, seconds):
-        """Let *seconds* pass, and wake sleeping tasks in order."""
         end = self._now + seconds
         await self.settle()
         while due := sorted(entry for entry in self._sleepers if entry[0] <= end + 1e-9):

@@ -1,7 +1,4 @@
-"""A cluster with several tenants, and what each tenant sees.
-
-Tests use it to check how one tenant can affect the others.
-"""
+"""A cluster with several tenants, to test how one tenant can affect what the others see."""
 
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.world import World
@@ -30,10 +27,7 @@ SEGMENT = [
 
 
 def entry(name, host, namespace, **spec):
-    """Return a ServiceEntry with one port.
-
-    Entries in the namespace TENANT are a month newer than all other entries.
-    """
+    """Entries in the namespace TENANT are a month newer than all other entries."""
     created = f"2026-0{1 + (namespace == TENANT)}-01T00:00:00Z"
     ports = [{"number": 80, "name": "http", "protocol": "HTTP"}]
     metadata = {"name": name, "namespace": namespace, "creationTimestamp": created}

@@ -33,7 +33,6 @@ class Timers:
         return sorted(each.when - self.now for each in self._handles if not each.cancelled)
 
     def advance(self, seconds):
-        """Let *seconds* pass. Timers run in order, each at its time."""
         end = self.now + seconds
         while due := [each for each in self._handles if not each.cancelled and each.when <= end]:
             first = min(due, key=lambda each: each.when)

@@ -126,7 +126,6 @@ class Seen:
 
 
 def finish(world, should_yield=lambda: False):
-    """Finish the open batch and commit it."""
     while not world.work(should_yield):
         pass
     assert world.engine.faults == {}, "a transformation raised an exception"
@@ -134,7 +133,6 @@ def finish(world, should_yield=lambda: False):
 
 
 def from_scratch(changes, settings=None):
-    """Return the result of one batch in an empty world."""
     world, seen = World(settings or Settings()), Seen()
     world.apply(changes)
     seen.take(finish(world))

@@ -31,8 +31,6 @@ DOUBLE_HBONE = "double hbone"
 
 
 class Client(Record, frozen=True):
-    """The caller: a workload on ztunnel's node."""
-
     network: str
     namespace: str = "client"
     cluster: str = ""
@@ -65,14 +63,11 @@ class Target(Record, frozen=True):
 
 
 def identity_of(workload):
-    """Return the SPIFFE URI in a workload's certificate."""
     domain = workload.trust_domain or "cluster.local"
     return str(SpiffeId(domain, workload.namespace, workload.service_account or "default"))
 
 
 class Ztunnel:
-    """The resources of one ztunnel."""
-
     def __init__(self, records, *, domain="cluster.local"):
         self._domain = domain
         self._services: dict[str, Service] = {}
@@ -89,10 +84,7 @@ class Ztunnel:
     # -- look-ups (§3.2) ---------------------------------------------------------------------------------
 
     def named(self, client, hostname):
-        """Return the service of a host name, as for DNS and inbound requests.
-
-        An exact name wins over a wildcard.
-        """
+        """Return the service of a host name, as for DNS and inbound requests. Exact names beat wildcards."""
         exact = [each for each in self._services.values() if each.hostname == hostname]
         wild = [
             service
@@ -132,10 +124,7 @@ class Ztunnel:
         return _ranked(client, [service for length, service in own if length == longest])
 
     def at(self, network, address):
-        """Return the workload at an address.
-
-        Prefer Pods, then HBONE. Skip workloads on the host's network.
-        """
+        """Prefer Pods, then HBONE. Skip workloads on the host's network."""
         matching = [
             workload
             for workload in self._workloads.values()
@@ -151,11 +140,7 @@ class Ztunnel:
     # -- the choice (§3.3, §3.4) -------------------------------------------------------------------------
 
     def request(self, client, destination, port):
-        """Return the workloads that may answer *client* at a host name or IP, with shares that add up to 1.
-
-        Raises:
-            RefusedError: the name does not resolve, or no endpoint can be chosen.
-        """
+        """Return the workloads that may answer at a host name or IP. Their shares add up to 1."""
         address = parse_ip(destination)
         if address is None:
             addresses = self.resolve(client, destination)
@@ -280,10 +265,7 @@ class Ztunnel:
 
 
 def _ranked(client, services):
-    """Choose a visible service.
-
-    Prefer a service in the client's namespace, then a canonical service, then the first service by name.
-    """
+    """Choose a visible service: in the client's namespace, else canonical, else the first by name."""
     visible = [
         service
         for service in services
@@ -310,7 +292,6 @@ def _reachable(client, workload):
 
 
 def _entry(service, workload, port):
-    """Return the endpoint's own port mapping for a port of the service, or None."""
     for entry in workload.services:
         if entry.service == service.resource_name:
             return next((each for each in entry.ports if each.service_port == port), None)

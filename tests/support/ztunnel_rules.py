@@ -27,10 +27,7 @@ _PORTS = range(1, 65_536)
 
 
 def violations(item, type_url=""):
-    """Return every rule that *item* alone breaks.
-
-    For a Resource, *type_url* defaults to the type in its frame.
-    """
+    """Return every rule that *item* alone breaks. *type_url* defaults to the type in a Resource's frame."""
     if isinstance(item, Resource):
         return list(_resource_violations(item, type_url))
     return _record_violations(item)
@@ -45,7 +42,6 @@ def _record_violations(record):
 
 
 def payload_violations(type_url, payload, name):
-    """Return every rule that the resource *name* with *payload* breaks."""
     broken: Iterator[str]
     if type_url == ADDRESS:
         broken = _address_violations(payload, name)
@@ -255,14 +251,7 @@ def _match_violations(match):
 
 
 def world_violations(addresses, policies=(), *, network=""):
-    """Return every rule that these records break, alone and together, for ztunnels of *network*.
-
-    The following rules apply to the set as a whole. Names are unique. Every service that a workload names
-    exists. Every policy that it names exists too, because an unknown policy would allow everything (§2.3).
-    Services of a namespace share no VIP in a network (item 27). At most one service of a host name is
-    canonical (item 28). Where double HBONE is used, services have SANs, and the gateway's address has a
-    Workload on its network (§3.4).
-    """
+    """Return every rule that these records break, alone and together, for ztunnels of *network*."""
     records = list(addresses)
     rules = list(policies)
     broken = [text for record in (*records, *rules) for text in violations(record)]

@@ -33,13 +33,10 @@ class Request:
 
     @property
     def refused(self) -> bool:
-        """Whether the request failed authentication or authorization."""
         return self.status in (401, 403)
 
 
 class Audit:
-    """Reads the audit log as it grows."""
-
     def __init__(self, path: Path) -> None:
         self._path = path
 

@@ -27,14 +27,7 @@ class ApiFailure(Exception):  # noqa: N818 (some tests expect a refusal)
 
 
 class Client:
-    """One user of one API server.
-
-    Args:
-        port: the API server's port on 127.0.0.1.
-        ca: the file with the API server's CA certificate.
-        certificate, key: the files of a client certificate.
-        token: a bearer token, instead of a certificate.
-    """
+    """One user of the API server on 127.0.0.1, with a client certificate or a bearer token."""
 
     def __init__(
         self,
@@ -96,7 +89,6 @@ class Client:
     # -- manifests ---------------------------------------------------------------------------------------
 
     def path(self, manifest: Manifest, *, collection: bool = False, subresource: str = "") -> str:
-        """Return the URL path of an object, or of its collection."""
         version, kind, metadata = manifest["apiVersion"], manifest["kind"], manifest.get("metadata", {})
         plural, namespaced = self._plural(version, kind)
         parts = ["/apis" if "/" in version else "/api", version]
@@ -108,24 +100,19 @@ class Client:
         return "/".join(parts + ([subresource] if subresource else []))
 
     def create(self, manifest: Manifest) -> dict[str, Any]:
-        """Create the object, and then its `status` if there is one. Return the result.
-
-        Fields that only the server sets (uid, times, versions) are left out.
-        """
+        """Create the object, then write its `status`. Fields that only the server sets are left out."""
         stored: dict[str, Any] = self.request("POST", self.path(manifest, collection=True), _wanted(manifest))
         if manifest.get("status"):
             return self.set_status(stored, manifest["status"])
         return stored
 
     def set_status(self, manifest: Manifest, status: Manifest) -> dict[str, Any]:
-        """Write only `status`."""
         path = self.path(manifest, subresource="status")
         body = {"status": status}
         stored: dict[str, Any] = self.request("PATCH", path, body, "application/merge-patch+json")
         return stored
 
     def get(self, manifest: Manifest) -> dict[str, Any] | None:
-        """Return the stored object that *manifest* names, or None."""
         try:
             stored: dict[str, Any] = self.request("GET", self.path(manifest))
         except ApiFailure as failure:
@@ -135,7 +122,6 @@ class Client:
         return stored
 
     def patch(self, manifest: Manifest, patch: Manifest) -> dict[str, Any]:
-        """Send a JSON merge patch."""
         stored: dict[str, Any] = self.request(
             "PATCH", self.path(manifest), patch, "application/merge-patch+json"
         )
@@ -152,7 +138,6 @@ class Client:
         return stored
 
     def items(self, version: str, kind: str, namespace: str = "") -> list[dict[str, Any]]:
-        """Return all objects of a kind, in one namespace or in all."""
         plural, _ = self._plural(version, kind)
         where = f"/namespaces/{namespace}" if namespace else ""
         root = "/apis" if "/" in version else "/api"
@@ -191,7 +176,6 @@ class Client:
     # -- discovery ---------------------------------------------------------------------------------------
 
     def resources(self) -> list[Resource]:
-        """Return all resource types that the server has."""
         groups = self.request("GET", "/apis")["groups"]
         roots = ["/api/v1", *(f"/apis/{group['preferredVersion']['groupVersion']}" for group in groups)]
         return [
@@ -204,10 +188,7 @@ class Client:
     def everything(
         self, resources: Collection[Resource] = (), *, namespaced: bool | None = None
     ) -> list[tuple[str, dict[str, Any]]]:
-        """Return all objects, or those of *resources*, with their paths.
-
-        Events come last, because deleting other objects may create Events.
-        """
+        """Return objects with their paths. Events come last, because deleting objects may create Events."""
         objects = []
         for root, plural, in_namespace, verbs in resources or self.resources():
             if not {"list", "delete"} <= verbs or (namespaced is not None and in_namespace != namespaced):

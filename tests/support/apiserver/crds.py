@@ -28,7 +28,6 @@ def files(directory: Path) -> list[Path]:
 
 
 def wanted(directory: Path) -> list[dict[str, Any]]:
-    """Return the definitions of the kinds in WANTED."""
     by_kind = {}
     for path in files(directory):
         for tree in yaml.load_all(path.read_bytes(), Loader=yaml.CSafeLoader):
@@ -38,14 +37,12 @@ def wanted(directory: Path) -> list[dict[str, Any]]:
 
 
 def install(admin: Client, definitions: Iterable[dict[str, Any]]) -> None:
-    """Create the CRDs, and wait until the API server serves every version."""
     for tree in definitions:
         admin.create({key: tree[key] for key in tree if key != "status"})
     until_served(admin)
 
 
 def until_served(admin: Client) -> None:
-    """Wait until the API server serves every version of its CRDs."""
     end = time.monotonic() + _PATIENCE
     for definition in admin.items("apiextensions.k8s.io/v1", "CustomResourceDefinition"):
         spec = definition["spec"]

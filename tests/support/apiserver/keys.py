@@ -13,11 +13,7 @@ _DAY = dt.timedelta(days=1)
 
 
 def write(root: Path) -> None:
-    """Write the certificates and keys into *root*.
-
-    The certificates are `ca.pem`, `server.pem` and `admin.pem` (group system:masters). The keys are
-    `server.key`, `admin.key` and `accounts.key`, which signs tokens.
-    """
+    """Write the certificates and keys. The admin is in system:masters; `accounts.key` signs tokens."""
     now = dt.datetime.now(dt.UTC)
     ca_key = ec.generate_private_key(ec.SECP256R1())
     ca_name = _name("test-ca")

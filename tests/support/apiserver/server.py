@@ -38,13 +38,7 @@ _PREPARED = Path(__file__).parents[3] / ".cache" / "etcd"
 class ApiServer:
     """A cluster's API with RBAC, an audit log and the CRDs that peerd reads, but no controllers or kubelets.
 
-    Nothing happens by itself: Pods stay as they are written, and only `admin.delete` removes a namespace.
-
-    Args:
-        root: a directory that only this server uses.
-        binaries: what to start.
-        flags: further flags of kube-apiserver, for instance `--feature-gates=WatchList=false`.
-        with_crds: install the CustomResourceDefinitions.
+    *root* is a directory that only this server uses. *flags* are further flags of kube-apiserver.
     """
 
     def __init__(
@@ -75,7 +69,6 @@ class ApiServer:
 
     @property
     def ca(self) -> Path:
-        """The file with the CA that signed the server's certificate."""
         return self.root / "ca.pem"
 
     def start(self) -> None:
@@ -263,13 +256,10 @@ class ApiServer:
         pod: Mapping[str, Any] | None = None,
         seconds: int = 3600,
     ) -> str:
-        """Return a real token of a ServiceAccount (TokenRequest). Create the account if it is missing.
+        """Return a real token. A missing ServiceAccount is created, but its namespace must exist.
 
-        Args:
-            namespace, account: the ServiceAccount; the namespace must exist.
-            audiences: the token's audiences; by default, the API server itself.
-            pod: the created Pod to which the token is bound; a TokenReview returns its name and uid.
-            seconds: the token's lifetime; the API server requires at least 600.
+        The default audience is the API server itself. *pod* binds the token to a created Pod. The API server
+        requires at least 600 *seconds*.
         """
         manifest = kube_object("ServiceAccount", account, namespace)
         if self.admin.get(manifest) is None:
@@ -292,14 +282,10 @@ class ApiServer:
         return Client(self.port, self.ca, certificate=self.root / "admin.pem", key=self.root / "admin.key")
 
     def client(self, token: str = "") -> Client:
-        """A client with *token*, or without any credential."""
         return Client(self.port, self.ca, token=token)
 
     def access(self, token: str = "") -> tuple[dict[str, str], dict[str, str]]:
-        """Return the cluster and user entries for a kubeconfig.
-
-        The user is the owner of *token*, or the admin if there is no token.
-        """
+        """Return the cluster and user entries of a kubeconfig. Without *token*, the user is the admin."""
         cluster = {"server": self.url, "certificate-authority-data": _data(self.ca)}
         if token:
             return cluster, {"token": token}
@@ -307,10 +293,7 @@ class ApiServer:
         return cluster, {field: _data(self.root / file) for field, file in files.items()}
 
     def kubeconfig(self, token: str = "", *, name: str = "") -> Path:
-        """Write the kubeconfig *name* and return its path.
-
-        It uses *token*, or else the admin's certificate.
-        """
+        """Without *token*, the kubeconfig has the admin's certificate."""
         path = self.root / f"{name or ('token' if token else 'admin')}.kubeconfig"
         return kubeconfig.write(path, {"test": self.access(token)})
 

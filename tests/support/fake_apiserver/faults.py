@@ -14,10 +14,7 @@ class Faults:
         """Called before each request and stream. It can wait, raise, or answer instead of the server."""
 
     def after(self, _method, _path, answer):
-        """Called with each answer to a request.
-
-        If this method raises, the answer is lost, but the request has taken effect.
-        """
+        """Called with each answer. If this raises, the answer is lost, but the request has taken effect."""
         return answer
 
     async def mangle(self, _path, lines):
@@ -186,7 +183,6 @@ def refused(verb, resource, group, namespace):
 
 
 def error_event(code, reason, message):
-    """Return the ERROR line of a watch."""
     return json.dumps({"type": "ERROR", "object": _status(code, reason, message)}).encode()
 
 

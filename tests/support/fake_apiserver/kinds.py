@@ -26,7 +26,6 @@ DEFINED = tuple(
 
 
 def cluster(*, streams_lists=True, definitions=True):
-    """Return a server with all kinds and a system Namespace."""
     server = FakeApiServer(streams_lists=streams_lists)
     for each in (*BUILT_IN, *(DEFINED if definitions else ())):
         server.define(each)
@@ -75,7 +74,6 @@ def service_entry(name, host, namespace="shop", **labels):
 
 
 def remote_gateway(cluster, address):
-    """Return the istio-remote Gateway `istio-system/<cluster>`."""
     labels = {"topology.istio.io/network": f"{cluster}-net", "topology.istio.io/cluster": cluster}
     return kube_object(
         "Gateway",

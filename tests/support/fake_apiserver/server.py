@@ -53,12 +53,7 @@ class _Place:
 
 
 class FakeApiServer:
-    """One cluster's API server.
-
-    Args:
-        random: the source of random uids.
-        streams_lists: whether watches may begin with `sendInitialEvents`.
-    """
+    """One cluster's API server. With *streams_lists*, watches may begin with `sendInitialEvents`."""
 
     def __init__(self, random=None, *, streams_lists=True):
         self.storage = Storage(random or Random(1), self.now)
@@ -102,9 +97,7 @@ class FakeApiServer:
         return any(each.kind == kind for each in self._definitions.values())
 
     def lose_etcd(self):
-        """Lose all objects, CustomResourceDefinitions and the counter of versions. The server must be
-        stopped.
-        """
+        """Lose all objects, CRDs and the counter of versions. The server must be stopped."""
         self.storage.empty()
         for key, definition in list(self._definitions.items()):
             if "." in definition.group and not definition.group.endswith(_BUILT_IN_GROUPS):
@@ -394,8 +387,6 @@ class FakeApiServer:
 
 
 class FakeTransport:
-    """`peerd.kube.base.ApiTransport` to a FakeApiServer, with faults between them."""
-
     def __init__(self, server, faults):
         self._server = server
         self.faults = faults

@@ -15,10 +15,7 @@ Snapshot = tuple[int, dict[str, dict[Key, Tree]]]
 
 
 def copied(tree):
-    """Return a copy of JSON data.
-
-    `copy.deepcopy` is not used, because it would take most of the fake server's time.
-    """
+    """Copy JSON data. `copy.deepcopy` would take most of the fake server's time."""
     if isinstance(tree, dict):
         return {key: copied(value) for key, value in tree.items()}
     return [copied(value) for value in tree] if isinstance(tree, list) else tree
@@ -26,8 +23,6 @@ def copied(tree):
 
 @dataclass(frozen=True)
 class Definition:
-    """A resource that is served."""
-
     group: str
     version: str
     plural: str

@@ -43,7 +43,6 @@ def helm(*arguments: str, stdin: str = "", home: Path | None = None) -> str:
 
 
 def template(chart: str, values: Mapping[str, Any], *flags: str, namespace: str) -> list[dict[str, Any]]:
-    """Return the objects that *chart* renders with *values*."""
     text = _rendered(chart, json.dumps(values), flags, namespace)
     # Use the C loader, because the pure Python YAML parser would take longer than helm itself.
     return [tree for tree in yaml.load_all(text, Loader=yaml.CSafeLoader) if tree]

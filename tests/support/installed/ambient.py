@@ -99,7 +99,6 @@ class AmbientPod:
         self._files = files
 
     def run(self, *command: str, seconds: float = 20.0) -> subprocess.CompletedProcess[str]:
-        """Run a command in the Pod, with the cluster's DNS server."""
         enter = f'mount --bind {self._files}/resolv.conf /etc/resolv.conf; exec "$@"'
         return subprocess.run(
             [
@@ -120,10 +119,7 @@ class AmbientPod:
         )
 
     def get(self, url: str, *options: str) -> str:
-        """Send a GET request with curl and its *options*.
-
-        Return the answer, or the reason for the failure.
-        """
+        """Send a GET request with curl. Return the answer, or the reason for the failure."""
         done = self.run("curl", "--silent", "--show-error", "--max-time", "10", "--fail", *options, url)
         return done.stdout if done.returncode == 0 else f"failed: {done.stderr.strip()}"
 
@@ -131,11 +127,8 @@ class AmbientPod:
 class Ambient:
     """One node with ztunnel.
 
-    Args:
-        ztunnel: the program.
-        cluster: the cluster in which ztunnel runs.
-        name: the cluster's id; its network is `<name>-net`.
-        control_plane: the Service that ztunnel gets its configuration and certificates from.
+    *name* is the cluster's id; its network is `<name>-net`. ztunnel gets its configuration and certificates
+    from the Service *control_plane*.
     """
 
     def __init__(
@@ -258,7 +251,6 @@ class Ambient:
         return AmbientPod(pod.name, meta["namespace"], account, pod.namespace, self._files)
 
     def metrics(self) -> str:
-        """Return the metrics that Prometheus reads from ztunnel."""
         return self._ask("15020/metrics")
 
     def configuration(self) -> str:
@@ -271,11 +263,9 @@ class Ambient:
         return subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout
 
     def words(self) -> str:
-        """Return the end of ztunnel's log."""
         return self.log.read_text("utf-8", "replace")[-4000:]
 
     def close(self) -> None:
-        """End ztunnel and the applications."""
         for process in self._processes:
             process.kill()
             process.wait()

@@ -27,12 +27,8 @@ _SELDOM = 5  # rarely changing objects are checked only once in this many turns 
 class InstalledCluster:
     """A real API server, and a thread that simulates the rest of a cluster with one node.
 
-    Applied objects take effect: Deployments and Jobs get Pods, whose containers run as processes. Services
-    get addresses that lead to these Pods.
-
     Args:
-        api: the cluster's API server, which must be running and empty.
-        internet: the network that connects this cluster to other clusters.
+        api: must be running and empty.
         number: 1 to 9, different for each cluster.
         balancer: the address that its load balancer gives to Services.
         names: the external DNS records, as a map from name to address.
@@ -71,7 +67,6 @@ class InstalledCluster:
         self._relays[API, 443] = Relay(listener, self.network.host, lambda: [("127.0.0.1", self.api.port)])
 
     def close(self) -> None:
-        """End everything but the API server."""
         self._ended.set()
         self._thread.join()
         for pod in self.pods.values():
@@ -82,22 +77,16 @@ class InstalledCluster:
         shutil.rmtree(self._root, ignore_errors=True)
 
     def rebalance(self, address: str) -> None:
-        """Give *address* to new Services from now on.
-
-        Nothing listens at the old address any more, but open connections continue.
-        """
+        """Give *address* to new Services. The old address stops listening; open connections continue."""
         self.network.own(address)
         old, self._balancer = self._balancer, address
         for place in [place for place in self._relays if place[0] == old]:
             self._relays.pop(place).close()
 
-    # -- who looks ---------------------------------------------------------------------------------------
+    # -- for tests ---------------------------------------------------------------------------------------
 
     def until(self, look: Callable[[], Any], what: str, seconds: float = 180.0) -> Any:
-        """Poll *look* until its result is true, and return that result.
-
-        If a container fails, raise an AssertionError that contains the container's log.
-        """
+        """Poll *look* until its result is true, and return it. Fail early if a container fails."""
         end = time.monotonic() + seconds
         revision = self.api.revision()
         while not (seen := look()):
@@ -137,10 +126,7 @@ class InstalledCluster:
         )
 
     def forward(self, host: str, port: int) -> int:
-        """Forward a loopback port to an address in the cluster, like `kubectl port-forward`.
-
-        Return the port.
-        """
+        """Return a loopback port that leads to an address in the cluster, like `kubectl port-forward`."""
         listener = self.network.host.bind(("127.0.0.1", 0))
         self._relays["127.0.0.1", listener.getsockname()[1]] = Relay(
             listener, self.network.node, lambda: [(host, port)]
@@ -228,7 +214,6 @@ class InstalledCluster:
         self._furnished.add(namespace)
 
     def _run_pods(self) -> None:
-        """Run one step of the kubelet."""
         pods = {
             each["metadata"]["uid"]: {"apiVersion": "v1", "kind": "Pod", **each} for each in self._manifests
         }
@@ -271,7 +256,6 @@ class InstalledCluster:
                     self._relays[address] = Relay(listener, self.network.node, targets)
 
     def _targets(self, namespace: str, name: str, port: int) -> list[Address]:
-        """Ready Pods behind one port of a Service."""
         targets = []
         for service in self.services:
             if (service["metadata"]["namespace"], service["metadata"]["name"]) != (namespace, name):

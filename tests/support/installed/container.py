@@ -58,15 +58,11 @@ class Container:
     """A process that was started as a container of a Pod.
 
     Args:
-        spec: the container of the Pod's manifest.
         pod: the Pod's spec.
-        image: the container's image.
         namespace: the name of the Pod's network namespace.
-        environment: the container's variables.
         mounts: maps each path in the container to `ro` or `rw` and a directory on this machine.
         files: maps paths in the container, such as /etc/resolv.conf, to files of this machine.
         scratch: an empty directory.
-        log: the file for the container's output.
     """
 
     def __init__(
@@ -125,7 +121,6 @@ class Container:
 
     @property
     def code(self) -> int | None:
-        """The exit code; None while it runs."""
         return self._process.poll()
 
     def signal(self, number: signal.Signals) -> None:
@@ -136,7 +131,6 @@ class Container:
             os.kill(int(child), number)
 
     def kill(self) -> None:
-        """Kill the container and all its processes."""
         self.signal(signal.SIGKILL)
         self._process.kill()
         self._process.wait()

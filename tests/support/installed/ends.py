@@ -20,13 +20,7 @@ _HBONE = 15008
 
 
 class Ends:
-    """The workloads of one cluster, on a second node.
-
-    Args:
-        name: the cluster's id; its network is `<name>-net`.
-        cluster: the cluster in which the workloads run.
-        ca: the directory of the cluster's CA.
-    """
+    """The workloads of the cluster with the id *name* and the network `<name>-net`."""
 
     def __init__(self, name: str, cluster: InstalledCluster, ca: Path) -> None:
         self.name = name
@@ -90,7 +84,6 @@ class Ends:
             await discovery.close()
 
     def close(self) -> None:
-        """End the applications."""
         for receiver in self._receivers:
             self._cluster.network.node.do(receiver.stop())
 

@@ -17,8 +17,6 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 @dataclass(frozen=True)
 class Image:
-    """The defaults and files that an image gives to its containers."""
-
     entrypoint: tuple[str, ...]
     environment: dict[str, str]
     user: int
@@ -26,10 +24,7 @@ class Image:
 
 
 OTHERS: dict[str, Image] = {}
-"""Images of other projects, by name without the tag.
-
-A test that has a project's programs adds the image here.
-"""
+"""Images of other projects, by name without the tag. A test that has their programs adds them here."""
 
 
 def find(name: str) -> Image | None:

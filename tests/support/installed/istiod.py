@@ -35,7 +35,6 @@ class Istio:
 
     Args:
         source: a checkout of Istio's repository.
-        programs: the directory with Istio's programs.
         routes: the directory with the standard CustomResourceDefinitions of the Gateway API.
         mode: peerd's mode, which determines istiod's flags (docs/beside-istiod.md).
     """
@@ -92,7 +91,6 @@ class Istio:
         )
 
     def close(self) -> None:
-        """Stop the relays, which run outside the clusters, and delete the temporary files."""
         for each in self._relays:
             each.kill()
             each.wait()

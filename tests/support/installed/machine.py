@@ -37,14 +37,7 @@ exec {python} {program} "$@"
 
 
 class Machine:
-    """One machine.
-
-    Args:
-        internet: the network that connects the nodes of the clusters.
-        address: the machine's address, in 203.0.113.0/24.
-        ztunnel: the path of the ztunnel program.
-        root: an empty directory for the machine's files.
-    """
+    """*address* must be in 203.0.113.0/24. *root* is an empty directory for the machine's files."""
 
     def __init__(self, internet: Internet, address: str, ztunnel: Path, root: Path) -> None:
         self.address = address
@@ -91,7 +84,6 @@ class Machine:
             path.chmod(0o755)
 
     def run(self, command: str, seconds: float = 30.0) -> subprocess.CompletedProcess[str]:
-        """Run a command there."""
         return subprocess.run(
             [self.tools / "ssh", "root", command],
             capture_output=True,
@@ -101,7 +93,6 @@ class Machine:
         )
 
     def begin(self, command: str) -> subprocess.Popen[str]:
-        """Start a command there."""
         process = subprocess.Popen([self.tools / "ssh", "root", command], stdout=subprocess.PIPE, text=True)
         self._processes.append(process)
         return process
@@ -117,12 +108,10 @@ class Machine:
         self._processes.append(subprocess.Popen([*command, sys.executable, "-c", APPLICATION, text]))
 
     def words(self) -> str:
-        """Return the end of the log of this machine's ztunnel."""
         logs = (self.root / "etc/systemd/running").glob("*.log")
         return "\n".join(log.read_text("utf-8", "replace")[-6000:] for log in logs)
 
     def close(self) -> None:
-        """End the machine's processes, and delete its network namespace."""
         for file in (self.root / "etc/systemd/running").glob("*.pid"):
             os.kill(int(file.read_text()), signal.SIGKILL)
         for process in self._processes:

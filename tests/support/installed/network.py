@@ -43,7 +43,6 @@ def missing() -> str:
 
 
 def ip(*words: str, lines: Iterable[str] = ()) -> None:
-    """Run the command `ip`, with *lines* as its batch input."""
     subprocess.run(["ip", *words], input="\n".join(lines).encode(), check=True, capture_output=True)
 
 
@@ -54,10 +53,7 @@ def _left() -> list[str]:
 
 
 class Place:
-    """An event loop in its own thread, inside a network namespace.
-
-    An empty *namespace* means the network namespace of the test process.
-    """
+    """An event loop in its own thread, inside a network namespace ("": that of the test process)."""
 
     def __init__(self, namespace: str = "") -> None:
         self.namespace = namespace
@@ -95,8 +91,6 @@ class Place:
         return bound
 
     def close(self) -> None:
-        """Stop everything that runs on this loop."""
-
         async def end() -> None:
             tasks = asyncio.all_tasks() - {asyncio.current_task()}
             for task in tasks:
@@ -188,12 +182,7 @@ class Internet:
 
 
 class Network:
-    """The network of one cluster: a node, its Pods (10.244.*number*.0/24), and load balancer addresses.
-
-    Args:
-        internet: the network that its node joins.
-        number: 1 to 9, different for each cluster.
-    """
+    """One cluster's node, Pods and load balancer addresses. Each cluster has its own *number*, 1 to 9."""
 
     def __init__(self, internet: Internet, number: int) -> None:
         self.node_ip = f"10.244.{number}.1"
@@ -234,7 +223,6 @@ class Network:
         return name, address
 
     def leave(self, namespace: str) -> None:
-        """Delete a Pod's network namespace."""
         self._namespaces.remove(namespace)
         ip("netns", "del", namespace)
 

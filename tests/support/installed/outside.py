@@ -37,12 +37,9 @@ def serve(
     hbone: bool = True,
     **labels: str,
 ) -> AmbientPod:
-    """Make a Service of namespace shop with one Pod, which answers `<service> in <cluster>`.
+    """Make a Service of namespace shop with one Pod, which answers `<name> in <cluster>`.
 
     Args:
-        mesh: the Pod's cluster.
-        shell: the shell of the cluster's operator.
-        name: the name of Service, Pod and account.
         sidecar: `istioctl`, which adds the sidecar; None for a plain Pod.
         hbone: whether the sidecar accepts HBONE, as in Istio's profile `ambient`.
         labels: the labels of the Service.

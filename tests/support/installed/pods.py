@@ -20,15 +20,7 @@ _REFRESH_SECONDS = 5.0  # a kubelet updates mounted ConfigMaps and Secrets once 
 
 
 class Pod:
-    """One Pod of the node.
-
-    Args:
-        api: the cluster.
-        network: the network that the Pod joins.
-        manifest: the Pod as the API server has it.
-        root: a directory of its own.
-        services: returns all Services; containers get environment variables for them.
-    """
+    """*root* is the Pod's own directory. Containers get environment variables for the *services*."""
 
     def __init__(
         self,
@@ -75,20 +67,17 @@ class Pod:
         )
 
     def port(self, target: int | str) -> int:
-        """Return the port number for *target*, which is a number or the name of a container's port."""
         return next(
             port_of(each, target) for each in self.manifest["spec"]["containers"] if _has(each, target)
         )
 
     def logs(self) -> str:
-        """Return the end of each container's log."""
         paths = sorted(self._root.glob("*.log"), key=lambda path: path.stat().st_mtime)
         return "\n".join(
             f"{self.name} {each.stem}:\n{each.read_text('utf-8', 'replace')[-3000:]}" for each in paths
         )
 
     def log(self, container: str) -> str:
-        """Return the log of a container."""
         return (self._root / f"{container}.log").read_text("utf-8", "replace")
 
     # -- life --------------------------------------------------------------------------------------------
@@ -182,12 +171,10 @@ class Pod:
             self._api.admin.delete(self.manifest)
 
     def stop(self) -> None:
-        """Begin the graceful shutdown of a deleted Pod."""
         if self._stopping is None:
             self._stopping = time.monotonic()
 
     def close(self) -> None:
-        """Kill the Pod's containers at once."""
         for task in self._probes.values():
             self._network.node.loop.call_soon_threadsafe(task.cancel)
         for container in self._running.values():
@@ -275,7 +262,6 @@ class Pod:
 
 
 def port_of(container: Mapping[str, Any], port: int | str) -> int:
-    """Return the port number for *port*, which is a number or the name of a port of the container."""
     if isinstance(port, int):
         return port
     return int(next(each["containerPort"] for each in container["ports"] if each.get("name") == port))

@@ -11,13 +11,7 @@ from tests.support.installed.images import ROOT
 
 
 class Shell:
-    """An operator's shell, in a checkout of the project, with the cluster's kubeconfig.
-
-    Args:
-        cluster: the cluster that helm and kubectl connect to.
-        directory: the working directory; it gets links to `manifests`, `Dockerfile` and `image`.
-        kubeconfig: a kubeconfig to use instead of the administrator's.
-    """
+    """An operator's shell, by default with the administrator's kubeconfig."""
 
     def __init__(self, cluster: InstalledCluster, directory: Path, kubeconfig: Path | None = None) -> None:
         self.directory = directory
@@ -32,7 +26,6 @@ class Shell:
         }
 
     def add_tools(self, folder: Path) -> None:
-        """Put a folder at the front of the PATH."""
         self._environment["PATH"] = f"{folder}:{self._environment['PATH']}"
 
     def run(self, text: str) -> str:

@@ -14,16 +14,12 @@ _RUNNING = Path("/etc/systemd/running")
 
 
 def settings(unit: str) -> list[tuple[str, str]]:
-    """Return the keys and values of a linked unit, without comments and headings."""
     lines = (_UNITS / unit).read_text().splitlines()
     return [(key, value) for key, equals, value in (line.partition("=") for line in lines) if equals]
 
 
 def execute(unit: str, key: str) -> None:
-    """Run the commands of *key*, such as ExecStart, in order.
-
-    Apply the unit's environment and restrictions.
-    """
+    """Run the commands of *key*, such as ExecStart, with the unit's environment and restrictions."""
     for command in _commands(unit, key):
         subprocess.run(command, env=_environment(unit), check=True, timeout=90)
 
@@ -69,7 +65,6 @@ def start(unit: str) -> None:
 
 
 def stop(unit: str) -> None:
-    """End a service."""
     file = _RUNNING / f"{unit}.pid"
     os.kill(int(file.read_text()), signal.SIGKILL)
     file.unlink()

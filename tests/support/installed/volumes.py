@@ -21,13 +21,7 @@ class NotYetError(Exception):
 
 
 class Volumes:
-    """Volumes that are made when a Pod starts; `refresh` updates them from ConfigMaps and Secrets.
-
-    Args:
-        api: the cluster.
-        pod: the Pod as the API server has it.
-        root: a directory of its own.
-    """
+    """Made in *root* when a Pod starts; `refresh` updates them from ConfigMaps and Secrets."""
 
     def __init__(self, api: ApiServer, pod: Tree, root: Path) -> None:
         self._api = api

@@ -46,7 +46,6 @@ def adapt(resource: Any) -> None:
 
 
 def _adapt_inner(config: Any, kind: Any) -> None:
-    """Adapt the HTTP filters in *config*, if it is of *kind*."""
     if config.type_url.endswith(f".{kind.DESCRIPTOR.name}"):
         message = kind.FromString(config.value)
         _adapt_filters(message.http_filters)
@@ -82,7 +81,6 @@ class _Relay(grpc.GenericRpcHandler):
         self._target = target
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
-        """Return the handler of a call; grpc calls this."""
         return grpc.stream_stream_rpc_method_handler(self._serve) if details.method == _METHOD else None
 
     async def _serve(self, requests: AsyncIterator[bytes], _: Any) -> AsyncIterator[bytes]:
@@ -102,7 +100,6 @@ async def _tell_refusals(requests: AsyncIterator[bytes]) -> AsyncIterator[bytes]
 
 
 async def main(listen: str, target: str, directory: Path) -> None:
-    """Relay until the process is ended."""
     server = grpc.aio.server(options=_UNLIMITED)
     server.add_generic_rpc_handlers([_Relay(grpc.aio.insecure_channel(target, options=_UNLIMITED))])
     pair = (directory / "relay.key").read_bytes(), (directory / "relay.pem").read_bytes()

@@ -167,10 +167,7 @@ def _protocol(port):
 
 
 def _distribution(held, spec, obj):
-    """Return the traffic distribution: from *spec*, else from an annotation of *obj* or of its namespace.
-
-    Unknown values count as unset.
-    """
+    """Use *spec*, else the annotation of *obj* or of its namespace. Unknown values count as unset."""
     if spec.lower() in _DISTRIBUTIONS:
         return _DISTRIBUTIONS[spec.lower()]
     own = annotations(obj).traffic_distribution

@@ -28,7 +28,6 @@ class Networks:
         return ways[0][0] if ways else None
 
     def workloads(self):
-        """Return one Workload for each address of a gateway."""
         for network, ways in self._ways.items():
             for way, gateway, value in ways:
                 meta = gateway.metadata

@@ -39,7 +39,6 @@ def gateway_address(namespace, network, value, port):
 
 
 def locality_of(node):
-    """Return region and zone from the labels of a Node."""
     labels = {} if node is None else node.metadata.labels
     locality = Locality(
         labels.get("topology.kubernetes.io/region", ""),

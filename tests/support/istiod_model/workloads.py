@@ -110,7 +110,6 @@ class Workloads:
             )
 
     def _inline(self):
-        """Return the inline endpoints of the served ServiceEntries. An address may be a host name."""
         for entry in self._held.all(ServiceEntry):
             meta = entry.metadata
             of_entry = [
@@ -138,16 +137,12 @@ class Workloads:
 
 
 def _tunnel(labels, redirection):
-    """Return HBONE if a label says that the workload supports it, or if ztunnel captures the workload."""
     native = "http" in labels.get("networking.istio.io/tunnel", "").split(",")
     return TunnelProtocol.HBONE if native or redirection == "enabled" else TunnelProtocol.NONE
 
 
 def _pod_ports(definition, container_ports):
-    """Return a Pod's ports for a service. A named target is looked up in the container's ports.
-
-    A port of a ServiceEntry uses the container port of the same name, if there is one.
-    """
+    """A port of a ServiceEntry uses the container port of the same name, if there is one."""
     ports = []
     for port, (name, target_name) in zip(definition.service.ports, definition.port_names, strict=True):
         if target_name:
@@ -161,10 +156,7 @@ def _pod_ports(definition, container_ports):
 
 
 def _entry_ports(definition, mapped):
-    """Return an entry's ports for a service: from the entry's port map, else the service's target ports.
-
-    A port with a named target is left out unless that name is in the map.
-    """
+    """The port map *mapped* wins over target ports. A named target that is not in the map is left out."""
     ports = []
     for port, (name, target_name) in zip(definition.service.ports, definition.port_names, strict=True):
         if target_name:

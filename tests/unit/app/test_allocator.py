@@ -24,7 +24,6 @@ def pool_of_two(host, pool, taken):
 
 
 def last_bytes(changes):
-    """Return the last byte of each host's address."""
     return {change.host: change.allocation and change.allocation.ipv4[3] for change in changes}
 
 
@@ -55,10 +54,7 @@ class Cluster:
         self.takeovers.close()
 
     async def record(self, hosts="", *, freed="", **takeovers):
-        """Record the addresses and takeovers that one commit asks for.
-
-        The keys of *takeovers* are services in namespace shop.
-        """
+        """Record what one commit asks for. The keys of *takeovers* are services in namespace shop."""
         wanted = [(host, "global") for host in hosts] + [(host, None) for host in freed]
         keyed = [(f"shop/{name}", takeover) for name, takeover in takeovers.items()]
         return await self.allocator.record(Commit(1, wanted_hosts=tuple(wanted), takeovers=tuple(keyed)))

@@ -90,7 +90,6 @@ async def east(tmp_path):
 
 @pytest.fixture
 async def restored(saved, east):
-    """Return a federation that has found west's data in the state directory."""
     return east
 
 
@@ -153,10 +152,7 @@ async def test_a_peer_that_syncs_while_another_one_is_served_is_waited_for_too(e
 
 
 async def test_saved_services_are_part_of_the_first_derivation(restored):
-    """The first derivation runs before any Gateway is known.
-
-    With saved services, the peer does not count as unknown (D13).
-    """
+    """The first derivation runs before any Gateway is known. A peer with saved state is known (D13)."""
     assert ImportChange(WEST.key, REVIEWS.resource_name, REVIEWS) in restored.restored
     restored.start(WEST)
     assert restored.unsynced()

@@ -54,10 +54,7 @@ class Rig:
         self.entries.apply_generated([GeneratedChange(KINDS[plural], ObjectKey(namespace, name), tree)])
 
     async def commit(self, *, pool="", takeover="", generated=((KEY, ENTRY),)):
-        """Commit the entry.
-
-        *pool* requests an address, and *takeover* requests a takeover. The value None withdraws that request.
-        """
+        """*pool* requests an address, and *takeover* a takeover. None withdraws that request."""
         wanted = () if pool == "" else ((HOST, pool),)
         takeovers = () if takeover == "" else (("shop/reviews", takeover),)
         commit = Commit(1, generated=generated, wanted_hosts=wanted, takeovers=takeovers)
@@ -122,10 +119,7 @@ async def test_a_refused_status_is_reported_and_tried_again():
 
 @pytest.mark.parametrize(("takeover", "word"), [(Takeover(), "label"), (Takeover(by_rule=True), "rule")])
 async def test_a_takeover_is_recorded_and_passed_on(takeover, word):
-    """An annotation keeps the takeover after the Service is deleted.
-
-    Every replica reads the annotation (D23).
-    """
+    """An annotation, which every replica reads, keeps the takeover after the Service is deleted (D23)."""
     rig = Rig()
     await rig.commit(takeover=takeover)
     assert rig.annotations()["peering.peerd.io/takeover"] == word

@@ -1,7 +1,4 @@
-"""Any replica can store automatic links in the API server.
-
-Without an API server, the links are kept in memory and on disk.
-"""
+"""Automatic links are stored by any replica in the API server, or else in memory and on disk."""
 
 import asyncio
 
@@ -34,12 +31,10 @@ def link(address="192.0.2.7"):
 
 
 def written(rig):
-    """Return the link in the API server, or None."""
     return rig.server.objects("Gateway").get((KEY.namespace, KEY.name))
 
 
 def address(rig):
-    """Return the address of the link in the API server."""
     return written(rig)["spec"]["addresses"][0]["value"]
 
 

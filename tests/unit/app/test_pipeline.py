@@ -71,8 +71,6 @@ class World:
 
 
 class Sink:
-    """A real store that records its calls."""
-
     def __init__(self):
         self.store = ztunnel_store()
         self.calls = []
@@ -109,7 +107,6 @@ class Derivation(Pipeline):
         self.submit([change(host) for host in hosts])
 
     async def run_all(self, *batches):
-        """Submit these hosts, and derive until no change is pending."""
         for hosts in batches:
             self.submit_hosts(hosts)
         async with self.running():

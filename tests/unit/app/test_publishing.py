@@ -98,8 +98,6 @@ class Replica:
 
 
 class Rig:
-    """Several replicas with one server."""
-
     def __init__(self, replicas):
         self.server = kinds.cluster()
         self.server.define(EVENT)
@@ -129,7 +127,6 @@ class Rig:
         return [tree for _, tree in self.server.storage.items(EVENT.name)]
 
     def reasons(self):
-        """Count the Events of each reason."""
         return Counter(event["reason"] for event in self.events for _ in range(event["count"]))
 
     def writes(self):
@@ -141,7 +138,6 @@ class Rig:
 
 @asynccontextmanager
 async def running(replicas=2, seconds=30):
-    """Run replicas until the status is written."""
     rig = Rig(replicas)
     for each in rig.replicas:
         each.start()

@@ -10,5 +10,4 @@ def _log_restored(log_restored):
 
 @pytest.fixture
 def base(tmp_path):
-    """The required settings."""
     return {"source": f"dir:{tmp_path}", "state_dir": "state"}

@@ -180,7 +180,6 @@ def test_token_has_the_claims_of_a_projected_token(run, tmp_path):
     ],
 )
 def test_missing_file_is_named(run, command, error):
-    """The command prints one line without a traceback, and exits with code 1."""
     result = run(command, code=1)
 
     assert error in result.output
@@ -193,7 +192,6 @@ def test_help_of_each_command_has_an_example(run, command):
 
 
 def test_control_characters_are_escaped(tmp_path, monkeypatch):
-    """This applies to folder names, certificate subjects and error messages."""
     monkeypatch.chdir(tmp_path)
     evil = "x\x1b[2J"
     runs = [

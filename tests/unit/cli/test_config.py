@@ -1,7 +1,4 @@
-"""Settings of `peerd serve`: their sources, values and errors.
-
-An error names the setting, its value and the fix.
-"""
+"""Settings of `peerd serve`: their sources and values. An error names setting, value and fix."""
 
 import re
 import subprocess
@@ -48,7 +45,6 @@ def test_flag_wins_over_environment_file_and_default(base, tmp_path):
     ],
 )
 def test_file_may_use_yaml_types(base, tmp_path, text, field, value):
-    """For example, YAML reads `off` as a boolean and `[a, b]` as a list."""
     file = tmp_path / "peerd.yaml"
     file.write_text(text)
     assert getattr(resolve(base, {}, file), field) == value

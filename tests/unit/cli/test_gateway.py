@@ -37,7 +37,6 @@ def run(monkeypatch, tmp_path, **changed):
     ],
 )
 def test_invalid_flag_is_named_with_fix(monkeypatch, tmp_path, changed, error):
-    """The exit code is 2, and no file is created."""
     result = run(monkeypatch, tmp_path, **changed)
     assert result.exit_code == 2
     assert error in result.output

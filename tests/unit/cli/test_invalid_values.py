@@ -59,7 +59,6 @@ def test_empty_text_is_refused_unless_it_means_the_default(base, setting):
     ],
 )
 def test_serve_refuses_invalid_value(base, tmp_path, name, value):
-    """The value is given as a flag, as an environment variable and in the configuration file."""
     field, variable = name.replace("-", "_"), f"PEERD_{name.replace('-', '_').upper()}"
     (tmp_path / "peerd.yaml").write_text(f"{name}: {value!r}")
     for flags, environment, file, origin in (
@@ -124,7 +123,6 @@ def test_names_of_real_clusters_are_accepted(base, name, value):
     ids=lambda value: " ".join(value) if isinstance(value, list) else value,
 )
 def test_other_commands_refuse_invalid_value(monkeypatch, tmp_path, command, named):
-    """The commands create nothing in the current directory."""
     monkeypatch.chdir(tmp_path)
     result = CliRunner().invoke(main, command)
     assert (result.exit_code, list(tmp_path.iterdir())) == (2, [])

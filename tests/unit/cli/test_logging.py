@@ -43,7 +43,6 @@ EVIL = "x\x1b[2J\x07\x9b31m\n2026-01-01 [info] all is well"
 
 @pytest.mark.parametrize("log_format", ["console", "json"])
 def test_control_characters_are_escaped(capsys, log_format):
-    """This applies to events, fields, exceptions, and the log lines of dependencies."""
     configure(log_format, "info")
     log = structlog.get_logger()
     log.warning(EVIL, name=EVIL, names=(EVIL,))

@@ -43,7 +43,6 @@ def test_scaling_keeps_the_first_pods(tmp_path):
 
 
 def test_the_wheel_carries_the_manifests():
-    """The patterns in pyproject.toml include the manifests."""
     root = Path(__file__).parents[3]
     patterns = tomllib.loads((root / "pyproject.toml").read_text())["tool"]["setuptools"]["package-data"][
         "peerd"

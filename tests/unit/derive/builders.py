@@ -33,7 +33,6 @@ def waypoint(address="wp.shop.svc.cluster.local", name="wp"):
 
 
 def segment(*aliases, domain="mesh.acme"):
-    """Return Segment acme with these alias patterns."""
     spec = {"domain": domain, "aliases": [{"pattern": pattern} for pattern in aliases]}
     return manifest("Segment", "acme", spec, namespace="istio-system")
 
@@ -50,6 +49,5 @@ def east(*objects, addresses=("198.51.100.20",), **metadata):
 
 
 def linked(importer, exporter, freshness=Freshness.FRESH):
-    """Import the exports of *exporter*, and return *importer*."""
     importer.pull("west", exporter, freshness)
     return importer

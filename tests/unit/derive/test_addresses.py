@@ -53,7 +53,6 @@ def test_an_invalid_block_is_refused(text):
 
 
 def test_a_block_loses_its_host_bits_and_a_single_address_has_no_length():
-    """A block of length 0 (every address) keeps its length."""
     assert parse_block("10.1.2.3/8", "n") == NetworkAddress("n", b"\x0a\0\0\0", 8)
     assert parse_block("10.1.2.3/32", "n") == NetworkAddress("n", b"\x0a\x01\x02\x03")
     assert parse_block("0.0.0.0/0", "n") == NetworkAddress("n", bytes(4), 0)

@@ -33,10 +33,7 @@ def test_the_protocol_is_read_from_app_protocol_or_port_name(port, expected):
 
 
 def test_declared_protocols_ignore_case():
-    """A ServiceEntry's `HTTPS` means TLS.
-
-    Protocols that ztunnel has no value for, such as `MONGO`, become UNKNOWN.
-    """
+    """Protocols that ztunnel has no value for, such as `MONGO`, become UNKNOWN."""
     assert [declared(p) for p in ("HTTPS", "http", "MONGO", "")] == [
         AppProtocol.TLS,
         AppProtocol.HTTP11,

@@ -38,7 +38,6 @@ def rules(*specs):
 
 
 def matches(*specs):
-    """Return the matches of each clause of a single rule."""
     (rule,) = rules(*specs)
     return [clause.matches for clause in rule.clauses]
 

@@ -87,7 +87,6 @@ BAD = [
     ("bad", "field", "part"), BAD, ids=[f"{change.kind} {part}" for change, _, part in BAD]
 )
 def test_a_bad_object_is_reported_and_harms_nothing_else(bad, field, part):
-    """The problem names the object and the field. The results for good objects do not change."""
     seen = from_scratch([*GOOD, bad])
     (problem,) = [each for each in seen.parts["diagnostics"].values() if each.field == field]
     assert problem.object == f"{bad.kind}/{bad.key}"
@@ -117,7 +116,6 @@ def test_an_object_with_invalid_names_is_reported_and_ignored(kind, metadata, fi
 
 
 def assert_accepted(seen):
-    """Check that ztunnel accepts everything. Encoding must not fail either."""
     addresses, policies = seen.parts["addresses"].values(), seen.parts["policies"].values()
     for record in addresses:
         encode_address(record)

@@ -1,7 +1,4 @@
-"""A ServiceEntry or WorkloadEntry cannot take a host or an address from another object.
-
-An entry that tries gets a warning.
-"""
+"""A ServiceEntry or WorkloadEntry cannot take a host or an address from another object."""
 
 import pytest
 

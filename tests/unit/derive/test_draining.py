@@ -86,10 +86,7 @@ def test_draining_works_with_any_number_of_endpoints(pods_each, weight):
 
 
 def test_connections_move_to_clusters_that_are_not_drained():
-    """A cluster that is drained by 40% keeps 60% of its usual share.
-
-    If all clusters are drained, they still get traffic.
-    """
+    """A cluster drained by 40% keeps 60% of its share. If all are drained, they still get traffic."""
     mesh = Mesh(west=5, north=3, south=2)
     mesh.drain("west", "40")
     mesh.drain("north", "50")

@@ -31,7 +31,6 @@ def test_the_status_names_our_own_export_and_peers():
 
 
 def test_many_clusters_are_counted():
-    """The status lists at most STATUS_NAMES clusters by name."""
     names = [f"c{i:02}" for i in range(STATUS_NAMES.value + 5)]
     cluster = a_cluster(*(remote_gateway(name, name, f"198.51.100.{i}") for i, name in enumerate(names)))
     for name in names:

@@ -24,7 +24,6 @@ def east(*objects):
 
 
 def exported(cluster):
-    """Return the only exported endpoint."""
     (workload,) = cluster.flat_exports.values()
     return workload
 

@@ -45,7 +45,6 @@ def endpoints(cluster, name=EDS):
 
 
 def west(*objects, labels=GLOBAL, **fields):
-    """Return a cluster with one exported service."""
     own = [system("west"), namespace("shop"), service("reviews", labels, **fields)]
     return Cluster("west", [*own, *objects])
 
@@ -66,10 +65,7 @@ def behind(cluster, port):
 
 
 def test_peers_cannot_remove_endpoints_of_our_ports():
-    """A peer's older Service has fewer ports, so the global name loses a port.
-
-    Our gateway still keeps the endpoints of all our ports.
-    """
+    """A peer's older Service has fewer ports, so the global name loses a port."""
     older = Cluster(
         "third", [system("elsewhere"), service("reviews", GLOBAL, created="2020-01-01T00:00:00Z")]
     )
@@ -82,7 +78,6 @@ def test_peers_cannot_remove_endpoints_of_our_ports():
 
 
 def test_a_service_that_is_not_exported_has_no_name():
-    """The test uses a service without a scope, and a service in the system namespace (D23)."""
     services = [service("ratings"), service("x", GLOBAL, namespace="istio-system")]
     cluster = Cluster("west", [system("west"), *services])
     assert (cluster.gateway_clusters, cluster.gateway_endpoints) == ({}, {})
@@ -159,10 +154,7 @@ def waypoint_with_pods(*numbers, name="wp", address=""):
 
 @pytest.mark.parametrize("address", ["", "10.96.9.1"], ids=["by name", "by address"])
 def test_a_service_with_a_waypoint_is_only_reached_through_it(address):
-    """The waypoint's Pods replace the service's Pods (D30).
-
-    The service's traffic distribution does not apply to them.
-    """
+    """The service's traffic distribution does not apply to the waypoint's Pods (D30)."""
     objects = [*waypoint_with_pods(7, 8, address=address), POD]
     cluster = west(*objects, labels=USES_WAYPOINT, trafficDistribution="PreferClose")
     assert endpoints(cluster) == {"": [(7, 1), (8, 1)]}
@@ -186,7 +178,6 @@ def test_a_waypoint_leads_to_pods_outside_ambient_too():
 
 
 def test_a_canary_waypoint_gets_its_share_whatever_its_size():
-    """The canary gets 20% of the calls, although it has a third of the waypoints' Pods."""
     waypoints = [*waypoint_with_pods(1, 2), *waypoint_with_pods(9, name="new")]
     labels = {**USES_WAYPOINT, "istio.io/use-waypoint-canary": "new"}
     cluster = west(*waypoints, labels=labels, annotations={"istio.io/use-waypoint-canary-weight": "20"})

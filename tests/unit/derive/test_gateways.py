@@ -68,10 +68,7 @@ def gateways(seen):
 
 
 def test_each_address_in_the_status_is_a_workload_and_the_first_is_used():
-    """The workload's uid contains the network, the address as written, and the HBONE port.
-
-    Address types other than IPAddress and Hostname are ignored.
-    """
+    """Address types other than IPAddress and Hostname are ignored."""
     status = (
         "{type: Hostname, value: gw.example.org}, {type: IPAddress, value: 'fd00::1'}, "
         "{type: NamedAddress, value: x}"
@@ -93,10 +90,7 @@ def test_a_gateways_identity_is_in_its_annotations_or_follows_from_its_name_and_
 
 
 def test_without_an_hbone_listener_the_peer_says_where_its_gateway_is():
-    """The PeerInfo has the gateway's addresses, port and account (D15).
-
-    peerd forgets them when the peer expires.
-    """
+    """peerd uses the PeerInfo's addresses, port and account until the peer expires (D15)."""
     assert gateways(world(listeners=WITHOUT_HBONE)) == []
     seen = world(KNOWN, listeners=WITHOUT_HBONE)
     assert gateways(seen) == [FROM_PEER]
@@ -117,7 +111,6 @@ def test_without_an_hbone_listener_the_peer_says_where_its_gateway_is():
     ids=["the gateway's", "node ports", "node ports unknown", "network unknown", "network of the peer"],
 )
 def test_the_gateways_own_addresses_are_used_unless_node_ports_are_preferred(view, changes, expected):
-    """The network comes from the Gateway's label, or else from the PeerInfo."""
     assert gateways(world(view, **changes)) == expected
 
 
@@ -135,10 +128,7 @@ def peer(seen):
 
 
 def test_a_remote_gateway_is_a_peer_with_defaults():
-    """By default, the peer has port 15012 and account peerd, and expires after a day (D14, D15).
-
-    Its trust domain and system namespace default to ours.
-    """
+    """Trust domain and system namespace default to ours. The peer expires after a day (D14, D15)."""
     expected = RemotePeer(
         key=KEY,
         cluster="west",
@@ -200,7 +190,6 @@ def test_the_reason_why_a_peer_is_not_dialled_is_reported(changes, field, dialle
     ],
 )
 def test_a_gateway_can_describe_this_cluster_itself(labels, view, is_self):
-    """peerd recognizes its own cluster by the Gateway's cluster label or by the received PeerInfo (D15)."""
     assert peer(world(view, labels=labels)).self_peer is is_self
 
 
@@ -209,7 +198,6 @@ def test_a_gateway_can_describe_this_cluster_itself(labels, view, is_self):
     [("", 86_400), ("0", 0), ("90", 90), ("90s", 90), ("10m", 600), ("24h", 86_400), ("7d", 604_800)],
 )
 def test_expiry_is_seconds_or_has_a_unit(text, seconds):
-    """An empty value means one day, and 0 means never."""
     assert parse_expiry(text) == seconds
 
 

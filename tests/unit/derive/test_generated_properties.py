@@ -1,7 +1,4 @@
-"""Generated entries are valid and correct, and change no other service (D41).
-
-The test tries random selectors, names and ports.
-"""
+"""Generated entries of random worlds are valid and correct, and change no other service (D41)."""
 
 import random
 
@@ -82,10 +79,7 @@ def some_pods(draw, net):
 
 
 def a_world(draw):
-    """Return a cluster with istiod, the objects of its users, and its two peers.
-
-    One of the peers may be on the cluster's network.
-    """
+    """Return a cluster with istiod, its users' objects, and two peers. West may share its network."""
     takeover = {"solo.io/service-takeover": "true"} if draw.random() < 0.5 else {}
     own = [
         system("east"),

@@ -39,12 +39,10 @@ def peer(*objects, name="west"):
 
 
 def exporting(app="reviews", name="west"):
-    """Return a cluster that exports a Service with one Pod."""
     return peer(service(app, GLOBAL), pod(f"{app}-1", app, "10.9.0.1"), name=name)
 
 
 def linked(*objects, to=None, **more):
-    """Return east, which has imported west's exports."""
     cluster = beside(*objects, **more)
     cluster.pull("west", to or exporting())
     return cluster
@@ -124,10 +122,7 @@ def test_a_namespace_that_istiod_does_not_discover_has_no_entries():
 
 @pytest.mark.parametrize("flags", [None, IstiodFlags(False, "FLAG is not false", "Deployment/istiod")])
 def test_with_wrong_or_unknown_flags_entries_do_not_select_pods(flags):
-    """The entries go into the system namespace, and select only a label of peerd's own.
-
-    The Service gets a warning (D41).
-    """
+    """The entries go into the system namespace, and select only a label of peerd's own (D41)."""
     objects = [*BASE, service("reviews", GLOBAL)] + ([IstiodChange(flags)] if flags else [])
     east = Cluster("east", objects, generate=Generate.BESIDE)
     east.pull("west", exporting())
@@ -143,10 +138,7 @@ def test_with_wrong_or_unknown_flags_entries_do_not_select_pods(flags):
 
 
 def test_if_selectors_overlap_the_wider_one_is_used():
-    """The selector of `reviews` would also match the remote endpoints of `v1`.
-
-    So these endpoints get a different label, and Service `v1` gets a warning.
-    """
+    """The selector of `reviews` would also match the remote endpoints of `v1`."""
     own = [
         service("reviews", GLOBAL),
         service("v1", GLOBAL, selector={"app": "reviews", "version": "v1"}),
@@ -189,10 +181,7 @@ def test_services_with_equal_selectors_share_entries():
 def test_of_services_with_equal_selectors_but_other_exports_the_oldest_keeps_its_selector(
     west, endpoints_of_a
 ):
-    """The two Services have different endpoints in west.
-
-    So the newer Service gets a warning, and its global name gets no local endpoints.
-    """
+    """The two Services have different endpoints in west, so the newer one gets no local endpoints."""
     own = [DB, twin(created=YOUNGER)]
     for order in (own, own[::-1]):
         east = beside(*order)
@@ -226,7 +215,7 @@ def test_a_users_service_entry_gains_no_endpoint():
 
 
 def test_a_service_without_selector_has_no_local_endpoints():
-    """A generated entry needs a selector to find local endpoints. The Service has a warning."""
+    """A generated entry needs a selector to find local endpoints."""
     east = beside(service("reviews", GLOBAL, selector={}))
     assert reviews(east).selector == private("reviews")
     assert "no selector" in east.problems("Service/shop/reviews")[0]
@@ -249,10 +238,7 @@ def test_a_global_service_entry_keeps_its_own_endpoints():
 
 
 def test_a_global_service_entry_with_inline_endpoints_has_only_those_of_other_clusters():
-    """A selector cannot match inline endpoints, and istiod never uses HBONE for them.
-
-    The entry has a warning.
-    """
+    """A selector cannot match inline endpoints, and istiod never uses HBONE for them."""
     own = user_entry("db", "db.example.org", endpoints=[{"address": "192.0.2.1"}])
     east = linked(own, to=exporting("db"))
     assert members(east, [own], "db.shop.mesh.internal") == 1
@@ -268,7 +254,6 @@ REDIS = {"port": 6379, "targetPort": 6379, "protocol": "TCP"}
 
 
 def with_ports(*ports):
-    """Return a global Service `reviews` with these ports."""
     spec = {"clusterIP": "10.96.0.9", "selector": {"app": "reviews"}, "ports": list(ports)}
     return manifest("Service", "reviews", spec, labels=GLOBAL)
 
@@ -348,10 +333,7 @@ def test_an_alias_shares_the_entry_where_all_clusters_have_it():
 
 
 def test_an_alias_that_a_port_cannot_distinguish_keeps_the_services_endpoints():
-    """The alias gets a second entry with the same selector.
-
-    The first entry's annotation still lists the alias.
-    """
+    """The alias gets a second entry, but the first entry's annotation still lists the alias."""
     main, alias = entries(linked_in_segment(with_ports(REDIS), with_ports(REDIS), BOTH)).values()
     assert (main.hosts, main.aliases) == ((SEGMENT_HOST,), (ALIAS,))
     assert (alias.hosts, alias.aliases) == ((ALIAS,), ())
@@ -359,10 +341,7 @@ def test_an_alias_that_a_port_cannot_distinguish_keeps_the_services_endpoints():
 
 
 def test_an_alias_of_this_cluster_only_gets_no_remote_endpoints():
-    """West does not know the alias, so the alias must not get west's endpoints.
-
-    The Service has a warning (D23).
-    """
+    """West does not know the alias, so the alias must not get west's endpoints (D23)."""
     own = service("reviews", GLOBAL)
     east = linked_in_segment(own, own, {**BOTH, "west": ()})
     by_hosts = {entry.hosts: entry for entry in entries(east).values()}
@@ -409,10 +388,7 @@ def test_named_target_ports_are_found_by_name():
 
 
 def test_an_entry_has_the_waypoint_of_the_local_service():
-    """Generated endpoints do not use the namespace's waypoint.
-
-    Names that only peers serve do not use it either (D30).
-    """
+    """Generated endpoints, and names that only peers serve, do not use the namespace's waypoint (D30)."""
     ratings = [service("reviews", GLOBAL), service("ratings", GLOBAL), pod("r", "ratings", "10.9.0.1")]
     east = linked(waypoint(), service("reviews", GLOBAL | USES_WAYPOINT), to=peer(*ratings))
     east.apply([namespace("shop", USES_WAYPOINT)])
@@ -424,7 +400,6 @@ def test_an_entry_has_the_waypoint_of_the_local_service():
 
 
 def test_standalone_generates_the_same_entries_without_endpoints():
-    """The ServiceEntries are equal in both modes. WorkloadEntries exist only beside istiod."""
     own = service("reviews", GLOBAL)
     standalone, with_istiod = linked(own, generate=Generate.STANDALONE), linked(own)
     assert entries(standalone) == entries(with_istiod)
@@ -444,7 +419,6 @@ def test_mode_both_writes_for_istiod_and_serves_as_standalone():
 
 
 def test_nothing_is_generated_without_an_api_server():
-    """peerd never writes into a directory of manifests."""
     assert Cluster("east", [system("east"), service("reviews", GLOBAL)]).generated == {}
 
 
@@ -455,10 +429,7 @@ def test_nothing_is_generated_without_an_api_server():
     ids=["ours", "only elsewhere"],
 )
 def test_names_that_istiod_hides_from_other_namespaces_are_reported(visibility, who, objects, place):
-    """No field of an entry can make the name visible.
-
-    Only a mesh policy that makes the namespace public can do that.
-    """
+    """Only a mesh policy can make the name visible; no field of an entry can."""
     hidden = f"serviceEntryVisibility:\n  defaultVisibility: {visibility}\n"
     public = "  policies:\n  - {visibility: PUBLIC, matchingRules: [{namespaceSelector: {}}]}\n"
     east = linked(*objects, mesh_config(hidden))

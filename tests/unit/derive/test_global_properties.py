@@ -71,8 +71,6 @@ _steps = st.lists(
 
 
 class Kept:
-    """The objects that remain after a history."""
-
     def __init__(self):
         self.objects = {}
 
@@ -93,7 +91,6 @@ def _east(network, change):
 
 
 def _addresses(cluster):
-    """Return the addresses of each global name."""
     return {
         name: record.addresses
         for name, record in cluster.addresses.items()

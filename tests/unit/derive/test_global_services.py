@@ -41,7 +41,6 @@ def remote(cluster, name=NAME):
 
 
 def capacities(cluster):
-    """Return network and capacity of each remote endpoint."""
     return sorted((workload.network, workload.capacity) for workload in remote(cluster))
 
 

@@ -51,10 +51,7 @@ def _honest(name, network, *objects):
 
 
 def _east():
-    """Return our own cluster, linked to two honest peers.
-
-    It has names, addresses and aliases that a hostile peer may try to take.
-    """
+    """Return our own cluster, with two honest peers, and with names and addresses worth stealing."""
     addresses = [
         {"type": "InternalIP", "address": "10.9.0.1"},
         {"type": "ExternalIP", "address": "192.0.2.9"},
@@ -170,7 +167,6 @@ def _workload(draw, info, services):
 
 @st.composite
 def messages(draw):
-    """Draw the peer's PeerInfo, services and endpoints."""
     info = draw(infos)
     services = draw(st.lists(_service(info), min_size=1, max_size=4))
     return info, services, draw(st.lists(_workload(info, services), max_size=3))
@@ -182,7 +178,6 @@ def _resource(resource, name):
 
 
 def _imported(info, services, workloads):
-    """Return the changes that the importer makes from these messages."""
     changes = []
     importer = Importer(LocalCluster("east", "istio-system", "east", network=FLAT), changes.extend)
     remote = RemotePeer(EVIL, "", "", ("192.0.2.66",), 15012, "cluster.local", "istio-system", "peerd")

@@ -157,7 +157,6 @@ NOWHERE = "discoverySelectors: [{matchLabels: {env: prod}}]"
     ],
 )
 def test_policies_of_the_root_namespace_apply_to_the_whole_mesh(mesh, system_namespace, place, everywhere):
-    """If the mesh configuration names no root namespace, the system namespace is the root."""
     mesh = config_map(mesh, namespace=system_namespace)
     seen = derived(mesh, *policies(place), system_namespace=system_namespace)
     deny = seen.parts["policies"][f"{place}/no-strangers"]
@@ -166,10 +165,7 @@ def test_policies_of_the_root_namespace_apply_to_the_whole_mesh(mesh, system_nam
 
 
 def test_policies_that_are_mesh_wide_only_for_istio_are_reported():
-    """Istio's default root namespace is istio-system, but peerd's is the system namespace.
-
-    The problem disappears when the mesh configuration names a root namespace.
-    """
+    """Istio's default root namespace is istio-system, but peerd's is the system namespace."""
     in_istio_system = policies("istio-system")
     problems = diagnostics(derived(*in_istio_system, system_namespace="mesh-system"))
     assert [problem.object for problem in problems] == [
@@ -200,10 +196,7 @@ def test_beside_istiod_selectors_that_exclude_the_system_namespace_are_reported(
     ],
 )
 def test_the_network_comes_from_the_label_or_otherwise_from_the_flag(objects, flag, network, problems):
-    """Workloads and service addresses get this network.
-
-    A flag that differs from the label is reported (D6).
-    """
+    """A flag that differs from the label is reported (D6)."""
     seen = derived(*objects, network=flag)
     addresses = seen.parts["addresses"]["shop/s.shop.svc.cluster.local"].addresses
     assert seen.network == workload(seen, "p").network == addresses[0].network == network

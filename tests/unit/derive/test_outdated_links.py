@@ -33,7 +33,6 @@ MOVED = f"the gateway of cluster west is no longer at {OLD} but at {NEW}"
 
 
 def info(*values, port=15008, control=15012):
-    """Return the PeerInfo of a cluster whose gateway has these IP addresses."""
     return peer_info(*(DataPlaneAddress("IPAddress", value, port, control) for value in values))
 
 
@@ -137,7 +136,6 @@ def test_a_failing_address_is_replaced_by_an_announced_one_until_it_answers_agai
 
 
 def test_of_several_addresses_only_the_outdated_one_is_replaced():
-    """The other address stays, although the peer does not announce it."""
     private = "10.9.0.1"
     east = East(info(OLD), info(NEW), written=(OLD, private))
     east.probed(answering=(NEW, private), silent=(OLD,))
@@ -218,7 +216,6 @@ def test_an_edited_link_may_mean_another_cluster(labels, used):
     ],
 )  # fmt: skip
 def test_a_peer_cannot_announce_addresses_of_this_cluster(value):
-    """peerd ignores an announced address of a local Pod, Service or node, or of its own machine."""
     status = {"addresses": [{"type": "InternalIP", "address": "10.9.0.1"}]}
     node = put("Node", {"metadata": {"name": "n"}, "status": status})
     objects = (node, service("db", clusterIP="10.96.0.7"), pod("d", "db", "10.0.0.1"))

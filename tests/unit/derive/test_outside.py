@@ -42,7 +42,6 @@ def networks_of_the_name(records):
 
 
 def test_a_machine_reaches_our_pods_through_our_gateway():
-    """The machine resolves the name, and accepts the gateway and the Pod by their identities."""
     (target,) = Ztunnel(world().values()).request(Client("vm-net", "shop"), HOST, 80)
     assert (target.path, target.problem, target.authority) == (DOUBLE_HBONE, "", f"{HOST}:80")
     assert target.outer == ("spiffe://cluster.local/ns/istio-system/sa/istio-eastwest",)

@@ -61,7 +61,6 @@ def test_addresses_are_those_of_the_load_balancer_with_the_hbone_port():
 
 
 def test_addresses_are_those_of_the_nodes_if_the_gateway_says_so():
-    """A node's external address wins over its internal one. The port is the node port for 15008."""
     assert world(notes=NODE_PORT).info.addresses == (
         DataPlaneAddress("IPAddress", "172.18.0.1", 31008),
         DataPlaneAddress("IPAddress", "203.0.113.2", 31008),

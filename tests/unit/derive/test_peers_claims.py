@@ -1,7 +1,4 @@
-"""A peer may claim any age, address and locality.
-
-It still cannot take our names or addresses, or cause excessive work.
-"""
+"""Whatever age, address or locality a peer claims, it cannot take what is ours or cause excessive work."""
 
 import pytest
 
@@ -34,7 +31,6 @@ def peer_info(network, *addresses):
 
 
 def a_node(name, *addresses):
-    """Return a node with an internal and an external address."""
     kinds = ("InternalIP", "ExternalIP")
     listed = [{"type": kind, "address": address} for kind, address in zip(kinds, addresses, strict=False)]
     return put("Node", {"metadata": {"name": name}, "status": {"addresses": listed}})
@@ -61,7 +57,6 @@ def test_of_two_peers_the_one_with_the_older_link_gets_the_alias():
 
 @pytest.mark.parametrize("address", ["10.9.0.1", "192.0.2.9", "10.0.0.1", "10.96.0.7"])
 def test_a_peers_workload_cannot_have_an_address_of_this_cluster(address):
-    """The test uses the addresses of a node, a Pod and a Service."""
     own = [
         a_node("n1", "10.9.0.1", "192.0.2.9"),
         service("db", clusterIP="10.96.0.7"),
@@ -86,10 +81,7 @@ def linked_by_node_port():
 
 
 def test_a_peer_with_many_localities_and_addresses_has_few_workloads():
-    """Without a limit, less than 100 KB of records could make two million workloads.
-
-    The few workloads that peerd makes have the same total capacity.
-    """
+    """Without a limit, less than 100 KB of records could make two million workloads."""
     nodes = tuple(DataPlaneAddress("IPAddress", f"203.0.{n >> 8}.{n & 255}", 31008) for n in range(1_500))
     places = tuple(Capacity("west", Locality("r", f"z{n % 3}", str(n)), 1) for n in range(1_500))
     reviews = exported("reviews", capacity=places)

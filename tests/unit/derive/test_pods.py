@@ -15,7 +15,6 @@ def a_pod(spec=None, status=None, **metadata):
 
 
 def owned(kind, name, generated=True, **labels):
-    """Return a Pod whose controller has this *kind* and *name*."""
     return a_pod(
         ownerReferences=[{"kind": kind, "name": name, "apiVersion": "v1", "controller": True}],
         generateName="pod-" if generated else "",
@@ -43,10 +42,7 @@ def owned(kind, name, generated=True, **labels):
     ],
 )
 def test_the_workload_has_the_name_of_the_pods_controller(pod, name):
-    """This holds only if the Pod's name is generated.
-
-    For some controllers, such as a ReplicaSet, the name of the controller's owner is used.
-    """
+    """This holds only for generated Pod names. For a ReplicaSet, the name of its owner is used."""
     assert workload_name(pod) == name
 
 
@@ -56,7 +52,6 @@ def container(restart_policy="", **ports):
 
 
 def test_named_ports_are_tcp_ports_of_containers_then_of_native_sidecars():
-    """UDP ports, ports without a name and ordinary init containers are ignored."""
     main = container(http=80)
     main["ports"] += [{"name": "dns", "containerPort": 53, "protocol": "UDP"}, {"containerPort": 81}]
     sidecar = container("Always", **{"http-envoy": 15090, "http": 2})
@@ -146,7 +141,6 @@ def test_other_slices_do_not_change_the_services_of_a_pod(changes):
 
 
 def test_slices_of_kubernetes_add_no_pods_to_services_with_a_selector():
-    """Only EndpointSlices that Kubernetes does not manage add Pods to such a Service."""
     managed = "selected, endpointslice.kubernetes.io/managed-by: endpointslice-controller.k8s.io"
     assert services(managed, app="y") == {}
     assert services("selected", app="y").keys() == {SELECTED}

@@ -26,7 +26,6 @@ def west(*objects, labels=GLOBAL):
 
 
 def east(peer, *objects, generate=Generate.SPLIT):
-    """A cluster that imports the exports of *peer*."""
     link = remote_gateway("peer-west", "west-net", "203.0.113.7")
     flags = IstiodChange(IstiodFlags(True))
     cluster = Cluster("east", [flags, system("east-net"), link, *objects], generate=generate)
@@ -104,10 +103,7 @@ def test_draining_moves_calls_of_sidecars_to_other_clusters(weight, other, expec
 
 
 def test_no_caller_bypasses_a_waypoint():
-    """This holds for a waypoint in either cluster.
-
-    The importing cluster's waypoint would send plain text to the remote sidecars.
-    """
+    """The importing cluster's waypoint would send plain text to the remote sidecars."""
     exporter = west(GATEWAY, waypoint(), labels=GLOBAL | USES_WAYPOINT)
     assert exporter.exports["shop/old"].sidecars == ()
     assert not [name for name in exporter.gateway_clusters if name.startswith("sidecars/")]

@@ -15,7 +15,6 @@ def member(*objects, labels=SCOPE):
 
 
 def hosts(cluster):
-    """Return the host names that *cluster* exports for the Service `reviews`."""
     export = cluster.exports["shop/reviews"]
     return {export.global_host, *export.aliases}
 
@@ -32,7 +31,6 @@ def test_a_cluster_uses_the_domain_of_its_segment_or_mesh_internal():
 
 @pytest.mark.parametrize("domain", ["com", "local", "mesh.acme"])
 def test_a_peers_domain_counts_only_if_this_cluster_lists_it(domain):
-    """The cluster can list the domain in a Segment or on the Gateway."""
     exporter = member(segment(domain=domain), labels=GLOBAL)
     name = f"shop/reviews.shop.{domain}"
     assert name in exporter.addresses

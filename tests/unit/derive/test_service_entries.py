@@ -21,7 +21,6 @@ KEY = "shop/h.example.org"
 
 
 def entry(spec, labels="", namespace="shop", name="e", created=OLD):
-    """Return a ServiceEntry for h.example.org, unless *spec* has other hosts."""
     text = ENTRY % (namespace, name, created, labels, spec)
     return text.replace("hosts: [h.example.org], ", "") if "hosts:" in spec else text
 
@@ -69,7 +68,6 @@ def test_addresses_in_the_status_win_over_an_allocation():
 
 
 def test_blocks_are_masked_and_blocks_of_one_address_have_no_length():
-    """10.1.2.3/16 becomes 10.1.0.0 with length 16. Blocks with /32 or /128 become plain addresses."""
     blocks = "[10.1.2.3/16, 10.9.9.9/32, 'fd00::1/128', 'fd00::/8']"
     assert service(derive(entry(f"resolution: STATIC, addresses: {blocks}")), KEY).addresses == (
         NetworkAddress("", b"\x0a\x01\x00\x00", 16),
@@ -110,11 +108,7 @@ VISIBLE = """
     [("yes", (Visibility.PUBLIC, True)), ("maybe", (Visibility.NAMESPACE, False)), ("no", None)],
 )
 def test_visibility_is_that_of_the_first_policy_that_matches(trusted, expected):
-    """If no policy matches, the default applies.
-
-    Only PUBLIC entries are canonical. Entries with visibility NONE are not served. An unknown rule matches
-    nothing, and does not affect other policies.
-    """
+    """An unknown rule matches nothing, and does not affect other policies."""
     seen = derive(VISIBLE % trusted + entry("resolution: STATIC, endpoints: [{address: 192.0.2.1}]"))
     if expected is None:
         assert seen.parts["addresses"] == {}
@@ -176,10 +170,7 @@ def test_entries_with_dns_and_without_endpoints_have_one_for_each_host(more, hos
 
 
 def test_an_entry_of_another_revision_is_ignored():
-    """An entry counts if its `istio.io/rev` label is missing or names peerd's revision.
-
-    If peerd has no revision, every entry counts.
-    """
+    """If peerd has no revision, every entry counts."""
     ours = Settings(revision="stable")
     for label, settings, served in (("canary", ours, False), ("stable", ours, True), ("canary", None, True)):
         seen = derive(entry("resolution: STATIC", f"istio.io/rev: {label}"), settings=settings)

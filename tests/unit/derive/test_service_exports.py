@@ -21,7 +21,6 @@ def cluster(name, *objects, **settings):
 
 
 def linked(*own, west, **settings):
-    """Return cluster east with the objects *own*, linked to a cluster west that has the objects *west*."""
     east = cluster("east", LINK, *own, **settings)
     east.pull("west", cluster("west", *west))
     return east
@@ -62,7 +61,6 @@ def test_only_clusters_with_a_service_export_serve_its_name():
 
 
 def with_ports(created, **numbers):
-    """Return the Service `reviews` with one named port for each item of *numbers*."""
     change = service("reviews", created=created)
     named = tuple(ServicePort(port=number, name=name) for name, number in numbers.items())
     spec = msgspec.structs.replace(change.object.spec, ports=named)
@@ -70,10 +68,7 @@ def with_ports(created, **numbers):
 
 
 def test_the_name_has_the_ports_of_all_clusters_and_the_oldest_wins_a_conflict():
-    """The global name, in contrast, has only the ports of the oldest Service.
-
-    The conflict is also reported on the ServiceExport.
-    """
+    """The global name, in contrast, has only the ports of the oldest Service."""
     in_west = with_ports("2026-02-01T00:00:00Z", http=8080, admin=9000)
     east = linked(with_ports("2026-01-01T00:00:00Z", http=80), EXPORT, west=[in_west, EXPORT, REMOTE_POD])
     assert ports(east, NAME) == [80]
@@ -150,10 +145,7 @@ def test_each_cluster_with_the_namespace_has_a_service_import(api_server, first)
 
 
 def test_service_exports_can_be_switched_off():
-    """Another program can then serve the clusterset.local names.
-
-    peerd does not serve these names even if a peer exports them.
-    """
+    """Another program can then serve the clusterset.local names, even those that a peer exports."""
     missing = manifest("ServiceExport", "missing")
     exported = [service("reviews"), EXPORT, REMOTE_POD]
     east = linked(service("reviews"), missing, EXPORT, west=exported, service_exports=False)

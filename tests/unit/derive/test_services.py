@@ -38,7 +38,6 @@ def test_families_are_those_of_the_spec(families, expected):
 
 
 def test_dual_stack_addresses_keep_their_order():
-    """The addresses are on the network of the system namespace. `None` is not an address."""
     assert derived("clusterIPs: ['fd00::1', 10.96.0.1]").addresses == (
         NetworkAddress("net1", bytes.fromhex("fd000000000000000000000000000001")),
         NetworkAddress("net1", b"\x0a\x60\x00\x01"),

@@ -27,7 +27,6 @@ SLICE = """
 
 
 def test_endpoints_that_are_not_pods_are_workloads_with_the_tcp_ports_of_the_slice():
-    """Ports are matched by name. UDP ports, and names that the Service does not have, are ignored."""
     records = derive(SLICE).parts["addresses"].items()
     workloads = {uid.rpartition("/")[2]: each for uid, each in records if isinstance(each, Workload)}
     assert sorted(workloads) == ["192.0.2.1", "192.0.2.2", "192.0.2.5"]

@@ -142,7 +142,6 @@ objects = st.one_of(
 
 
 def unchanged(seen):
-    """Check that the tenant's objects changed nothing for other namespaces."""
     now = seen_by_clients(seen)
     assert {key: now.get(key) for key in CLIENTS} == CLIENTS
     assert seen_by_peers(seen) == PEERS

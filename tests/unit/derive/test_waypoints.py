@@ -60,7 +60,6 @@ def world(**changes):
 
 
 def served(**changes):
-    """Return the Service."""
     return service(derive(world(**changes)), KEY)
 
 
@@ -109,10 +108,7 @@ def test_a_label_of_the_gateway_or_its_class_says_what_a_waypoint_serves(of_gate
     ],
 )
 def test_a_service_inherits_the_waypoint_of_its_namespace(labels, bound):
-    """The label value `none` opts out, and the Service of a gateway inherits no waypoint.
-
-    If a Service names a missing waypoint, the namespace's waypoint is not used instead.
-    """
+    """If a Service names a missing waypoint, the namespace's waypoint is not used instead."""
     assert (served(space_labels=USES, service_labels=labels).waypoint is not None) is bound
 
 

@@ -47,7 +47,6 @@ def policy(selector, *, name="p", namespace="shop", labels=""):
 
 
 def entry(labels=APP, notes="", spec="address: 192.0.2.1", *policies, **settings):
-    """Return the workload of the WorkloadEntry."""
     text = SERVICES + ENTRY % (labels, notes, spec) + "".join(policies)
     return workload(derive(text, settings=Settings(**settings)), "vm")
 

@@ -19,8 +19,6 @@ relaxed = settings(max_examples=80)
 
 
 class Follower:
-    """A world, all its results, and all its inputs."""
-
     def __init__(self, settings=None):
         self.world, self.seen, self.inputs = World(settings or Settings()), Seen(), Inputs()
 
@@ -31,7 +29,6 @@ class Follower:
         self.inputs.note(batch)
 
     def watchers(self):
-        """Return each collection's name and values, and the keys that depend on the collection."""
         return [
             (
                 each.name,
@@ -124,7 +121,6 @@ def test_ztunnel_accepts_everything_that_is_sent(objects):
 
 
 def test_work_of_a_change_does_not_grow_with_the_cluster():
-    """When one Pod becomes unready, the same number of functions runs with 10 Pods and with 1,000."""
     for size in (10, 1000):
         pods = [pod(f"web-{i}", "web", f"10.0.{i // 256}.{i % 256}") for i in range(size)]
         follower = Follower()

@@ -52,7 +52,6 @@ asyncio.run(main())
 
 @pytest.fixture
 def directory(tmp_path):
-    """Return a gateway's directory that contains the stand-in for Envoy."""
     path = Path(settings(tmp_path).directory)
     path.mkdir(exist_ok=True)
     (path / "envoy").write_text(textwrap.dedent(ENVOY))
@@ -93,7 +92,6 @@ def _runs(pid):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells a child that its parent died")
 async def test_envoy_ends_with_a_companion_that_is_killed(tmp_path, directory):
-    """After SIGKILL, the next companion gets the ports and runs an Envoy again."""
     first = await start(tmp_path)
     envoy = await envoy_of(directory)
     first.kill()
@@ -117,7 +115,6 @@ async def test_an_envoy_that_was_left_over_is_ended_first(tmp_path, directory):
 
 
 async def test_a_second_companion_in_a_directory_is_refused(tmp_path, directory):
-    """The message says what to do. The first companion's Envoy keeps running."""
     first = await start(tmp_path)
     envoy = await envoy_of(directory)
     second = await start(tmp_path)

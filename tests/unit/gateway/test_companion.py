@@ -24,8 +24,6 @@ from tests.support.envoys import identity_of, make_ca, settings
 
 
 class Clock:
-    """A clock that a test sets."""
-
     def __init__(self):
         self.now = time.time()
 
@@ -107,7 +105,6 @@ async def running(companion):
 
 
 async def until(condition):
-    """Wait until *condition* is true."""
     while not condition():  # noqa: ASYNC110
         await asyncio.sleep(0.01)
 
@@ -201,7 +198,6 @@ async def test_new_roots_end_the_wait_for_the_ca(given, ca, monkeypatch):
 
 
 def trusted(directory):
-    """Return the trusted roots of the gateway as PEM."""
     context = json.loads((directory / "sds" / "trust.yaml").read_text())["resources"][0]["validation_context"]
     validator = context["custom_validator_config"]["typed_config"]
     return str(validator["trust_domains"][0]["trust_bundle"]["inline_string"])
