@@ -14,10 +14,7 @@ def test_each_block_of_commands_belongs_to_a_test_that_reads_it_from_the_page():
 
 
 def test_make_has_the_two_commands_of_readme():
-    """The commands are `make demo` and `make test`.
-
-    Both run with `--dry-run`, because `make test` would run this test again.
-    """
+    """`--dry-run` is needed because `make test` would run this test again."""
     (text,) = commands("README.md", "Try it")
     demo, test = (line.partition("#")[0].split() for line in text.splitlines())
     for command, does in ((demo, "peerd demo"), (test, "pytest")):

@@ -15,7 +15,6 @@ def finished(figures, capsys, tmp_path):
 
 
 def test_lines_and_raw_file(capsys, tmp_path):
-    """Figures have an upper bar, a lower bar or none. The raw file keeps everything."""
     figures = Figures("b", seed=7, results=tmp_path)
     figures.figure("start", 0.51234, "s", at_most=0.6, samples=[0.5, 0.52])
     figures.figure("rate", 2000, "1/s", at_least=1000)
@@ -34,7 +33,6 @@ def test_lines_and_raw_file(capsys, tmp_path):
 @pytest.mark.parametrize("bar", [{"at_most": 1.0}, {"at_least": 3.0}])
 @pytest.mark.parametrize("value", [2.0, math.nan])
 def test_a_missed_bar_is_named_and_exits_with_1(capsys, tmp_path, bar, value):
-    """A figure without a value also misses its bar."""
     figures = Figures("b", results=tmp_path)
     figures.figure("x", value, "s", **bar)
     code, printed, raw = finished(figures, capsys, tmp_path)
@@ -68,7 +66,6 @@ def test_quantiles_are_samples():
 
 
 def test_the_runner_lists_every_benchmark_and_knows_no_other(capsys):
-    """Each benchmark is listed with the first line of its docstring."""
     assert runner.run([]) == 0
     assert "startup  " in capsys.readouterr().out
     assert runner.run(["nonsense"]) == 2

@@ -12,7 +12,6 @@ NAMES = [name for name, value in vars(limits).items() if isinstance(value, limit
 
 
 def constants(folder):
-    """Yield the upper-case names in all Python files under *folder*, except for peerd/limits.py."""
     for path in (ROOT / folder).rglob("*.py"):
         if path != Path(limits.__file__):
             yield from re.findall(r"\b[A-Z][A-Z_0-9]+\b", path.read_text("utf-8"))

@@ -47,7 +47,6 @@ def test_links_lead_to_files_and_headings():
 
 
 def test_alerts_lead_to_headings():
-    """Each alert's `runbook_url` points to a heading of the manual."""
     (group,) = yaml.safe_load((ROOT / "manifests/charts/peerd/files/alerts.yaml").read_text("utf-8"))[
         "groups"
     ]
@@ -59,6 +58,5 @@ def test_alerts_lead_to_headings():
 
 
 def anchors(page):
-    """Return the anchors of a page's headings."""
     headings = re.findall(r"^#+ (.+)$", page.read_text("utf-8"), re.MULTILINE)
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}

@@ -46,8 +46,6 @@ class NoRole(Faults):
 
 
 class Rig:
-    """A cluster with a running controller."""
-
     def __init__(self):
         self.server = kinds.cluster()
         for each in MORE:
@@ -91,12 +89,10 @@ class Rig:
         self.controller = GatewayController(objects, self.writer, AlwaysAllowed(), HOME, self.changed.append)
 
     def problem(self, namespace, name="eastwest"):
-        """Return the problem in the Gateway's status."""
         facts = self.controller.facts(ObjectKey(namespace, name))
         return facts.problem
 
     def runs(self):
-        """Return the namespaces with a Deployment of a gateway."""
         return {namespace for namespace, _ in self.server.objects("Deployment")}
 
 
@@ -274,7 +270,7 @@ async def test_turning_an_autoscaler_on_or_off_never_shrinks_a_gateway():
         assert counts == sorted(counts)
         rig.parameters("edge", None)
         await asyncio.sleep(20)
-        assert replicas() == 7  # new mistakes change nothing
+        assert replicas() == 7  # a missing ConfigMap changes nothing
         rig.parameters("edge", {})
         await look(30)
         assert not rig.server.objects("HorizontalPodAutoscaler")

@@ -18,7 +18,6 @@ NAME = "shop/reviews:80"
 
 
 def pod(name, on, *, gateway="ew"):
-    """Return a gateway's Pod."""
     labels = {"gateway.networking.k8s.io/gateway-name": gateway} if gateway else {}
     return put(
         "Pod",
@@ -30,12 +29,10 @@ def pod(name, on, *, gateway="ew"):
 
 
 def replica(name="ew-1", place=""):
-    """Return the Node with which a replica's Envoy identifies itself."""
     return Node(metadata={"NAMESPACE": "istio-system", "NAME": name, "LOCALITY": place})
 
 
 def endpoints(*, prefers=(Scope.REGION, Scope.ZONE)):
-    """Return one endpoint in each of two zones."""
     places = tuple(
         GatewayPlace(Locality("r1", zone), (GatewayEndpoint(bytes((10, 0, 0, number)), 15008, 1),))
         for number, zone in enumerate("ab", 1)
@@ -44,7 +41,6 @@ def endpoints(*, prefers=(Scope.REGION, Scope.ZONE)):
 
 
 def priorities(resource):
-    """Return the priority of each zone, as Envoy reads it."""
     assignment = endpoint_pb2.ClusterLoadAssignment.FromString(decode_frame(resource.frame).payload)
     return {each.locality.zone: each.priority for each in assignment.endpoints}
 
@@ -70,7 +66,6 @@ def test_other_pods_and_deleted_ones_have_no_place():
 
 
 def test_endpoints_of_a_service_that_prefers_something_are_ranked():
-    """The ranking depends on the replica's location. Endpoints of other services stay unchanged."""
     views = GatewayViews(GatewayPlaces())
     base = encode_endpoints(endpoints())
     views.put(NAME, endpoints())

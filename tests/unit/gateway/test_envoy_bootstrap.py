@@ -12,7 +12,6 @@ from tests.support.envoys import settings
 
 
 def bootstrap_of(**given):
-    """Return the bootstrap of a replica with these settings."""
     return json.loads(bootstrap(msgspec.structs.replace(settings(Path("unused")), **given)))
 
 

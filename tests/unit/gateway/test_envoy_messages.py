@@ -44,7 +44,6 @@ def test_a_cluster_is_named_after_its_authority_and_finds_its_endpoints_by_servi
 
 
 def test_endpoints_have_a_locality_and_a_weight():
-    """There are IPv4 and IPv6 addresses. A weight of 1 is left out."""
     places = (
         GatewayPlace(
             Locality("us", "us-1"),

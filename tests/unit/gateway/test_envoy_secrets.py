@@ -16,7 +16,6 @@ def content(path):
 
 
 def trusted_roots(directory):
-    """Return the roots that count for each trust domain."""
     validator = content(directory / TRUST_FILE)["validation_context"]["custom_validator_config"]
     domains = validator["typed_config"]["trust_domains"]
     return {each["name"]: each["trust_bundle"]["inline_string"] for each in domains}
@@ -70,10 +69,7 @@ def test_each_trust_domain_is_admitted_under_its_own_roots_alone(tmp_path):
 
 
 def test_roots_may_come_as_text_and_a_file_counts_first(tmp_path):
-    """peerd passes roots as text to the gateways that it runs.
-
-    Invalid PEM is reported with its trust domain.
-    """
+    """peerd passes roots as text to the gateways that it runs."""
     one, two = tmp_path / "one", tmp_path / "two"
     roots = {}
     for name in (one, two):

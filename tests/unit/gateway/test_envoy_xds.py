@@ -75,7 +75,6 @@ async def test_the_port_admits_accounts_of_our_gateways(gateways):
     ],
 )
 async def test_the_port_admits_nobody_else(gateways, uri):
-    """The test tries another trust domain, another namespace, a control plane, and a ztunnel."""
     with pytest.raises(StreamClosed) as refused:
         await gateways.authenticate(stream(uri))
     assert refused.value.code is StatusCode.UNAUTHENTICATED

@@ -42,7 +42,6 @@ def gateway(name="istio-eastwest", infrastructure=None, **meta):
 
 
 def only(manifests, resource):
-    """Return the one object of that kind."""
     (tree,) = [tree for ref, tree in manifests.items() if ref.resource is resource]
     return tree
 
@@ -187,7 +186,6 @@ def test_the_status_shows_whether_a_gateway_is_accepted_and_programmed(facts, ex
 
 
 def variables(other_roots):
-    """Return the environment of both containers that run `peerd gateway`."""
     manifests = workloads(gateway(), {}, INSTALLATION, other_roots)
     deployment = only(manifests, DEPLOYMENT)
     pod = deployment["spec"]["template"]["spec"]
@@ -203,7 +201,7 @@ def test_roots_of_other_trust_domains_are_in_the_deployment():
 
 
 def test_too_many_roots_are_reported_and_change_nothing():
-    """The limit is GATEWAY_TRUST_BYTES. A Pod with more roots could not start."""
+    """A Pod with more roots could not start."""
     before = hits(GATEWAY_TRUST_BYTES)
     with pytest.raises(ParameterError, match="a gateway gets at most 100000; remove unused roots"):
         workloads(gateway(), {}, INSTALLATION, {"a.example": b"x" * 100_001})

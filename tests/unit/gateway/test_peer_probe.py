@@ -65,14 +65,12 @@ class Rig:
         return answer
 
     async def run(self, seconds):
-        """Let *seconds* pass, and once a second start the probes that are due."""
         for _ in range(seconds):
             self.probes.start_due()
             await self.clock.settle()
             await self.clock.advance(1)
 
     async def until(self, condition, seconds):
-        """Continue until the condition is true."""
         for _ in range(seconds):
             if condition():
                 return
@@ -103,7 +101,7 @@ async def test_a_gateway_with_the_expected_identity_counts_as_reached(rig):
 
 
 async def test_another_identity_is_not_reached(rig):
-    """ztunnels would refuse the gateway, too. The message names both identities."""
+    """ztunnels would refuse the gateway, too."""
     rig.answers["192.0.2.1"] = ("spiffe://cluster.local/ns/x/sa/y",)
     rig.probes.ways([way()])
     await rig.run(1)
@@ -202,7 +200,6 @@ async def test_a_peer_cannot_make_us_probe_our_own_addresses(rig, value, resolve
 
 
 async def test_probes_per_second_are_limited(rig):
-    """The limit is PROBES, and every gateway gets its turn."""
     before = hits(PROBES)
     count = PROBES.value * 5
     rig.probes.ways([way(name=f"g{number}") for number in range(count)])
@@ -219,7 +216,7 @@ async def test_probes_per_second_are_limited(rig):
 
 @pytest.fixture
 async def gateway():
-    """Yield a function that starts a TLS server. Like a gateway, the server requires a client certificate."""
+    """Like a gateway, the server requires a client certificate."""
     servers = []
 
     async def serve(authority, refusals):
@@ -243,7 +240,6 @@ def mesh():
 
 
 async def test_a_handshake_shows_the_servers_identity(gateway, mesh):
-    """The control plane's certificate is used for mutual TLS."""
     refusals = []
     port = await gateway(mesh, refusals)
     uris = await tls_probe(FixedTls(mesh.leaf()))("127.0.0.1", port)
@@ -252,14 +248,12 @@ async def test_a_handshake_shows_the_servers_identity(gateway, mesh):
 
 
 async def test_another_root_is_refused(gateway, mesh):
-    """The message names both the server's root and the root that we trust."""
     port = await gateway(Authority("other"), [])
     with pytest.raises(ProbeError, match=r"issued under 'CN=other', which .* trusted here: 'CN=root'"):
         await tls_probe(FixedTls(mesh.leaf()))("127.0.0.1", port)
 
 
 async def test_a_missing_server_is_reported(mesh):
-    """The test tries a closed port, and a server without TLS."""
     probe = tls_probe(FixedTls(mesh.leaf()))
 
     async def shout(_reader, writer):

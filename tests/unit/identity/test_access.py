@@ -16,8 +16,6 @@ ACCOUNTS = {
 
 
 class Verifier:
-    """Accepts one token for each account."""
-
     async def verify(self, token):
         if token not in ACCOUNTS:
             raise TokenRefusedError("the signature does not hold")
@@ -80,7 +78,7 @@ async def test_everybody_else_needs_a_token(address):
     ],
 )  # fmt: skip
 async def test_a_foreign_host_name_is_refused(host):
-    """Another site's name may resolve to our address (DNS rebinding). The refusal says which URL to use."""
+    """Another site's name may resolve to our address (DNS rebinding)."""
     status, message = await ask("", OPEN, host=host)
     assert status == 403
     assert "open http://localhost" in message

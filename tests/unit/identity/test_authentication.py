@@ -16,8 +16,6 @@ WEST = SpiffeId("west", "istio-system", "peerd")
 
 
 class Verifier:
-    """Accepts one token."""
-
     async def verify(self, token):
         if token != "good":
             raise TokenRefusedError("the token expired 5 s ago")
@@ -69,7 +67,6 @@ async def test_a_valid_token_authenticates_a_workload(header, cluster):
     ],
 )
 async def test_a_caller_without_a_valid_token_is_refused(metadata, reason):
-    """The status is UNAUTHENTICATED with istiod's text."""
     assert reason in await _refused(chain(tokens), FakeStream(metadata=metadata))
 
 
@@ -104,7 +101,6 @@ async def test_a_peers_certificate_authenticates_a_peer():
     ],
 )
 async def test_a_workloads_certificate_is_no_peer(uri, reason):
-    """The certificate has another trust domain or account, or no SPIFFE identity."""
     assert reason in await _refused(chain(peers), FakeStream(certificate=_certificate(uri)))
 
 

@@ -94,7 +94,6 @@ def test_no_caller_may_read_secrets():
     ],
 )
 def test_a_refusal_names_the_fix(caller, type_name, message):
-    """The message names the caller, the requested type, and the setting that allows it."""
     refusal = TABLE.refusal(CALLERS[caller], TYPES[type_name])
 
     assert all(part in refusal for part in message.split("...")), refusal

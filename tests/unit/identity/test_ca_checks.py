@@ -31,7 +31,6 @@ def constrained(permitted=(), excluded=()):
 
 
 def a_ca(issuer, *extensions):
-    """Return a CA with exactly these extensions."""
     key = pem.new_key()
     builder = (
         x509.CertificateBuilder()
@@ -67,7 +66,6 @@ REFUSED = {
 
 @pytest.mark.parametrize("name", REFUSED)
 def test_a_ca_that_openssl_refuses_is_refused(name):
-    """The message names the extension."""
     extensions, message = REFUSED[name]
     root = cas.ca("root")
     ca = a_ca(root, *extensions)
@@ -117,7 +115,6 @@ def test_a_root_without_extensions_is_taken():
     ],
 )
 def test_names_that_a_ca_does_not_allow_are_reported(constraints, allowed):
-    """For each form of name constraint, OpenSSL gives the same result as peerd."""
     root = cas.ca("root")
     ca = a_ca(root, CA, constraints)
     own = own_certificate.identity_certificate(cas.bundle_of(files_of(ca, root)), IDENTITY.value, NOW)
@@ -136,7 +133,6 @@ def test_names_that_a_ca_does_not_allow_are_reported(constraints, allowed):
 
 
 def test_constraints_on_hosts():
-    """Hosts and addresses have separate constraints."""
     ca = a_ca(cas.ca("root"), CA, constrained([DNSName("svc")]))
     names = [x509_builder.host_san(each) for each in ("istiod.istio-system.svc", "localhost", "127.0.0.1")]
     assert [each.split("for ")[1].split()[0] for each in ca_checks.name_faults([ca.certificate], names)] == [

@@ -19,7 +19,6 @@ def test_the_root_is_created_once_and_kept(tmp_path):
 
 
 def test_only_the_owner_can_read_it(tmp_path):
-    """The files have mode 0600 and their directory has mode 0700. No temporary files remain."""
     directory = ensure_self_signed(tmp_path / "ca", "test", NOW)
 
     assert stat.S_IMODE(directory.stat().st_mode) == 0o700

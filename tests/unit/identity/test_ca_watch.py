@@ -24,7 +24,6 @@ def east(tmp_path, root):
 
 
 def test_unchanged_files_have_no_effect(east):
-    """A file whose modification time is new, but whose content is the same, also has no effect."""
     directory = CaDirectory(east, Turned())
     before = directory.bundle
 
@@ -76,10 +75,7 @@ def test_a_directory_that_keeps_changing_is_not_read(east, root):
 
 
 def test_a_secret_volume_is_followed_through_its_links(tmp_path, root):
-    """Kubernetes updates the volume by pointing a link to a new directory.
-
-    The old and new files may have the same names and times, but their inodes differ.
-    """
+    """Kubernetes points a link to a new directory. Names and times may stay the same, but inodes differ."""
     for generation in ("one", "two"):
         ca_create.write_new(tmp_path / generation, cas.cluster_files(root))
         for path in (tmp_path / generation).iterdir():
@@ -103,7 +99,6 @@ def test_the_start_requires_a_valid_ca(tmp_path):
 
 
 def test_a_damaged_revocation_list_does_not_prevent_the_start(east, root):
-    """The list is reported, and used once it is corrected."""
     (east / "ca-crl.pem").write_bytes(b"not a list")
     directory = CaDirectory(east, Turned())
     assert directory.bundle.crl == b""
@@ -117,7 +112,6 @@ def test_a_damaged_revocation_list_does_not_prevent_the_start(east, root):
 
 
 async def test_watching_reports_changes_and_each_problem_once(east, root):
-    """`watch` reports a broken file once, and then the files that replace it."""
     directory = CaDirectory(east, Turned())
     messages = []
     changed, faulty = asyncio.Event(), asyncio.Event()

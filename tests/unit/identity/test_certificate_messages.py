@@ -19,7 +19,6 @@ TEXT = st.text("a/:é本😀\0")
 
 @given(st.builds(CertificateRequest, TEXT, st.integers(-(2**63), 2**63 - 1), TEXT, TEXT))
 def test_a_request_is_read_as_it_was_written(request):
-    """The fields are CSR, lifetime, identity and signer. A missing identity or signer is an empty string."""
     assert decode_certificate_request(encode_certificate_request(request)) == request
 
 
@@ -42,7 +41,6 @@ def test_a_chain_keeps_its_elements():
 
 @pytest.mark.parametrize("message", [b"\x0a", b"\xff\xff", b"\x0a\x02\xff\xff"])
 def test_other_bytes_are_refused(message):
-    """The test tries a truncated message, another message type, and invalid UTF-8."""
     with pytest.raises(DecodeError, match="not an IstioCertificate"):
         decode_certificate_request(message)
     with pytest.raises(DecodeError, match="not an IstioCertificate"):

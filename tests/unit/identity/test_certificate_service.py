@@ -42,7 +42,6 @@ async def _call(service, request):
 
 
 async def test_the_caller_gets_its_own_identity():
-    """Without impersonation, the identity is always that of the caller."""
     service, csr = _service(), cas.csr(uri="spiffe://td/ns/kube-system/sa/admin")
 
     check_answer(await _call(service, CertificateRequest(csr)), csr, OWN, NOW)
@@ -50,7 +49,6 @@ async def test_the_caller_gets_its_own_identity():
 
 
 async def test_a_ztunnel_gets_the_identity_of_a_workload_of_its_node():
-    """The ztunnel sends `ImpersonatedIdentity` in the metadata, as in shared mode."""
     csr = cas.csr(uri=REVIEWS)
 
     chain = await _call(_service(), CertificateRequest(csr, 3600, REVIEWS))
@@ -160,7 +158,7 @@ async def test_a_refused_impersonation_is_logged():
 
 @pytest.mark.parametrize("caller", [None, Caller(CallerKind.LOOPBACK)], ids=["refused", "loopback"])
 async def test_a_caller_without_an_identity_gets_no_certificate(caller):
-    """One caller fails authentication. The other uses loopback, which does not prove an identity (D42)."""
+    """A loopback address does not prove an identity (D42)."""
     service = _service(caller)
 
     with pytest.raises(StreamClosed) as caught:
@@ -197,10 +195,7 @@ async def test_an_expired_ca_is_not_the_callers_fault():
 
 
 async def test_impersonation_is_refused_until_the_pods_are_known():
-    """The code is UNAVAILABLE, because ztunnel is not at fault.
-
-    A caller can still get a certificate for its own identity.
-    """
+    """The code is UNAVAILABLE, because ztunnel is not at fault."""
     pods = Pods()
     service = _service(pods=pods)
     pods.synced = False

@@ -21,10 +21,6 @@ REVIEWS = "spiffe://cluster.local/ns/shop/sa/reviews"
 @pytest.mark.parametrize("use_rsa", [False, True], ids=["ec", "rsa"])
 @pytest.mark.parametrize("levels", [1, 2, 3])
 def test_every_chain_passes_ztunnel_and_openssl(levels, use_rsa):
-    """Chains have one, two or three levels.
-
-    `openssl verify -x509_strict` checks each certificate for use by a client and by a server.
-    """
     match levels:
         case 1:
             files = cas.self_signed_files(use_rsa=use_rsa)
@@ -43,7 +39,6 @@ def test_every_chain_passes_ztunnel_and_openssl(levels, use_rsa):
 
 
 def test_nothing_of_the_request_but_its_key_is_taken():
-    """The request asks for a CA certificate with another name."""
     key = ec.generate_private_key(ec.SECP256R1())
     request = (
         x509.CertificateSigningRequestBuilder()
@@ -65,10 +60,7 @@ def test_nothing_of_the_request_but_its_key_is_taken():
     ("asked", "given"), [(0, DAY), (-5, DAY), (1, 1), (3600, 3600), (MAX_TTL, MAX_TTL)], ids=str
 )
 def test_lifetime_follows_the_request(asked, given):
-    """A requested lifetime of 0 or less means 24 hours, and the maximum is 90 days.
-
-    Certificates are backdated by two minutes.
-    """
+    """A request for 0 s or less gets 24 hours. Certificates are backdated by two minutes."""
     chain = sign_request(cas.bundle_of(cas.self_signed_files()), cas.csr(), REVIEWS, asked, NOW)
 
     leaf = x509.load_pem_x509_certificate(chain[0].encode())

@@ -19,7 +19,6 @@ class Work:
         return asyncio.ensure_future(self._ask(caller, places))
 
     async def end(self, count):
-        """Let *count* requests finish."""
         for _ in range(count):
             self.go_on.release()
             for _ in range(5):

@@ -1,7 +1,4 @@
-"""In beside mode, peerd gets and renews its certificate at istiod.
-
-peerd either reads istiod's flags from the cluster or takes them from a setting.
-"""
+"""In beside mode: peerd's certificate from istiod, and the setting for istiod's flags."""
 
 import asyncio
 import random
@@ -26,8 +23,6 @@ OWN = SpiffeId("cluster.local", "istio-system", "peerd")
 
 
 class Clock(SystemClock):
-    """The machine's clock, with an offset in seconds."""
-
     ahead = 0.0
 
     def time(self):
@@ -163,7 +158,6 @@ async def test_a_new_trust_domain_wants_a_new_certificate(identity, istiod):
 
 
 async def test_refusal_is_retried_and_the_old_certificate_stays(identity, istiod):
-    """The reason is shown."""
     await identity.look()
     tls = await identity.tls(lambda: OWN)
     first = tls.current()

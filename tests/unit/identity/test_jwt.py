@@ -25,7 +25,6 @@ def _token(header, claims, signature):
 
 
 def test_a_signed_token_is_read_back():
-    """The key of an ES256 token is found by its id in a JWKS document."""
     token = jwt.sign({"sub": "a", "n": 1}, KEY)
 
     assert jwt.verify(token, jwt.read_jwks(jwt.write_jwks(KEY.public_key()))) == {"sub": "a", "n": 1}
@@ -51,7 +50,7 @@ def test_the_published_es256_example_verifies():
 
 
 def test_rs256_verifies():
-    """API servers with an RSA key use RS256. The token may have a key id or none."""
+    """API servers with an RSA key use RS256."""
     key = rsa.generate_private_key(65537, 2048)
     numbers = key.public_key().public_numbers()
     entry = {

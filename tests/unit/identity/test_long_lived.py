@@ -20,8 +20,6 @@ GATEWAY = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", 
 
 
 class Process:
-    """The certificates that one peerd has issued, and its saved record of them."""
-
     def __init__(self, remember):
         self.holders = Holders()
         self.running = asyncio.ensure_future(remember(self.holders).run())

@@ -54,7 +54,7 @@ def test_only_the_account_that_an_entry_names_is_a_machine(who, is_machine):
 
 
 def test_an_entry_counts_only_where_an_operator_allows_machines():
-    """A WorkloadEntry is not enough: an operator must also label its Namespace. The order does not matter."""
+    """A WorkloadEntry is not enough: an operator must also label its Namespace."""
     machines = Machines()
     machines.apply([entry("vm-1", "legacy"), namespace()])
     assert not machines.has(caller())
@@ -67,7 +67,6 @@ def test_an_entry_counts_only_where_an_operator_allows_machines():
 
 
 def test_the_last_entry_of_an_account_ends_its_right():
-    """The account also loses its right if its last WorkloadEntry is changed to name another account."""
     machines = Machines()
     machines.apply([ALLOWED, entry("vm-1", "legacy"), entry("vm-2", "legacy")])
     machines.apply([entry("vm-1", None)])
@@ -78,7 +77,7 @@ def test_the_last_entry_of_an_account_ends_its_right():
 
 
 class Api:
-    """An API server that makes tokens, or answers with *status*."""
+    """With *status* 0, the API server is unreachable."""
 
     def __init__(self, status=201):
         self.status = status

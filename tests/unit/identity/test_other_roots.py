@@ -60,7 +60,6 @@ def test_the_revisions_own_configuration_wins():
 
 
 def test_an_unreadable_file_changes_nothing():
-    """With invalid YAML, the last good roots stay. A wrong entry is reported, and the others are used."""
     roots = OtherRoots(Settings())
     roots.apply([change(mesh=entries((ONE, ["west"])))])
     before = roots.current()

@@ -18,8 +18,6 @@ IDENTITY = "spiffe://td/ns/istio-system/sa/peerd"
 
 
 class Ca:
-    """A CA that a test replaces."""
-
     def __init__(self, days=30):
         self.root = ca_create.make_root("test", NOW)
         self.bundle = cas.bundle_of(cas.cluster_files(self.root, days=days))
@@ -130,10 +128,7 @@ def _chain(own, bundle):
 
 
 def test_the_server_answers_to_the_names_tools_look_for():
-    """The certificate has the configured names, istiod's names, the revision's name, and the loopback names.
-
-    See wire-contract §5.2 and decision D35.
-    """
+    """See wire-contract §5.2 and decision D35."""
     names = own_certificate.server_names("istio-system", "canary", ("peerd.example.org", "10.0.0.7"))
 
     assert names == (
@@ -151,7 +146,6 @@ def test_the_server_answers_to_the_names_tools_look_for():
 
 
 def test_the_server_certificate_is_an_ordinary_leaf():
-    """The certificate has DNS names and IP addresses, and openssl verifies it under the cluster's root."""
     bundle = Ca().bundle
 
     own = own_certificate.server_certificate(bundle, ("istiod.istio-system.svc", "127.0.0.1", "::1"), NOW)

@@ -62,6 +62,5 @@ def test_an_encrypted_key_is_reported(options):
     ],
 )
 def test_other_files_are_named(content, message):
-    """If the file can be converted, the message has the command for that."""
     with pytest.raises(pem.PemError, match=message):
         pem.read_certificates(content)

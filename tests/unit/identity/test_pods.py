@@ -24,7 +24,6 @@ def gone(name):
 
 
 def test_a_pod_is_known_by_name_node_and_account():
-    """The account is `default` if the Pod names none."""
     index = PodIndex()
 
     index.apply([change("a", "n1", "reviews"), change("b", "n1", "")])

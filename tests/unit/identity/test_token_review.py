@@ -107,7 +107,6 @@ async def test_the_answer_is_kept_for_a_while():
 
 @virtual
 async def test_no_answer_outlives_the_token():
-    """A cached answer expires no later than the time in the token's `exp` claim."""
     clock = SimClock(asyncio.get_running_loop())
     claims = base64.urlsafe_b64encode(json.dumps({"exp": clock.time() + 20}).encode()).decode().rstrip("=")
     token = f"head.{claims}.signature"
@@ -121,7 +120,6 @@ async def test_no_answer_outlives_the_token():
 
 @virtual
 async def test_many_simultaneous_callers_with_one_token_cause_one_review():
-    """This also holds if some callers stop waiting."""
     server = cluster(t=ZTUNNEL)
     faults = Scripted()
     faults.answer(REVIEWS, 5.0)
@@ -189,7 +187,6 @@ def test_the_token_cache_is_bounded_and_bad_tokens_evict_no_good_one(monkeypatch
 
 
 def test_many_bad_tokens_of_one_host_do_not_delay_others(monkeypatch):
-    """The API server gets at most TOKEN_REVIEWS_AT_ONCE reviews at a time."""
     monkeypatch.setattr(limits, "TOKEN_REVIEWS_AT_ONCE", limits.TOKEN_REVIEWS_AT_ONCE._replace(value=2))
     places = limits.TOKEN_REVIEWS_WAITING._replace(value=100)
     monkeypatch.setattr(limits, "TOKEN_REVIEWS_WAITING", places)

@@ -41,7 +41,6 @@ def _claims(**changes):
 
 
 async def test_a_projected_token_proves_account_and_pod(jwks):
-    """`peerd certs token` and API servers make such tokens."""
     verifier = JwksVerifier(jwks, ("istio-ca",), Turned(), issuer=local_tokens.ISSUER)
     token = local_tokens.service_account_token(
         ISSUER, "istio-system", "ztunnel", NOW, pod_name="zt-1", pod_uid="u-1"
@@ -61,7 +60,6 @@ async def test_a_projected_token_proves_account_and_pod(jwks):
     ],
 )
 def test_valid_claims_are_accepted(claims):
-    """A token may have one audience or several. Its start time may be off by the allowed clock skew."""
     read = read_claims(claims, frozenset({"istio-ca"}), "", NOW)
 
     assert read == VerifiedToken("istio-system", "ztunnel", "zt-1", "u-1")
@@ -134,7 +132,7 @@ async def test_tokens_of_other_issuers_are_refused(jwks):
 
 
 async def test_a_replaced_key_file_is_taken_up_and_a_broken_one_is_not(jwks):
-    """API servers rotate their keys. With a half-written file, the last good keys stay."""
+    """API servers rotate their keys."""
     verifier = JwksVerifier(jwks, ("istio-ca",), Turned())
     old = local_tokens.service_account_token(ISSUER, "a", "b", NOW)
     following = local_tokens.make_issuer()
@@ -164,7 +162,7 @@ def test_at_the_start_the_file_must_hold_keys(tmp_path):
 
 
 async def test_a_good_token_is_verified_once_and_expires_at_its_own_time(jwks, monkeypatch):
-    """When a thousand ztunnels reconnect, no signature is verified twice. The cache has a size limit."""
+    """When a thousand ztunnels reconnect, no signature is verified twice."""
     clock = Turned()
     verifier = JwksVerifier(jwks, ("istio-ca",), clock)
     token = local_tokens.service_account_token(ISSUER, "a", "b", NOW, ttl=600)

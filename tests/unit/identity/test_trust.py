@@ -25,10 +25,7 @@ def look(history, now, chain=UNDER_OLD, *roots, changed=NOW - DAY):
 
 
 def test_each_change_counts_from_the_moment_when_this_process_saw_it():
-    """At startup, peerd assumes that every root was added at the last change of the CA's files.
-
-    It cannot know which roots are older.
-    """
+    """At startup peerd cannot know the age of a root, so it uses the last change of the CA's files."""
     history = TrustHistory()
     first = look(history, NOW)
     assert [(each.key_sha256, each.since) for each in first.roots] == [(OLD_KEY, NOW - DAY)]

@@ -17,8 +17,6 @@ NODES = Resource("", "v1", "nodes", "Node", namespaced=False)
 
 
 class Client(KubeClient):
-    """A client of an API server that has one Pod."""
-
     def __init__(self):
         self.server, self.faults = kinds.cluster(), Scripted()
         self.pod = self.server.put(kinds.pod("web"))
@@ -43,10 +41,7 @@ async def test_a_missing_object_is_none():
 
 @virtual
 async def test_a_404_without_a_status_of_the_api_server_is_an_error():
-    """A proxy or a starting API server may send such a 404.
-
-    If peerd concluded from it that the CA's Secret is missing, peerd would create a new root.
-    """
+    """A proxy or a starting API server may send it. Trusting it could make peerd create a new root CA."""
     client = Client()
     for body in (b"404 page not found\n", b"<html>", b"{}", b""):
         client.faults.answer("/pods/web", Response(404, body), times=2)
@@ -102,7 +97,6 @@ async def test_conditions_of_other_writers_stay():
     client.server.put({**gateway, "spec": {}})
 
     async def apply(manager, **conditions):
-        """Apply these conditions, and return all conditions of the object."""
         listed = [{"type": type_, "status": value} for type_, value in conditions.items()]
         tree = {**gateway, "status": {"conditions": listed}}
         stored = await client.apply(GATEWAYS, tree, manager=manager, subresource="status")

@@ -20,20 +20,16 @@ from tests.support.http_server import serving
 
 @pytest.fixture(scope="module")
 def certificates():
-    """Return a CA, a server's certificate, and a client's."""
     root = Path(tempfile.mkdtemp())
     keys.write(root)
     return root
 
 
 class Rig:
-    """Servers on loopback, and transports that a kubeconfig describes."""
-
     def __init__(self, certificates, directory):
         self.certificates, self.config = certificates, directory / "config"
 
     def server(self, handler):
-        """Run an HTTPS server; yield its URL."""
         files = self.certificates
         tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(files / "ca.pem"))
         tls.load_cert_chain(files / "server.pem", files / "server.key")
@@ -42,7 +38,6 @@ class Rig:
 
     @asynccontextmanager
     async def transport(self, url, *, ca=None, context="main", **user):
-        """Connect with a kubeconfig for this server and user."""
         cluster = {"server": url, "certificate-authority": str(ca or self.certificates / "ca.pem")}
         kubeconfig.write(self.config, {context: (cluster, user or {"token": "secret"})})
         credentials = Credentials(str(self.config), context if context != "main" else "")
@@ -55,7 +50,6 @@ class Rig:
 
     @asynccontextmanager
     async def connected(self, handler, **user):
-        """Run a server and connect to it."""
         async with self.server(handler) as url, self.transport(url, **user) as transport:
             yield transport
 
@@ -76,7 +70,6 @@ def read_again(transport):
 
 
 async def stream(request, *pieces):
-    """Answer with these pieces."""
     response = web.StreamResponse()
     await response.prepare(request)
     for piece in pieces:
@@ -229,7 +222,6 @@ async def test_servers_that_do_not_answer_or_have_another_ca_are_unreachable(rig
 
 
 async def test_a_refused_token_is_read_again_at_once(rig, tmp_path):
-    """Requests and streams are repeated without the caller noticing. A second refusal is returned as 401."""
     valid = "second"
 
     async def handler(request):

@@ -15,7 +15,6 @@ def head(name, version, uid="u1"):
 
 @pytest.fixture
 def known():
-    """Return a KnownObjects after a list with version 10. The list had one object, `a`, in version 3."""
     objects = KnownObjects()
     objects.begin_list()
     objects.add_listed(head("a", 3))
@@ -74,7 +73,6 @@ def test_versions_that_are_not_numbers_are_compared_too():
 
 
 def test_events_are_counted_once():
-    """Events come from a list or a watch. An object version that is already known is not counted."""
     events = Counter()
     known = KnownObjects(events)
     known.begin_list()

@@ -30,7 +30,6 @@ def histories(draw):
 
 @st.composite
 def disordered(draw):
-    """Draw a history, and a copy of it in which some events are swapped or repeated."""
     truth = draw(histories())
     events = list(truth)
     for _ in range(draw(st.integers(0, 6))):

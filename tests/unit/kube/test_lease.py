@@ -26,8 +26,6 @@ def a_lease(api, name, clock, changed):
 
 
 class Replicas:
-    """Replicas that share a clock and compete for the Lease. Each can be disconnected or killed."""
-
     def __init__(self, *names):
         self.api = FakeObjects()
         self.clock = SteppedTime()
@@ -60,7 +58,6 @@ class Replicas:
         return self.api.get("leases", "istio-system", "peerd")["spec"]
 
     def write(self, **spec):
-        """Write the Lease, as another program would."""
         self.api.put("leases", {"metadata": {"namespace": "istio-system", "name": "peerd"}, "spec": spec})
 
 
@@ -117,7 +114,6 @@ async def test_two_replicas_never_write_at_once(seed):
 
 
 async def test_a_holder_that_is_cut_off_stops_before_its_lease_expires():
-    """The holder stops MARGIN seconds before the expiry."""
     alone = Replicas("a")
     await alone.run(1)
     alone.api.fail = [ApiUnreachableError("cut off")] * 100
@@ -129,7 +125,6 @@ async def test_a_holder_that_is_cut_off_stops_before_its_lease_expires():
 
 
 async def test_a_stopped_holder_releases_the_lease_at_once():
-    """The next holder does not have to wait 9 s for the Lease to expire."""
     replicas = Replicas("a", "b")
     await replicas.run(30)
     replicas.dead.add("a")

@@ -87,7 +87,6 @@ def test_an_invalid_event_is_an_error(garbage):
 
 
 def test_a_page_has_its_objects_and_the_next_page():
-    """Items stay JSON."""
     body = {"metadata": {"resourceVersion": "30", "continue": "next"}, "items": [POD]}
     page = read_page(json.dumps(body).encode())
     assert (page.version, page.next) == ("30", "next")

@@ -8,7 +8,6 @@ from peerd.kube.pod_events import read_pod_event
 
 
 def read(pod):
-    """Return a Pod as peerd reads it from an event."""
     raw = b"k8s\0" + pb.PodEnvelope(raw=pod).SerializeToString()
     event = pb.WatchEvent(type="ADDED", object=pb.WatchEvent.Object(raw=raw))
     return read_pod_event(event.SerializeToString()).object

@@ -1,7 +1,4 @@
-"""A reflector follows one kind through each fault, in virtual time.
-
-The tests check the calls that the handler receives and the requests that the API server receives.
-"""
+"""A reflector follows one kind through each fault, in virtual time."""
 
 import asyncio
 import json
@@ -33,8 +30,6 @@ WATCH = "/api/v1/pods"
 
 
 class Recorder:
-    """A handler that records its calls."""
-
     def __init__(self):
         self.objects = {}
         self.events = []
@@ -73,8 +68,6 @@ class Recorder:
 
 
 class Bench:
-    """A fake API server with scripted faults, a reflector, and a handler that records the results."""
-
     def __init__(self, *pods, streams_lists=True):
         self.server = kinds.cluster(streams_lists=streams_lists)
         self.faults = Scripted()
@@ -97,7 +90,6 @@ class Bench:
 
     @asynccontextmanager
     async def listed(self, target=PODS):
-        """Start a reflector for *target*, and yield its handler once the first list is complete."""
         async with self.following(target) as handler:
             await handler.until(lambda: handler.lists == 1)
             yield handler
@@ -117,7 +109,6 @@ class Bench:
 
 @asynccontextmanager
 async def listed(*pods):
-    """Follow these Pods. The first list is complete."""
     bench = Bench(*pods)
     async with bench.listed() as handler:
         yield bench, handler
@@ -175,7 +166,6 @@ async def test_a_streamed_list_that_fails_again_and_again_is_paged():
 
 @virtual
 async def test_a_list_that_expires_between_pages_is_taken_in_one_piece():
-    """If the request for the next page gets 410, the whole list is read again without paging."""
     bench = Bench(*(f"p{number}" for number in range(600)), streams_lists=False)
     bench.faults.answer("never", 0.0)
     async with bench.following() as handler:
@@ -371,8 +361,6 @@ async def test_a_watch_without_bookmarks_is_started_again():
     ],
 )
 def test_after_an_unreadable_line_the_watch_continues_without_a_loss(mangled):
-    """The watch resumes at the last good event after a cut line, random text, an error or a reset."""
-
     async def test():
         async with listed() as (bench, handler):
             bench.faults.line(WATCH, mangled)
@@ -433,7 +421,6 @@ def test_the_reflector_waits_as_long_as_the_server_asks(code):
 
 @virtual
 async def test_the_reflector_waits_as_long_as_an_error_event_asks():
-    """The event's Status has `details.retryAfterSeconds`."""
     bench = Bench()
     error = json.loads(error_event(429, "TooManyRequests", "later"))
     error["object"]["details"] = {"retryAfterSeconds": 7}
@@ -457,7 +444,6 @@ async def test_lasting_failures_are_reported_and_so_is_their_end():
 
 @virtual
 async def test_forbidden_kinds_are_reported_at_once_and_watched_once_allowed():
-    """Until then, the source is not synced, and the reported problem quotes the API server's reason."""
     bench = Bench("a")
     bench.server.forbidden = {("watch", "pods"), ("list", "pods")}
     async with bench.following() as handler:
@@ -506,7 +492,6 @@ async def test_a_lasting_failure_is_reported_once():
 
 @virtual
 async def test_expired_credentials_remove_nothing_and_are_reported():
-    """The server answers 401 for minutes. With a new token, the watch continues at the same place."""
     async with listed("a", "b") as (bench, handler):
         bench.server.refuse_tokens = True
         bench.server.restart()
@@ -523,7 +508,6 @@ async def test_expired_credentials_remove_nothing_and_are_reported():
 
 
 def define_entries(bench):
-    """Install the CRDs, and create one ServiceEntry."""
     for each in kinds.DEFINED:
         bench.server.define(each)
     bench.server.put(kinds.service_entry("e", "e.example"))

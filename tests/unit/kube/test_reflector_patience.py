@@ -17,7 +17,7 @@ _END = {"metadata": {"resourceVersion": "5", "annotations": {"k8s.io/initial-eve
 
 
 class Quiet:
-    """A server that answers lists at once and then stays silent. It records the requests."""
+    """A server that answers lists at once and then stays silent. `asked` has the time of each watch."""
 
     def __init__(self):
         self.asked = []

@@ -14,8 +14,6 @@ ENTRY = {"metadata": {"namespace": "shop", "name": "e"}, "spec": {"hosts": ["a.e
 
 
 class Rig:
-    """A cluster in which peerd's rights can change, and a client that sends requests to it."""
-
     def __init__(self):
         self.server = kinds.cluster()
         self.clock = SteppedTime()

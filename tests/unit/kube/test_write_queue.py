@@ -15,7 +15,6 @@ def managed(name, *, order=0, delete=False):
 
 
 def pop_all(queue):
-    """Return the names of all ready objects, in order."""
     names = []
     while (item := queue.pop()) is not None:
         names.append(item.ref.name)
@@ -41,7 +40,6 @@ def test_writes_come_in_order_and_deletions_last_in_reverse_order(queue):
 
 
 def test_an_object_is_queued_once(queue):
-    """A second `add` replaces the first, even if the object was already ready to be written."""
     item = managed("a")
     queue.add(item, 0.0, 0.0)
     queue.add(item, 0.0, 5.0)
@@ -64,7 +62,6 @@ def test_a_removed_object_is_not_written(queue):
 
 
 def test_a_check_is_not_a_write(queue):
-    """`due` returns the object at the time from the latest `check_at`. A check does not count as pending."""
     item = managed("a")
     queue.check_at(item, 3.0)
     queue.check_at(item, 5.0)

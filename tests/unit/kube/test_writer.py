@@ -1,7 +1,4 @@
-"""The writer brings objects to their desired state with few writes.
-
-It deletes an object only on request, and only with proof that peerd created it.
-"""
+"""The writer makes few writes. It deletes only on request, and only with proof that peerd made the object."""
 
 import pytest
 
@@ -13,7 +10,6 @@ from tests.support.writer_rig import ENTRIES, REF, WriterRig, entry
 
 class Rig(WriterRig):
     async def ensure(self, tree, seconds=0.0):
-        """Ask the writer for this ServiceEntry, and do all work that is due within *seconds*."""
         self.writer.ensure(REF, tree)
         await self.work(seconds)
 
@@ -24,7 +20,6 @@ def rig():
 
 
 def of_a_user(*hosts):
-    """Return a user's ServiceEntry that has the same name as the generated one."""
     return {"metadata": {"namespace": "shop", "name": REF.name}, "spec": {"hosts": list(hosts)}}
 
 
@@ -187,7 +182,7 @@ async def test_a_late_watch_causes_no_writes(rig):
 
 
 async def test_an_older_version_that_stays_is_accepted_after_30_seconds(rig):
-    """After a restore from a backup, an API server has older versions. The writer accepts them after 30 s."""
+    """An API server has older versions after a restore from a backup."""
     await rig.ensure(entry(hosts=("a",)))
     rig.lagging = True
     await rig.ensure(entry(hosts=("b",)))
@@ -257,7 +252,6 @@ async def test_kinds_that_nobody_watches_are_listed_at_the_start():
 
 
 async def test_the_writer_is_idle_when_everything_is_written(rig):
-    """`idle` also waits for retries. `run` does the writes in the background."""
     import asyncio
 
     running = asyncio.ensure_future(rig.writer.run())

@@ -68,7 +68,6 @@ class Running:
         self.writer.ensure(Ref(resource, "shop", name), entry(name), order=order, exact=False)
 
     async def written_after(self, name, resource=ENTRIES, order=0):
-        """Return the seconds until a new object exists."""
         began = asyncio.get_running_loop().time()
         self.want(name, resource, order)
         while self.api.get(resource.plural, "shop", name) is None:  # noqa: ASYNC110 (polls as a user does)

@@ -128,10 +128,7 @@ async def test_a_missing_right_is_not_reported_for_each_object(rig):
 
 
 async def test_an_object_that_changes_often_is_written_a_few_times(rig):
-    """The first OBJECT_WRITES writes are immediate, then there is one every 10 s.
-
-    The last state is always written.
-    """
+    """The first OBJECT_WRITES writes are immediate, then there is one every 10 s."""
     before = hits(OBJECT_WRITES)
     for flap in range(50):
         rig.writer.ensure(REF, entry(hosts=(str(flap),)))

@@ -43,7 +43,6 @@ class World:
         return 9.0 if self.permitted else 0.0
 
     def start(self):
-        """Start a new writer. Tell it the existing objects first, and then the desired ones."""
         self.writer = Writer(
             KubeClient(self.api),
             clock=self.clock,
@@ -66,7 +65,6 @@ class World:
             self.observe(*self.late.pop(0))
 
     async def step(self):
-        """Do one random step."""
         chance, name = self.chance, self.chance.choice(NAMES)
         match chance.randrange(9):
             case 0 | 1:
@@ -90,7 +88,6 @@ class World:
         await self.writer.work()
 
     def edit(self, name):
-        """Edit a field, add a field, or delete the object. The user's own object is never edited."""
         tree = copy.deepcopy(self.api.get("serviceentries", "shop", name))
         if tree is None or name == NAMES[5]:
             return
@@ -105,7 +102,6 @@ class World:
                 self.api.drop("serviceentries", "shop", name)
 
     async def calm(self, seconds):
-        """End all faults, and let the watch catch up."""
         self.permitted, self.api.fail = True, []
         for _ in range(seconds):
             self.catch_up(1_000)

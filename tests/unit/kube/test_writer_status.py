@@ -8,7 +8,6 @@ from tests.support.writer_rig import STATUS, WriterRig, condition, conditions
 
 class Rig(WriterRig):
     async def ensure(self, tree, seconds=0.0):
-        """Ask the writer for this status, and do all work that is due within *seconds*."""
         self.writer.ensure(STATUS, tree)
         await self.work(seconds)
 
@@ -23,7 +22,6 @@ def gateway():
 
 
 def written(rig):
-    """Return the conditions in the API server."""
     return rig.api.get("gateways", "istio-eastwest", "west")["status"]["conditions"]
 
 

@@ -57,10 +57,7 @@ def test_errors_that_are_hard_to_see_get_a_hint(text, hint):
 
 
 def test_joined_files_are_read_completely():
-    """`copy a.yaml+b.yaml` leaves a byte order mark in the middle of the joined file.
-
-    `kubectl get -o json >> file` puts no comma between the documents.
-    """
+    """`copy a+b` leaves a byte order mark in the middle. `kubectl get -o json >> file` adds no comma."""
     mark = codecs.BOM_UTF8
     assert read_yaml(mark + b"a: 1\n" + mark + b"---\nb: 2\n") == [{"a": 1}, {"b": 2}]
     assert read_json(mark + b'{"a": 1}\n' + mark + b'{"b": 2}{"c": 3}') == [{"a": 1}, {"b": 2}, {"c": 3}]
@@ -71,7 +68,6 @@ def test_joined_files_are_read_completely():
     "text", ['{"a": 1, "b": 0, "a": 2}', '{"a" : 1, "b": 0, "a": 2}', '{"a":1,"b":0,"a"\t :2}']
 )
 def test_both_values_of_a_duplicate_field_are_kept(text):
-    """The last value is stored under the field's name, and the earlier value under a `DuplicateField` key."""
     assert read_json(text.encode()) == [{"a": 2, "b": 0, DuplicateField("a"): 1}]
     assert read_yaml(text.encode())[0]["a"] == 2
     assert read_yaml(b"a: 1\nb: 0\na: 2\n") == [{"a": 2, "b": 0, DuplicateField("a", 3): 1}]

@@ -8,8 +8,6 @@ from peerd.model.retry import Backoff, TokenBucket, retry_wait
 
 
 class Highest(random.Random):
-    """Always draws the upper bound."""
-
     def uniform(self, a, b):
         return max(a, b)
 

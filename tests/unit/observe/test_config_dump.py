@@ -41,10 +41,7 @@ POLICY = Authorization("p", "shop", action=Action.DENY)
 
 
 async def test_dump_shows_served_resources_as_text():
-    """The dump groups resources as ztunnel does, and has each resource's name and version.
-
-    Fields with default values are left out.
-    """
+    """Resources are grouped as in ztunnel's own dump."""
     store = ResourceStore((AUTHORIZATION, ADDRESS), "i")
     encoded = [(ADDRESS, encode_address(record)) for record in ADDRESSES] + [
         (AUTHORIZATION, encode_policy(POLICY))

@@ -114,10 +114,7 @@ def test_a_peers_path_and_drift_are_shown_and_measured():
 
 
 def test_syncz_has_the_format_of_istiod():
-    """Each stream is one object. It lists each type by URL, with a status in istiod's words.
-
-    See wire-contract §5.6 and §5.8.
-    """
+    """See wire-contract §5.6 and §5.8."""
     first, _ = debug.syncz(SNAPSHOT)
     assert (first["cluster_id"], first["proxy"], first["istio_version"]) == (
         "east",
@@ -188,10 +185,7 @@ def test_overview_names_version_mode_and_certificates():
 
 
 def test_metrics_show_the_snapshot():
-    """Metrics use istiod's names and labels.
-
-    Each counter also has a name with `_total`, as in peerd's first release.
-    """
+    """Names and labels are istiod's. Each counter also has a name with `_total`."""
     before = limits.hits(limits.HTTP_CONNECTIONS)
     limits.hit(limits.HTTP_CONNECTIONS)
     convergence = HistogramView(((0.1, 3), (1.0, 3)), 4, 7.5)
@@ -222,10 +216,7 @@ def test_metrics_show_the_snapshot():
 
 
 def test_metrics_show_what_was_done():
-    """Events are counted as in istiod: `pilot_k8s_reg_events` has the kinds of istiod's service registry.
-
-    `pilot_k8s_cfg_events` has all other kinds.
-    """
+    """As in istiod, `reg_events` has the kinds of the service registry, and `cfg_events` all others."""
     sizes, times = HistogramView(((1000.0, 2),), 3, 5000.0), HistogramView(((0.1, 3),), 3, 0.2)
     work = WorkView(
         {ADDRESS: sizes},
@@ -256,10 +247,6 @@ def test_metrics_show_withheld_names_and_their_peers():
 
 
 def test_metrics_count_writes_of_this_replica():
-    """Requests are counted by kind, verb and outcome. Events are counted by outcome.
-
-    These metrics exist only if peerd uses an API server.
-    """
     requests = (("Service", "apply", "ok", 7), ("Service", "apply", "error", 1))
     view = PublishingView(True, "peerd-0_1", 3, requests, (("written", 4),), leftovers=("a", "b"))
     text = Metrics(lambda: msgspec.structs.replace(SNAPSHOT, publishing=view)).render().decode()

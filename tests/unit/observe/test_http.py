@@ -12,8 +12,6 @@ from peerd.observe.http import Answer, HttpServer
 
 
 class Peerd:
-    """A stand-in for the peerd behind the listener."""
-
     def __init__(self):
         self.not_ready = "waiting for the source"
         self.state = "live"

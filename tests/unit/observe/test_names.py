@@ -8,8 +8,6 @@ from peerd.observe.names import names_page
 
 
 class Names:
-    """Ten names, each served by two clusters."""
-
     def __init__(self):
         self.by_key = {
             f"shop/s{i}.shop.mesh.internal": ServedName(

@@ -32,7 +32,6 @@ def show(facts=HEALTHY, names=NAMES, traffic=None, **query):
 
 
 def rows(document, table):
-    """Return the header of each row."""
     return [each.text for each in document.find(id=table).all("th") if each["scope"] == "row"]
 
 
@@ -143,7 +142,6 @@ def many(count):
 
 
 def test_a_long_table_has_pages():
-    """A page has PAGE_ROWS rows. Links to other pages keep the search text."""
     size = limits.PAGE_ROWS.value
     document = show(many(2 * size + 1), q="c")
     assert len(rows(document, "peers")) == size
@@ -208,7 +206,6 @@ HOSTILE = snapshot(
     ids=["fault", "pair"],
 )
 def test_all_text_is_escaped(traffic):
-    """Names that come from users or peers cannot become HTML. Control characters in them are made visible."""
     names = Names(name(EVIL, (EVIL, 1, False), conflict=EVIL))
     text = page.page(HOSTILE, names, {"q": EVIL, "peers": EVIL, EVIL: EVIL}, traffic).decode()
     assert not re.search("[\x00-\x09\x0b-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]", text)

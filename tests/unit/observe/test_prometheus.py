@@ -54,7 +54,6 @@ async def test_an_answer_is_used_again_for_a_while(monkeypatch):
 
 
 async def test_a_silent_server_keeps_no_page_waiting(monkeypatch):
-    """A later request for the page shows the fault."""
     monkeypatch.setattr(prometheus, "_PATIENCE", 0.01)
     monkeypatch.setattr(prometheus, "PROMETHEUS_SECONDS", prometheus.PROMETHEUS_SECONDS._replace(value=0.5))
     waiting = asyncio.Event()

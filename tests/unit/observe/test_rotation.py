@@ -177,7 +177,6 @@ def test_a_metric_names_who_refuses_others():
 
 
 def test_what_a_cluster_says_itself_counts_more_than_what_others_heard():
-    """A second-hand report about a cluster counts only if there is no current report from that cluster."""
     lost = says("west", ONLY_OLD, PeerState.STALE, last_heartbeat=NOW - 500)
     page_of_east = mesh_page(shown(BOTH, lost, says("north", None)))
     by_cluster = {each.cluster: each for each in members([page_of_east])}

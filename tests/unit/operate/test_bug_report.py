@@ -15,8 +15,6 @@ KEY = "-----BEGIN EC PRIVATE KEY-----\nMHcCAQEE\n-----END EC PRIVATE KEY-----"
 
 @pytest.fixture
 async def written(tmp_path, monkeypatch):
-    """Return a report of a cluster whose Pods have secrets in all usual places."""
-
     async def ask(_cluster, _here):
         yield "logs/peerd-0.txt", f"a line\nAuthorization: Bearer {TOKEN}\n{KEY}\nthe last line".encode()
         yield "page syncz", "it is too old"

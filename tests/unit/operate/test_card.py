@@ -1,7 +1,4 @@
-"""A card can be read in whatever form an editor saved it.
-
-If a card is faulty, the error says how to fix it.
-"""
+"""A card is read in any encoding. If a card is faulty, the error says how to fix it."""
 
 import pytest
 import yaml

@@ -68,10 +68,7 @@ def test_a_peer_must_be_connected_on_every_replica():
 
 
 def test_without_peerds_pages_the_conditions_count():
-    """The debug pages cannot be read from release 0.1.0, or without rights on Pods.
-
-    The results of dials are then unknown, which is not an error.
-    """
+    """The debug pages cannot be read from release 0.1.0, or without rights on Pods."""
     here = msgspec.structs.replace(cluster("east", "west"), replicas=(), unknown={"peerd": "no right"})
     assert {each.level for each in problems(all_lines(here))} == {Level.UNKNOWN}
     lost = link("west", "west")

@@ -27,7 +27,6 @@ EAST, WEST = cluster("east", "west"), cluster("west", "east")
 
 
 def telling(name, *others, **fields):
-    """Return a cluster whose overview page has the values in *fields* instead of the defaults."""
     return cluster(name, *others, replicas=(replica(name, *others, overview=overview(name, **fields)),))
 
 

@@ -24,7 +24,6 @@ from tests.support.checked_facts import (
 
 
 def moved(tree, namespace):
-    """Return a copy of the object, moved to *namespace*."""
     return {**tree, "metadata": {**tree["metadata"], "namespace": namespace}}
 
 

@@ -15,7 +15,6 @@ def written(path, *names, current=""):
 
 
 async def test_contexts_of_several_files_are_known(tmp_path, monkeypatch):
-    """KUBECONFIG can name many files, and some may not exist."""
     first = written(tmp_path / "one", NAMES[0], current=NAMES[0])
     second = written(tmp_path / "two", NAMES[1])
     monkeypatch.setenv("KUBECONFIG", f"{first}:{tmp_path / 'none'}:{second}")

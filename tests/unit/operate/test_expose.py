@@ -14,10 +14,6 @@ def where(run=(), east_west=("istio-system", "istio-eastwest")):
 
 
 def test_gateway_is_made_where_peerd_runs_gateways():
-    """The default namespace is istio-eastwest, if peerd may run gateways there.
-
-    If the user asks for a forbidden namespace, the error names the setting that allows it.
-    """
     assert choose_namespace(where(run=("istio-system",)), "", "c") == "istio-system"
     assert choose_namespace(where(run=("istio-system", "istio-eastwest")), "", "c") == "istio-eastwest"
     assert choose_namespace(where(run=("istio-system", "edge")), "edge", "c") == "edge"

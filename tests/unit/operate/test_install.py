@@ -55,7 +55,6 @@ def test_a_service_mesh_controller_is_read_as_it_is():
 
 
 def test_ignored_fields_are_reported():
-    """Unknown fields are reported too, and so are other objects in the file."""
     more = """
   image: {repository: us-docker.pkg.dev/gloo-mesh/istio-0123456789ab, secrets: [{name: pull}]}
   repository: {secrets: [charts], insecureSkipVerify: true}

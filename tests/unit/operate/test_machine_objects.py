@@ -87,10 +87,6 @@ async def test_nothing_is_left_of_the_last_machine(operator):
 
 
 async def test_removing_a_machine_keeps_objects_that_others_need(operator):
-    """The shared ServiceAccount stays.
-
-    The Namespace keeps its label for machines, even if only a hand-written WorkloadEntry is left.
-    """
     await operator.add("one", account="vm")
     await operator.add("two", account="vm")
     await operator.remove("one")

@@ -50,10 +50,7 @@ def test_a_folder_can_be_written_again_from_the_workload_entry():
 
 @pytest.mark.parametrize("network", ["", "vm-net"])
 def test_exactly_one_workload_matches_the_machines_ztunnel(network):
-    """ztunnel finds its own workload by namespace, name and account.
-
-    If several workloads matched, ztunnel could pick one on the wrong network.
-    """
+    """ztunnel finds its workload by namespace, name and account. A second match may have another network."""
     machine = Machine("shop", "legacy", "203.0.113.5", "legacy", network, PORTS)
     kinds = {"WorkloadEntry", "ServiceEntry"}
     trees = [
@@ -154,7 +151,6 @@ PEERD = {"app.kubernetes.io/name": "peerd"}
 async def test_a_load_balancer_for_the_ztunnel_port_is_found(
     monkeypatch, selector, target, ingress, expected
 ):
-    """If there is no such load balancer, the message has the command that creates one."""
     spec = {"selector": selector, "ports": [{"port": 443, "targetPort": target}]}
     service = {
         "metadata": {"name": "peerd-xds"},

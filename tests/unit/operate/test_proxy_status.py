@@ -77,7 +77,6 @@ def test_one_client_shows_what_it_was_sent_and_what_it_accepted():
 
 
 def test_the_mesh_table_shows_the_shared_view_of_each_cluster():
-    """A cluster that only our peers know is shown as NOT LINKED."""
     assert mesh_rows(mesh_page(SHARED)) == [
         ["CLUSTER", "STATE", "PEERS", "GLOBAL NAMES", "PROBLEMS"],
         ["east", "LIVE", "2 of 2", "2", "0"],

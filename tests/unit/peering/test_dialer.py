@@ -66,7 +66,6 @@ async def _silent(stream):
 
 
 async def _west(network):
-    """Return a peer that accepts streams without answering."""
     methods = (
         "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources",
         "/peerd.peering.v1.PeeringService/Heartbeat",

@@ -14,7 +14,7 @@ NAME = "shop/reviews"
 
 
 class Exporter:
-    """An exporter in virtual time. `sent` lists (time, number of endpoints); None means a removal."""
+    """`sent` lists (time, number of endpoints); None means a removal."""
 
     def __init__(self, patch):
         self.timers = Timers(patch, 0.0)

@@ -1,7 +1,4 @@
-"""A heartbeat is sent every 15 s, and a peer counts as silent after 45 s.
-
-Each answer must match a heartbeat.
-"""
+"""A heartbeat is sent every 15 s, and a peer counts as silent after 45 s."""
 
 import pytest
 

@@ -37,7 +37,6 @@ def test_a_resource_too_large_is_refused_and_counted():
     ("type_url", "limit"), [(FEDERATED_SERVICE, PEER_RESOURCES), (ADDRESS, PEER_WORKLOADS)]
 )
 def test_one_resource_too_many_is_refused_and_an_update_of_a_held_one_is_not(monkeypatch, type_url, limit):
-    """The limit applies to each type. Workloads have a limit of their own."""
     monkeypatch.setattr(module, "PEER_RESOURCES", PEER_RESOURCES._replace(value=2))
     monkeypatch.setitem(module._LIMITS, ADDRESS, PEER_WORKLOADS._replace(value=2))
     before, imports = hits(limit), PeerImports()

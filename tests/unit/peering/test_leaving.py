@@ -24,10 +24,7 @@ MANY = 3 * IMPORT_BATCH
 
 
 class Stage:
-    """A dialler that can reach no peers, and an importer with many services of one peer.
-
-    `turns` lists how many services were removed in each run of derivation.
-    """
+    """A peer with many services. `turns` has the number of services removed in each run of derivation."""
 
     def __init__(self):
         self.clock = FakeClock()

@@ -10,10 +10,7 @@ ROUND = PEER_ROUND_MS.value
 
 
 async def history(*links):
-    """Run *links* and return the events.
-
-    A link is (start, messages) or (start, messages, pause). *start* and *pause* are in milliseconds.
-    """
+    """A link is (start, messages) or (start, messages, pause). Times are in milliseconds."""
     loop, events = asyncio.get_running_loop(), []
     began = loop.time()
 

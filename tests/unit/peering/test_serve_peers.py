@@ -22,8 +22,6 @@ CERTIFICATE = PeerCertificate((PEERD,), "0" * 64, 2e9)
 
 
 class West:
-    """A cluster that serves peers with the in-memory transport."""
-
     def __init__(self):
         self.network = MemoryNetwork()
         accepted = PeerAuthorizer(lambda: parse_spiffe_id(PEERD), "west")
@@ -33,7 +31,6 @@ class West:
         self.server = MemoryServer(self.network, "west", self.service.handlers(), certificate=CERTIFICATE)
 
     async def dial(self, instance):
-        """Open a stream as the replica *instance* of cluster east, and subscribe to all services."""
         channel = self.network.channel("west", certificate=CERTIFICATE)
         stream = await channel.open(DELTA_METHOD, Hello("east", instance).metadata())
         await stream.send(delta_request(FEDERATED_SERVICE, subscribe=("*",)))
@@ -54,7 +51,6 @@ async def west():
 async def test_a_peer_beyond_the_limit_is_refused_with_a_reason_and_admitted_once_another_leaves(
     west, monkeypatch
 ):
-    """The limit is PEERS_INBOUND. Earlier peers stay."""
     monkeypatch.setattr("peerd.peering.server.PEERS_INBOUND", PEERS_INBOUND._replace(value=2))
     before = hits(PEERS_INBOUND)
     first, second = [await west.dial(name) for name in ("first", "second")]
@@ -87,7 +83,6 @@ async def test_a_new_trust_domain_or_segment_ends_what_is_served(west):
 
 
 async def test_a_large_answer_is_cut_into_messages(west):
-    """The limit is PEER_FRAME_BYTES. Each message is sent after the previous one was answered."""
     identities = tuple(f"spiffe://cluster.local/ns/shop/sa/{'x' * 50}{n}" for n in range(100))
     names = [f"s{number}" for number in range(300)]
     exports = [service(name, identities=identities) for name in names]

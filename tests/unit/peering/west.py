@@ -13,5 +13,4 @@ INFO = PeerInfo("west", "west-net", "cluster.local", "west-lineage")
 
 
 def received(resource):
-    """Return an encoded resource as it arrives."""
     return Put(resource.name, resource.version, decode_frame(resource.frame).payload)

@@ -33,8 +33,6 @@ async def opened(server):
 
 
 class Watched:
-    """A watched CA, and the changes and faults that it has reported."""
-
     def __init__(self, ca):
         self.ca = ca
         self.changes, self.faults = [], []
@@ -46,7 +44,6 @@ class Watched:
 
 @asynccontextmanager
 async def watched(server):
-    """Open the CA in the Secrets of *server*, start to watch it, and yield after one second."""
     watch = Watched(await opened(server))
     task = asyncio.ensure_future(watch.ca.watch(watch.changes.append, watch.faults.append))
     await asyncio.sleep(1)
@@ -57,14 +54,12 @@ async def watched(server):
 
 
 async def write(server, name, files):
-    """Write a Secret, and wait for a second."""
     server.put(secret(name, files))
     await asyncio.sleep(1)
 
 
 @virtual
 async def test_the_operators_secret_comes_first():
-    """`cacerts` is used even if peerd has made a root of its own."""
     server = kinds.cluster()
     of_operator, of_peerd = self_signed_files(), self_signed_files()
     server.put(secret(OPERATOR_CA, of_operator))
@@ -84,10 +79,7 @@ def test_the_age_of_a_secret_is_that_of_its_last_write():
 
 @virtual
 async def test_without_a_secret_one_of_all_replicas_creates_a_root():
-    """The root is stored in the Secret that istiod would use, so that istiod can take it over later.
-
-    An uninstall keeps this Secret.
-    """
+    """peerd uses istiod's Secret, so that istiod can take the root over. An uninstall keeps the Secret."""
     server = kinds.cluster()
     cas = await asyncio.gather(*(opened(server) for _ in range(8)))
     assert len([path for method, path, _ in server.requests if method == "POST"]) == 8

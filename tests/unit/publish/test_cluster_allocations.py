@@ -101,7 +101,7 @@ def test_an_address_is_served_only_after_it_was_written_and_read(cluster):
 
 
 def test_a_recorded_address_wins(cluster):
-    """It does not matter which program recorded the address. For example, istiod may have recorded it."""
+    """Another program, such as istiod, may have recorded it."""
     cluster.put("reviews", REVIEWS, recorded=FIRST)
     cluster.want(REVIEWS)
     assert cluster.allocation(REVIEWS) == FIRST
@@ -109,7 +109,6 @@ def test_a_recorded_address_wins(cluster):
 
 
 def test_only_the_lease_holder_chooses(cluster):
-    """Replicas without the Lease wait. A replica that gets the Lease continues the work."""
     cluster.leader = None
     cluster.put("reviews", REVIEWS)
     cluster.want(REVIEWS)
@@ -202,7 +201,6 @@ def test_entries_of_users_get_addresses_of_istiods_pool(cluster):
 
 
 def test_an_exhausted_pool_is_reported():
-    """The problem names the host. The host gets an address as soon as one is free."""
     cluster = Cluster(replicas=1)
     (replica,) = cluster.replicas
     replica._choose = lambda *_: None

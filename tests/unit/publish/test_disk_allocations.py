@@ -9,7 +9,6 @@ from tests.support.stepping import SteppedTime
 
 
 def first_free(host, pool, taken):
-    """Return the first free one of three fixed addresses, or None if all are taken."""
     for last in range(3):
         if bytes((240, 64, 0, last)) not in taken:
             return Allocation(bytes((240, 64, 0, last)), b"")
@@ -17,13 +16,10 @@ def first_free(host, pool, taken):
 
 
 def last_bytes(changes):
-    """Return the last byte of each host's address."""
     return {change.host: change.allocation and change.allocation.ipv4[3] for change in changes}
 
 
 class Disk:
-    """The allocations in a state directory, which is kept across restarts."""
-
     def __init__(self, path):
         self.path = path
         self.clock = SteppedTime()

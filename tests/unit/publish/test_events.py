@@ -55,7 +55,6 @@ class Rig:
         self.events.record(about or gateway(), WARNING, reason, message)
 
     def record_for_each(self, count):
-        """Record an Event for each of *count* Gateways."""
         for number in range(count):
             self.record(about=gateway(f"g{number}", f"uid-{number}"))
 
@@ -82,7 +81,6 @@ def rig():
 
 
 async def test_an_event_names_its_object_so_that_describe_finds_it(rig):
-    """The Event has the object's uid and namespace. Events of cluster-wide objects are in `default`."""
     rig.record()
     rig.events.record(InvolvedObject(NODES, "", "n1", "uid-2"), NORMAL, "Odd", "why")
     await rig.work()
@@ -102,7 +100,6 @@ async def test_an_event_names_its_object_so_that_describe_finds_it(rig):
 
 
 async def test_an_unknown_uid_is_looked_up(rig):
-    """An Event about a missing object is dropped, unless the Event allows the object to be absent."""
     rig.api.put("gateways", {"metadata": {"namespace": "istio-eastwest", "name": "west"}, "spec": {}})
     rig.record("A", about=gateway(uid=""))
     await rig.work()
@@ -118,7 +115,6 @@ async def test_an_unknown_uid_is_looked_up(rig):
 
 
 async def test_a_repeated_event_has_a_higher_count(rig):
-    """This holds after a restart, too."""
     rig.record()
     await rig.work(60)
     rig.record()
@@ -160,7 +156,6 @@ async def test_events_per_second_are_limited(rig):
 
 
 async def test_a_full_queue_drops_the_oldest_events(rig):
-    """While the API server is unreachable, at most EVENTS_WAITING Events are queued."""
     rig.api.fail = [ApiUnreachableError("away")]
     before = hits(EVENTS_WAITING)
     rig.record_for_each(EVENTS_WAITING.value + 5)
@@ -185,7 +180,7 @@ async def test_events_are_written_when_the_api_server_works_again(rig, failure):
 
 
 async def test_a_refused_event_is_dropped(rig):
-    """This holds for 403, and for a namespace that is being deleted."""
+    """The answer is 403 also if the namespace is being deleted."""
     rig.api.fail = [status(403, "Forbidden")]
     rig.record("A")
     rig.record("B")
@@ -266,10 +261,7 @@ def remote_secrets(rig):
 
 
 async def test_remote_secrets_are_reported_and_counted(rig, remote_secrets):
-    """peerd finds these Secrets by their label in the system namespace.
-
-    Deleted Secrets no longer count (decision D36).
-    """
+    """See decision D36."""
     for name, labels in (("remote-west", {"istio/multiCluster": "true"}), ("cacerts", {})):
         metadata = {"namespace": "istio-system", "name": name, "labels": labels}
         rig.api.put("secrets", {"metadata": metadata, "data": {"kubeconfig": "c2VjcmV0"}})

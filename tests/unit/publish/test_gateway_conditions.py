@@ -137,7 +137,6 @@ def test_only_classes_of_our_controllers_are_accepted():
 
 
 def test_a_message_is_cut_where_it_is_too_long():
-    """The limit is STATUS_MESSAGE_CHARACTERS."""
     from peerd.limits import STATUS_MESSAGE_CHARACTERS, hits
 
     before = hits(STATUS_MESSAGE_CHARACTERS)
@@ -148,10 +147,7 @@ def test_a_message_is_cut_where_it_is_too_long():
 
 
 def test_reasons_are_valid_in_the_api():
-    """`metav1.Condition` requires a reason in CamelCase.
-
-    `observedGeneration` is left out for kinds that have no generation.
-    """
+    """`metav1.Condition` requires a reason in CamelCase."""
     reasons = [reason for _, reason in gw.CONNECTION.values()] + [
         each for pair in gw.SYNC.values() for each in pair
     ]

@@ -61,10 +61,7 @@ async def test_unneeded_objects_are_deleted_at_the_next_start():
 
 
 async def test_objects_of_peers_that_have_not_synced_stay():
-    """After a restart without state, the objects of peers that have not synced stay (D13).
-
-    Other objects can be deleted.
-    """
+    """peerd has restarted without saved state (D13)."""
     theirs = "spiffe://cluster.local/ns/shop/sa/north"
     first = await started(
         entry(sans=("spiffe://cluster.local/ns/shop/sa/reviews", theirs)),
@@ -85,10 +82,7 @@ async def test_objects_of_peers_that_have_not_synced_stay():
 
 
 async def test_objects_that_restored_imports_do_not_explain_stay_until_their_peer_has_synced():
-    """Another replica may have written these objects while this replica was down.
-
-    Objects that this process derived itself are deleted as usual (D13).
-    """
+    """Another replica may have written these objects while this replica was down (D13)."""
     first = await started(entry(), entry("ratings"), entry("details"), endpoints(NORTH))
     second = Process(first.api)
     second.kept.update(puts(entry(), entry("details")))  # derived from the restored imports
@@ -167,7 +161,6 @@ def name(*clusters, own=False, others=None, host="reviews.shop.mesh.internal"):
 
 
 def clusters(rig):
-    """Return the clusters that the ServiceEntry's annotation lists."""
     entry = rig.api.get("serviceentries", "shop", "autogen.shop.reviews")
     return entry["metadata"]["annotations"].get(CLUSTERS)
 

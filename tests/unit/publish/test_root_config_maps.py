@@ -26,8 +26,6 @@ FIRST, SECOND = bundle_of(self_signed_files()), bundle_of(self_signed_files())
 
 
 class Permission:
-    """A stand-in for the Lease. `held` says whether this replica holds it."""
-
     held = True
 
     def remaining(self):
@@ -36,7 +34,6 @@ class Permission:
 
 @asynccontextmanager
 async def running(*namespaces, server=None, faults=None, permit=None):
-    """Run the writer for a second with these namespaces."""
     server = server or kinds.cluster()
     transport = server.transport(faults)
     maps = RootConfigMaps(
@@ -64,7 +61,6 @@ def named(*names, terminating=False):
 
 
 def roots(server, name=ROOTS_CONFIG_MAP):
-    """Return the data of the ConfigMap *name* in each namespace."""
     config_maps = server.objects("ConfigMap").items()
     return {namespace: tree["data"] for (namespace, each), tree in config_maps if each == name}
 
@@ -74,7 +70,6 @@ def pem(bundle):
 
 
 def edit(server, text, manager="kubectl"):
-    """Write the ConfigMap in namespace shop, as another program would."""
     metadata = {"name": ROOTS_CONFIG_MAP, "namespace": "shop"}
     tree = server.objects("ConfigMap").get(("shop", ROOTS_CONFIG_MAP), {"metadata": metadata})
     data = {"root-cert.pem": text}
@@ -219,7 +214,6 @@ def test_namespaces_that_refuse_config_maps_delay_no_other(answer):
 
 @virtual
 async def test_a_namespace_that_is_deleted_meanwhile_is_no_failure():
-    """The answer is 404, or 403 with Kubernetes' message for a namespace that is being deleted."""
     faults = Scripted()
     faults.answer("/namespaces/a/configmaps", Response(404, b'{"message":"namespaces \\"a\\" not found"}'))
     ending = b'{"message":"unable to create new content in namespace b because it is being terminated"}'

@@ -25,7 +25,6 @@ def name(*clusters, own=True, others=None, outside=(), sidecars=(), host=HOST):
 
 
 def warning(topic, field, message):
-    """Return a dict with one warning about the Service."""
     problem = Diagnostic("Service/shop/web", field, message, "mend it", Severity.WARNING)
     return {f"{topic}Service/shop/web: {field}": problem}
 
@@ -62,7 +61,6 @@ def test_a_service_that_only_others_export_says_how_to_join():
 
 
 def test_of_thousands_of_clusters_a_few_are_named():
-    """The message lists STATUS_NAMES clusters and gives the number of the others."""
     clusters = [f"c{i:02}" for i in range(STATUS_NAMES.value)]
     before = hits(STATUS_NAMES)
     _, message = conditions(name(*clusters, others=2_000))[FEDERATED]
@@ -79,10 +77,7 @@ def test_a_local_name_with_takeover_is_named_after_the_global_one():
 
 
 def test_conflicts_have_the_reasons_of_the_multi_cluster_services_api():
-    """All conflicts share one condition.
-
-    Its reason comes from the first conflicting field. Its message names all conflicting fields.
-    """
+    """The first conflicting field gives the reason. The message names all of them."""
     topic = f"conflict {HOST} "
     ports = warning(topic, "spec.ports", "Conflict: ports")
     scope = warning(topic, "metadata.labels[solo.io/service-scope]", "scope")
@@ -132,7 +127,6 @@ def test_an_unusable_waypoint_and_a_refused_takeover_have_a_reason(topic, label,
 
 
 def test_all_other_warnings_are_a_problem():
-    """This also applies to Services that are not global."""
     by_type = conditions(diagnostics=warning("", "spec.ports", "m"))
     assert {type_: state for type_, (state, _) in by_type.items()} == {PROBLEM: "True, NotAsMeant"}
 
@@ -154,7 +148,6 @@ READY = VALID | {"Ready": "True, Exported"}
     ],
 )
 def test_a_service_export_has_the_conditions_of_the_standard(hosts, problem, expected):
-    """The conditions say whether the ServiceExport is valid and in effect, and whether clusters conflict."""
     diagnostics = {
         f"{topic} ServiceExport/shop/web: f": Diagnostic("Service/shop/web", field, "m", "mend it")
         for topic, field in problem.items()

@@ -1,7 +1,4 @@
-"""If the API server has the ServiceImport CRD, peerd writes ServiceImports with a status.
-
-It keeps them up to date like other generated objects.
-"""
+"""If the API server has the ServiceImport CRD, peerd writes ServiceImports and keeps them up to date."""
 
 import pytest
 
@@ -71,7 +68,6 @@ async def test_settings_of_exporters_are_written_as_fields_of_kubernetes(more, s
 
 
 async def test_nothing_is_written_to_a_server_without_the_kind():
-    """This holds at the start and after the kind is removed. Objects are written once the kind exists."""
     rig = await started(an_import(), allowed=False)
     assert rig.api.requests == []
     assert rig.kept.lacks_imports
@@ -101,7 +97,6 @@ async def test_a_service_import_stays_while_a_peer_that_has_not_synced_may_expor
 
 
 async def test_a_service_import_of_another_controller_is_not_changed():
-    """Its status is not changed either."""
     api = FakeObjects()
     theirs = {"metadata": {"namespace": "shop", "name": "reviews"}, "spec": {"ips": ["10.0.0.1"]}}
     api.put("serviceimports", theirs)

@@ -28,8 +28,6 @@ PROBLEM = "peering.peerd.io/Problem"
 
 
 class Rig:
-    """A StatusPublisher with a fake API server that reports every change."""
-
     def __init__(self, server=None, *, beside=False):
         self.api = server or FakeObjects()
         self.clock = SteppedTime()
@@ -58,7 +56,6 @@ class Rig:
         self.statuses.update_object(type_.__name__, ObjectKey(namespace, name), obj)
 
     def restarted(self):
-        """Return the Rig of a restarted process, which has read the existing objects."""
         again = Rig(self.api)
         for key, tree in list(self.api.objects.items()):
             again.seen(*key, tree)
@@ -74,7 +71,6 @@ class Rig:
         self.api.put("services", {"metadata": {"namespace": "shop", "name": name}, "spec": {}})
 
     def peer(self, state, **facts):
-        """Change the state of the peer."""
         self.peers[WEST] = PeerFacts(state, **facts)
         self.statuses.update_peer(WEST)
 

@@ -14,7 +14,6 @@ def one(kind, body, api_version="v1", warnings=()):
 
 
 def test_ports_of_a_service_get_defaults():
-    """The default of `targetPort` is the value of `port`. The default of `protocol` is TCP."""
     spec = one(
         "Service", "spec: {clusterIP: 10.1.0.1, ports: [{port: 80}, {port: 81, targetPort: http}]}"
     ).spec

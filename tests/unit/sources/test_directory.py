@@ -44,12 +44,10 @@ class Sink:
 
     @property
     def labels(self):
-        """Return the value of each Namespace's label named `is`."""
         return {each.metadata.name: each.metadata.labels["is"] for each in self.objects.values()}
 
 
 def namespaces(**labels):
-    """Return YAML with one Namespace for each keyword. The keyword's value goes into a label named `is`."""
     text = "apiVersion: v1\nkind: Namespace\nmetadata: {{name: {}, labels: {{is: {}}}}}\n"
     return "---\n".join(text.format(name, label) for name, label in labels.items())
 
@@ -61,7 +59,6 @@ class Directory:
         self.sink = Sink()
 
     def write(self, path, text="", **labels):
-        """Write a file with this text, or with these Namespaces."""
         target = self.root / path
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_text(text or namespaces(**labels))
@@ -96,7 +93,6 @@ async def running(directory, *, age=3600.0):
 
 
 async def test_existing_files_are_applied_at_once_and_then_synced(directory):
-    """This includes subdirectories, all three suffixes, JSON, Lists, and several documents."""
     directory.write("a.yaml", one="a")
     directory.write("deep/er/b.yml", two="a")
     directory.write("c.json", '{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "three"}}')
@@ -340,7 +336,7 @@ async def test_a_file_that_stays_open_for_writing_is_read_after_half_a_minute(di
 
 
 async def test_objects_of_an_unreadable_folder_stay(directory, monkeypatch):
-    """The folder is reported. The test simulates the error, because the root user can list every folder."""
+    """The error is simulated, because the root user can list every folder."""
     directory.write("a.yaml", one="a")
     directory.write("team/b.yaml", two="a")
     real = os.scandir
@@ -382,7 +378,6 @@ async def test_a_directory_without_objects_gives_a_warning(directory):
 
 
 def policy(name, field, namespace="x"):
-    """Return a DENY policy whose rule has this field."""
     return f"""\
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy

@@ -1,7 +1,4 @@
-"""A feed that fails, ends or becomes empty removes no objects.
-
-If two sources have the same object, the source that is listed first wins.
-"""
+"""A feed that fails, ends or becomes empty removes no objects. Of two sources, the first one wins."""
 
 import asyncio
 import copy
@@ -82,7 +79,6 @@ async def test_after_a_fault_the_feed_starts_again(monkeypatch):
 
 
 async def test_of_two_sources_the_earlier_one_counts():
-    """After a deletion in the earlier source, the object of the later source is used."""
     first = [[ONE, service_entry("more", "x.example")], [service_entry("more", "x.example")]]
     sources = [FeedSource(name, reading(script)) for name, script in (("a", first), ("b", [[TWO]]))]
     sink = await run(JoinedSource(sources), lambda sink: host(sink) == "two.example")

@@ -16,8 +16,6 @@ ONE = service_entry("ext", "one.example")
 
 
 class Endpoint:
-    """An endpoint that gives its answers in order, and then repeats the last one."""
-
     def __init__(self):
         self.url = ""
         self.answers = []

@@ -60,7 +60,6 @@ def test_each_change_is_reported_once(rig):
 
 
 def test_a_deleted_istiod_changes_nothing(rig):
-    """The last known flags stay in effect until a new istiod appears."""
     rig.put(manifest(RIGHT))
     rig.watch.listed()
     rig.watch.delete(KEY)

@@ -28,7 +28,6 @@ def running(server, faults=None, *, synced=True, **options):
 
 
 def put_generated(server, *, labelled=True):
-    """Write the ServiceEntry `autogen` as peerd does."""
     labels = {GENERATED_LABEL: GENERATED_VALUE} if labelled else {}
     server.put(kinds.service_entry("autogen", "b.mesh.internal", **labels), manager=FIELD_MANAGER)
 
@@ -81,10 +80,7 @@ async def test_the_source_is_synced_only_after_every_kind():
 
 @virtual
 async def test_the_source_starts_without_the_right_to_read_an_optional_kind():
-    """The right can be missing if peerd is upgraded without its roles.
-
-    The objects are read once the right is granted.
-    """
+    """The right can be missing if peerd is upgraded without its roles."""
     server = kinds.cluster()
     optional = ("serviceexports", "serviceimports")
     server.forbidden = {(verb, kind) for verb in ("watch", "list") for kind in optional}
@@ -112,10 +108,7 @@ async def test_the_source_knows_which_kinds_the_server_has():
 
 @virtual
 async def test_generated_objects_are_sent_separately():
-    """peerd recognises generated objects by their label and field manager.
-
-    The sink gets them as JSON without `managedFields`.
-    """
+    """peerd recognises generated objects by their label and field manager."""
     server = kinds.cluster()
     server.put(kinds.service_entry("users", "a.example"))
     put_generated(server)
@@ -166,7 +159,6 @@ async def test_an_object_can_become_generated_and_back():
 
 @virtual
 async def test_an_unreachable_server_is_one_problem():
-    """The problem is reported once, not once for each kind. It disappears when the server returns."""
     server = kinds.cluster()
     server.put(kinds.pod("web-1"))
     async with running(server) as sink:
@@ -199,7 +191,6 @@ A, B = ObjectKey("", "a"), ObjectKey("", "b")
 
 
 async def test_changes_of_one_turn_of_the_loop_are_one_batch():
-    """The batch has only the latest change of each object."""
     sink = RecordedSink()
     batcher = Batcher(sink)
     task = asyncio.ensure_future(batcher.run())
@@ -215,10 +206,6 @@ async def test_changes_of_one_turn_of_the_loop_are_one_batch():
 
 @virtual
 async def test_batches_are_larger_until_the_source_is_synced():
-    """Before the sync, a batch collects changes for some milliseconds.
-
-    After the sync, it collects them for only one turn of the event loop.
-    """
     sink = RecordedSink()
     batcher = Batcher(sink)
     task = asyncio.ensure_future(batcher.run())

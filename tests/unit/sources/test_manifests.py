@@ -51,10 +51,7 @@ def test_a_missing_uid_comes_from_the_name_and_a_missing_creation_time_from_the_
 
 
 def test_scalars_are_parsed_as_kubernetes_does():
-    """Times and quoted versions stay text.
-
-    `12:30` is not read as a number, but it is reported because it is not a valid label value.
-    """
+    """`12:30` is not read as a number, but it is reported because it is not a valid label value."""
     manifest = read(
         "apiVersion: v1\nkind: Namespace\n"
         'metadata: {name: a, labels: {at: 2024-01-01, t: 12:30, v: "1.0", o: "true", e: 1e}}\n'
@@ -179,7 +176,6 @@ def test_an_empty_file_gives_a_warning(path):
 
 
 def test_ordinary_aliases_are_accepted():
-    """Hand-written manifests often share labels."""
     manifest = read(
         "apiVersion: v1\nkind: List\nitems:\n"
         "- {apiVersion: v1, kind: Namespace, metadata: {name: a, labels: &l {x: y}}}\n"
@@ -220,7 +216,6 @@ OBJECTS = st.builds(
 )
 @settings(max_examples=200)
 def test_any_tree_gives_objects_or_complete_problems(tree):
-    """Every problem names file, object, field and fix. The same text is parsed as JSON and as YAML."""
     raw = msgspec.json.encode(tree)
     for path in ("m.json", "m.yaml"):
         try:

@@ -98,7 +98,6 @@ def test_a_duplicate_field_is_reported_at_every_place(kind):
 
 
 def scalars(value, path=()):
-    """Return every scalar and its path."""
     if isinstance(value, dict):
         for key, below in value.items():
             yield from scalars(below, (*path, key))
@@ -110,7 +109,6 @@ def scalars(value, path=()):
 
 
 def put(tree, path, value):
-    """Return a copy of *tree* with another value at *path*."""
     changed = copy.deepcopy(tree)
     holder = changed
     for step in path[:-1]:

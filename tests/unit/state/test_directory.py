@@ -10,7 +10,6 @@ from peerd.state.journal import StateError
 
 
 def test_the_directory_is_private_and_created_with_its_parents(tmp_path):
-    """The directory has mode 0700, and the check of the directory leaves no file in it."""
     path = tmp_path / "a" / "b"
     prepare(path)
     assert stat.S_IMODE(path.stat().st_mode) == 0o700

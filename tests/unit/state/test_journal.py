@@ -1,7 +1,4 @@
-"""The journal returns all appended records.
-
-A crash loses only a half-written record. Other damage to the file prevents peerd from starting.
-"""
+"""A crash loses only a half-written record of the journal. Other damage prevents peerd from starting."""
 
 import errno
 import os
@@ -46,7 +43,6 @@ def test_records_come_back_in_order_and_whole(tmp_path):
 
 
 def test_the_file_is_for_its_owner_only(tmp_path):
-    """It has mode 0600, also after a rewrite."""
     path = tmp_path / "j"
     written(path, b"x")
     assert stat.S_IMODE(path.stat().st_mode) == 0o600

@@ -18,7 +18,6 @@ def test_the_lineage_is_created_once(tmp_path):
 
 
 def test_two_creators_agree(tmp_path, monkeypatch):
-    """Neither process finds a lineage. The first one creates it, and the other one reads it."""
     one, two = uuid.UUID(int=1), uuid.UUID(int=2)
     real = lineage_module._create
 

@@ -71,7 +71,6 @@ def change(record, **fields):
 
 
 def matching(**fields):
-    """Return a policy with one match."""
     return change(POLICY, rules=(Rule((Clause((Match(**fields),)),)),))
 
 
@@ -246,10 +245,7 @@ def test_violations_across_resources_are_found(records, reason):
 
 
 def test_a_listed_policy_of_another_scope_is_found():
-    """ztunnel applies namespace-wide and mesh-wide policies by itself.
-
-    So if a workload lists such a policy, the policy must have lost its selector.
-    """
+    """ztunnel applies policies of wider scopes by itself. A listed one must have lost its selector."""
     problems = world_violations(WORLD, (change(POLICY, scope=PolicyScope.NAMESPACE),), network="net1")
     assert problems == ["c//Pod/ns/a: lists ns/p, whose scope is NAMESPACE (item 34)"]
 

@@ -61,7 +61,6 @@ class Raw:
         self.writer.write(self.h2.data_to_send() + extra)
 
     async def until(self, kind):
-        """Return the first event of that kind."""
         while data := await asyncio.wait_for(self.reader.read(65_536), 30):
             for event in self.h2.receive_data(data):
                 if isinstance(event, kind):
@@ -78,7 +77,6 @@ async def server():
 
 
 async def test_a_client_that_sends_after_its_end_gets_an_error_and_other_streams_continue(server):
-    """The client gets RST_STREAM with STREAM_CLOSED."""
     raw = Raw(*await asyncio.open_connection(*server), client=True)
     raw.h2.send_headers(1, REQUEST, end_stream=True)
     raw.flush(LATE)

@@ -22,7 +22,6 @@ async def _turns(count):
 
 
 def _is_over(client):
-    """Return whether the connection has ended."""
     client.settimeout(10)
     try:
         while client.recv(1 << 16):

@@ -22,8 +22,6 @@ from tests.support.mesh_certs import PEERD
 
 @dataclass
 class Listener:
-    """A TLS server whose material a test can replace. It greets every client that it accepts."""
-
     material: TlsMaterial
     refused: list[str] = field(default_factory=list)
     seen: list[PeerCertificate] = field(default_factory=list)
@@ -78,7 +76,6 @@ async def _dial(listener, shown, name=""):
 
 
 async def _line(reader):
-    """Return the next line, or nothing if the server closed the connection in any way."""
     try:
         return await reader.readline()
     except (ssl.SSLError, ConnectionError):
@@ -87,7 +84,6 @@ async def _line(reader):
 
 @pytest.mark.parametrize("name", ["", "peerd.istio-system.svc"])
 async def test_both_ends_see_the_identity_and_issuer_of_the_other(listener, east, west, name):
-    """Both ends see the URI SANs, the hash of the issuer's key and the expiry, even without a server name."""
     proved, greeting = await _dial(listener, material(west), name)
 
     assert greeting == b"welcome\n"

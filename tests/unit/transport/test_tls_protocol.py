@@ -38,7 +38,6 @@ async def no_stream(_stream):
 
 @asynccontextmanager
 async def serving(tls, handler=echo, **options):
-    """Run a server. Yield it and its address."""
     server = Http2Server("127.0.0.1:0", {ECHO: handler}, tls=tls, options=Http2Options(**options))
     yield server, split_address(await server.start())
     await server.close(0)
@@ -147,10 +146,7 @@ async def test_a_long_queue_of_turns_needs_few_turns_and_keeps_its_order():
 
 
 async def test_an_end_in_the_middle_of_received_data_drops_nothing_that_was_sent(tls):
-    """The client has not seen that the server closed, and keeps sending.
-
-    If the server treated this as an error, it would drop the data that is queued for the client.
-    """
+    """The client keeps sending after the server's close. An error here would drop the queued answer."""
     client, server = End(), End(answer=b"bye")
     near, far = connected(tls, client, server)
     for text in (b"one", b"two", b"three"):
@@ -217,7 +213,6 @@ async def test_a_connection_that_is_cancelled_as_it_begins_logs_nothing(tls, mon
 
 
 async def test_a_client_without_tls_is_logged_once(tls, caplog):
-    """This holds even if the client sends a lot of data at once."""
     async with serving(tls, no_stream) as (_, address):
         reader, writer = await asyncio.open_connection(*address)
         writer.write(bytes(200_000))
@@ -288,8 +283,6 @@ async def test_an_end_is_answered_at_once(tls):
 
 
 def on_both_loops(test):
-    """Run a test on asyncio's event loop, and on uvloop."""
-
     @pytest.mark.parametrize("make_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
     def run(make_loop, tls):
         with asyncio.Runner(loop_factory=make_loop) as runner:
@@ -300,7 +293,6 @@ def on_both_loops(test):
 
 @on_both_loops
 async def test_messages_of_any_size_arrive_whole_in_both_directions(tls):
-    """This includes messages that are larger than a read, a TLS record and an HTTP/2 window."""
     async with serving(tls) as (_, address), channel_to(address, tls) as channel:
         stream = await channel.open(ECHO)
         for size in (0, 8 << 10, (8 << 10) + 1, 3 << 20):

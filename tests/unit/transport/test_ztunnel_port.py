@@ -68,10 +68,7 @@ async def test_large_requests_at_once_share_the_small_window_of_their_connection
 
 
 async def test_the_transport_accepts_the_longest_token_and_never_logs_it(caplog):
-    """Tokens have their own size limit.
-
-    The longest token fits together with other headers (`XDS_HEADER_…`).
-    """
+    """Tokens have their own size limit. The longest one must fit beside other headers (`XDS_HEADER_…`)."""
     caplog.set_level(logging.DEBUG)
     server = echo_server()
     channel = GrpcChannel(await server.start())
@@ -85,8 +82,6 @@ async def test_the_transport_accepts_the_longest_token_and_never_logs_it(caplog)
 
 
 class Rotating:
-    """A TLS source whose material the test replaces."""
-
     def __init__(self, material):
         self.material = material
 
@@ -95,7 +90,6 @@ class Rotating:
 
 
 def server_leaf(authority):
-    """An ordinary server certificate for localhost."""
     key = ec.generate_private_key(ec.SECP256R1())
     now = dt.datetime.now(dt.UTC)
     certificate = (

@@ -39,8 +39,6 @@ LOOPBACK = Caller(CallerKind.LOOPBACK)
 
 
 class Service:
-    """A running discovery service, and an in-memory network through which clients reach it."""
-
     def __init__(self, caller=LOOPBACK, **options):
         self.clock = FakeClock()
         self.caller = caller
@@ -132,7 +130,7 @@ async def test_a_window_closes_by_itself_and_merges_what_came_while_it_was_open(
 
 
 async def test_a_caller_that_loses_its_right_loses_its_stream():
-    """The caller is a machine whose WorkloadEntry is deleted. Other streams stay open."""
+    """The caller is a machine whose WorkloadEntry is deleted."""
     machines = {"legacy"}
 
     def is_machine(caller):
@@ -160,7 +158,6 @@ async def test_an_unauthenticated_caller_gets_that_status_and_leaves_no_trace():
 
 @pytest.mark.parametrize("namespace", ["", "shop"], ids=["no credential", "a workload"])
 async def test_an_unauthorized_caller_takes_no_place_from_others(namespace):
-    """The caller does not count towards the limit on open streams or the limit on new streams per second."""
     nobody = StreamClosed(StatusCode.UNAUTHENTICATED, "authentication failure")
     workload = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", namespace or "x", "web"))
     bounds = AdmissionLimits(streams_per_second=1, streams=2)
@@ -297,10 +294,7 @@ async def test_the_registry_shows_how_far_each_stream_has_got():
 
 
 async def test_an_older_ztunnel_gets_services_in_its_own_format():
-    """An older ztunnel would reject PASSTHROUGH and never become ready (wire-contract §6 no. 9, 18).
-
-    Newer ztunnels accept PASSTHROUGH.
-    """
+    """An older ztunnel would reject PASSTHROUGH and never become ready (wire-contract §6 no. 9, 18)."""
     through = encode_address(services.Service("p", "ns", "p.ns", load_balancing=PASSTHROUGH))
     async with running() as service:
         service.publish(ResourceChange(ADDRESS, through.name, through))
@@ -342,7 +336,6 @@ async def test_an_overdue_ack_ends_the_stream():
 
 
 async def test_a_client_that_stops_reading_gets_merged_updates_later():
-    """Other clients continue. The slow client's missed updates are not queued."""
     async with running() as service:
         slow, client = await service.ztunnel()
         other, other_client = await service.ztunnel()
@@ -373,7 +366,6 @@ async def test_a_response_that_is_never_read_ends_the_stream():
 
 
 async def test_a_large_resume_does_not_delay_other_streams():
-    """A small stream is answered while the versions of 20,000 names are compared."""
     held = {
         f"Kubernetes//Pod/a-namespace/a-deployment-{index}": "0123456789abcdef" for index in range(20_000)
     }

@@ -104,7 +104,6 @@ class Place:
     view = None
 
     def move(self, payload):
-        """Move the gateway to another location, so that all its resources have this *payload*."""
         self.view = lambda original: resource(original.name, payload, type_url=ENDPOINT)
 
     def of(self, _node):
@@ -112,12 +111,10 @@ class Place:
 
 
 def seen(machine):
-    """Return the client's resources by name."""
     return {each.name: each.payload for response in answers(machine) for each in response.resources}
 
 
 def placed(*changes):
-    """Return a driver whose client has a location, and the Place that can move the client."""
     place = Place()
     place.move(b"near")
     rules = {ENDPOINT: TypeRules(view=place.of)}
@@ -137,7 +134,6 @@ def test_a_client_gets_the_payload_for_its_place():
 
 
 def test_a_client_that_moved_gets_its_new_payload_at_the_next_review():
-    """The client still gets only the resources that it asked for."""
     machine, place = placed(endpoints("x"), endpoints("y"))
     machine.request(delta_request(ENDPOINT, subscribe=("x",)))
     assert seen(machine) == {"x": b"near"}

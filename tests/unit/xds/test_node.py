@@ -35,7 +35,6 @@ def test_a_node_that_matches_the_identity_is_accepted(node, namespace, account):
     ],
 )
 def test_a_node_of_another_identity_is_refused(node, namespace, account, matched):
-    """The status is PERMISSION_DENIED with istiod's text."""
     with pytest.raises(StreamClosed) as caught:
         check_node_identity(ZTUNNEL, node, namespace, account)
 
@@ -48,7 +47,6 @@ def test_a_node_of_another_identity_is_refused(node, namespace, account, matched
 @pytest.mark.parametrize("node", ["", "ztunnel", "a~b~c", "a~b~c~d~e"])
 @pytest.mark.parametrize("caller", [ZTUNNEL, Caller(CallerKind.LOOPBACK)])
 def test_a_node_id_has_four_parts(node, caller):
-    """Otherwise the status is INVALID_ARGUMENT."""
     with pytest.raises(StreamClosed) as caught:
         check_node_identity(caller, node, "istio-system", "")
 

@@ -101,10 +101,7 @@ def test_a_resuming_client_ends_with_the_present_resources(published, held, wind
 
 
 def test_clients_with_empty_versions_share_one_first_answer():
-    """ztunnel up to 1.30 sends empty versions.
-
-    Such a client gets the shared first answer, and then the names that it must remove.
-    """
+    """ztunnel up to 1.30 sends empty versions."""
     store = ztunnel_store()
     held = {ADDRESS: {**{f"n{index}": "" for index in range(1500)}, "gone": ""}}
     clients = [Driver(store, held=held), Driver(store, held=held)]

@@ -95,7 +95,6 @@ def test_other_changes_of_a_service_do_not_resend_its_endpoints():
 
 
 def test_endpoints_come_after_their_service():
-    """This holds for one merge window or several, even while an ACK is missing. Removed Pods stay removed."""
     driver, ztunnel = begun()
     driver.publish(pod("z", services=()))
     held = driver.send()

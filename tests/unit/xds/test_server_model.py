@@ -75,14 +75,12 @@ class DeltaModel(RuleBasedStateMachine):
 
     @rule(name=st.sampled_from(POLICIES), user=st.sampled_from(WORKLOADS))
     def add_policy_and_name_it(self, name, user):
-        """Commit a new policy together with a workload that names the policy."""
         self.policies[name] = str(self.next_serial()).encode()
         self.world[user] = (f"{self.next_serial()} {name}".encode(), "net/0")
         self.store.commit([self.workload(user), policy(name, self.policies[name])])
 
     @rule(name=st.sampled_from(POLICIES))
     def delete_policy(self, name):
-        """Commit the deletion of a policy, and remove the policy from all workloads that name it."""
         if self.policies.pop(name, None) is None:
             return
         changes = [drop(name, AUTHORIZATION)]
@@ -205,7 +203,6 @@ class DeltaModel(RuleBasedStateMachine):
     @precondition(lambda self: self.server is not None)
     @rule(nonce=st.sampled_from(["made-up", "test-0-1"]), late=st.booleans())
     def say_something_stale(self, nonce, late):
-        """Send an ACK for a response that was never sent, or is long outdated."""
         if late and self.old_nonces:
             nonce = self.old_nonces[0]
         if nonce not in {response.nonce for response in self.pending}:
@@ -218,7 +215,6 @@ class DeltaModel(RuleBasedStateMachine):
     @precondition(lambda self: self.server is not None)
     @rule()
     def come_to_rest(self):
-        """Deliver and accept all responses. The client must then have the same resources as the server."""
         self.close_window()
         for _ in range(200):
             if self.server is None:
@@ -297,7 +293,6 @@ class DeltaModel(RuleBasedStateMachine):
         return True
 
     def answer(self, refused):
-        """Answer the oldest response. Accept all its resources except those named in *refused*."""
         response = self.pending.popleft()
         held = self.held[response.type_url]
         for each in response.resources:

@@ -22,12 +22,10 @@ def compare(collection, held):
 
 
 def entries(collection):
-    """Return the (name, version) entries that a client sends if it has every resource."""
     return [map_entry(name, collection.get(name).version) for name in collection.names()]
 
 
 def exact(collection):
-    """Check that there is no difference for a client that has everything."""
     assert compare(collection, entries(collection)) == NOTHING
     assert sorted(compare(collection, ()).lacking) == sorted(collection.names())
 
@@ -69,9 +67,7 @@ def test_versions_that_are_no_map_entries_are_refused(entry):
 
 
 def test_a_client_without_any_current_version_gets_everything(store):
-    """Older ztunnels send empty versions, and share one first answer. A client with at least one current
-    version gets only the difference.
-    """
+    """Older ztunnels send empty versions, and share one first answer."""
     collection = store.collection(ADDRESS)
     empty = [map_entry(name, "") for name in collection.names()]
     difference = compare(collection, [*empty, map_entry("gone", "")])

@@ -10,8 +10,6 @@ from peerd.xds.window import MergeWindow
 
 
 class Sleeper:
-    """A stand-in for a stream. When it is woken, it records the store's revision and number of addresses."""
-
     def __init__(self, store):
         self._store = store
         self.seen = []
@@ -50,7 +48,6 @@ async def test_a_small_window_is_published_by_one_timer():
 
 
 async def test_a_window_closes_on_time_whatever_else_comes(monkeypatch):
-    """The window closes MERGE_WINDOW_MS after its first change."""
     store = ResourceStore([ADDRESS], "i")
     timers = []
     loop = asyncio.get_running_loop()
