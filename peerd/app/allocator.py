@@ -20,9 +20,8 @@ from peerd.state.journal import StateError
 log = structlog.get_logger("peerd.allocator")
 
 _RETRY_SECONDS = 5.0
-# How long `record` waits for a write. A healthy disk needs less time, and a longer wait would delay local
-# changes.
-_PATIENCE_SECONDS = 0.2
+# How long `record` waits for a write. All derivation waits with it, and a compaction can take 200 ms.
+_PATIENCE_SECONDS = 0.01
 
 
 class Allocator(Protocol):

@@ -163,7 +163,7 @@ async def test_a_slow_disk_delays_others_only_briefly(cluster, monkeypatch):
     writing, go_on = slow_disk(monkeypatch)
     recording = asyncio.ensure_future(cluster.record("a"))
     await writing.wait()
-    cluster.timers.advance(0.2)
+    cluster.timers.advance(0.01)
     assert await recording == []
     assert await cluster.record("b", b=Takeover()) == []
     assert cluster.allocator.diagnostics == ()
