@@ -209,6 +209,8 @@ async def _(world):
         for name in names:
             world.put_service("west", name, GLOBAL)
             await world.pass_time(0.2)
+        early = imports(east, "west").services - before
+        must(LIMITS, 0 < early < len(names), f"{early} of {len(names)} changes were imported at once")
         await world.pass_time(20)
         came = imports(east, "west").services - before
         must(LIMITS, came == len(names), f"only {came} of {len(names)} changes were imported")
