@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from collections import Counter, UserDict
 
 import msgspec
 import pytest
@@ -10,10 +11,11 @@ from structlog.testing import capture_logs
 from peerd.limits import PEER_ADDRESSES, PEER_DIALS, hits
 from peerd.model.federation import RemotePeer
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.resource import FEDERATED_SERVICE
 from peerd.peering import link
 from peerd.peering.core.importer import Importer
 from peerd.peering.core.messages import Hello
-from peerd.peering.core.session import PeerState
+from peerd.peering.core.session import PeerState, ResumeState
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer, resolve_host
 from peerd.peering.peers import PeerTable
@@ -115,6 +117,32 @@ async def test_a_peer_that_dials_us_is_dialled_back_at_once(monkeypatch):
     assert [each["event"] for each in logs if each["log_level"] == "warning"] == ["peer_unreachable"]
     await dialling.dialer.close()
     await server.close(0)
+
+
+async def test_other_tasks_run_while_a_large_resume_is_prepared(monkeypatch):
+    """Otherwise, a reconnect to a large peer would delay all clients and heartbeats."""
+    turns, read_in, all_read = 0, [], asyncio.Event()
+
+    class Versions(UserDict[str, str]):
+        def __getitem__(self, name):
+            read_in.append(turns)
+            if len(read_in) == len(self):
+                all_read.set()
+            return super().__getitem__(name)
+
+    versions = Versions({f"shop/web-{number}": "1" for number in range(10_000)})
+    resume = ResumeState("west-lineage", {FEDERATED_SERVICE: versions})
+    monkeypatch.setattr(Importer, "resume_state", lambda _self, _key: resume)
+    dialling = Dialling(resolve=_itself)
+    server = await _west(dialling.network)
+    dialling.dialer.configure([(KEY, REMOTE)])
+    while not all_read.is_set() and turns < 1000:
+        turns += 1
+        await asyncio.sleep(0)
+    await dialling.dialer.close()
+    await server.close(0)
+    assert all_read.is_set(), "the versions were not prepared before the peer's first answer"
+    assert max(Counter(read_in).values()) < len(versions) / 2
 
 
 @pytest.mark.parametrize("host", ["a..b", "x" * 64 + ".test", ".west"])
