@@ -206,7 +206,7 @@ async def test_a_revision_has_ended_ten_minutes_after_its_last_replica():
 @virtual
 async def test_changes_are_written_after_an_outage_of_the_api_server():
     async with running() as rig:
-        before = rig.writes()
+        before = rig.reasons()
         rig.server.stop()
         for number in range(30):
             rig.change_peer(PeerState.CONNECTING, error=f"attempt {number}")
@@ -217,7 +217,7 @@ async def test_changes_are_written_after_an_outage_of_the_api_server():
         assert rig.connected == "False, Unreachable"
         patched = [path for method, path, _ in rig.server.requests[mark:] if method == "PATCH"]
         assert 1 <= len(patched) <= 4
-        assert rig.writes() >= before
+        assert rig.reasons() - before == {"PeerUnreachable": 1}
         assert rig.writer
 
 
