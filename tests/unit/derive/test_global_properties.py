@@ -1,10 +1,10 @@
 """Two clusters with random histories: the result depends only on the present objects."""
 
 import msgspec
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from peerd.model.address import Locality, Service
+from peerd.model.address import Locality, Service, Workload
 from peerd.model.changes import ImportChange, ObjectChange, TakeoverChange
 from peerd.model.federation import Capacity, FederatedPort, FederatedService, FederationScope, Freshness
 from peerd.model.kube.meta import ObjectKey
@@ -148,13 +148,19 @@ def _encoded(cluster):
 
 @settings(max_examples=25)
 @given(st.lists(_objects, max_size=8), st.lists(_pods, max_size=4), st.sampled_from(["west", "east"]))
+@example([service("a", GLOBAL), pod("p0", "a", "10.0.0.1")], [pod("p1", "a", "10.0.0.2")], "east")
 def test_a_cluster_that_exports_nothing_adds_only_its_gateways(objects, theirs, network):
+    """If its Gateway is labelled with our network, our own workloads name that gateway too."""
     alone = Cluster("east", [system("east"), *objects])
-    linked = _linked(objects)
-    linked.pull("peer", Cluster("west", [system("west"), service("a"), *theirs]))
+    linked = _linked(objects, network=network)
+    linked.pull("peer", Cluster("west", [system(network), service("a"), *theirs]))
     added = linked.addresses.keys() ^ alone.addresses.keys()
     assert all(name.startswith("NetworkGateway/") for name in added)
-    assert {name: each for name, each in _encoded(linked).items() if name not in added} == _encoded(alone)
+    for name, expected in _encoded(alone).items():
+        record = linked.addresses[name]
+        if network == "east" and isinstance(record, Workload):
+            record = msgspec.structs.replace(record, network_gateway=None)
+        assert encode_address(record, name) == expected
 
 
 @settings(max_examples=25)
