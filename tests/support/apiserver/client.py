@@ -60,7 +60,7 @@ class Client:
             status, answer = self._exchange(method, path, text, headers)
         if not 200 <= status < 300:
             raise ApiFailure(status, f"{method} {path}: {answer.decode(errors='replace')[:2000]}")
-        return json.loads(answer) if answer[:1] in b"{[" else answer.decode()
+        return json.loads(answer) if answer.startswith((b"{", b"[")) else answer.decode()
 
     def close(self) -> None:
         if self._connection is not None:
