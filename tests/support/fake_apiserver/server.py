@@ -331,7 +331,7 @@ class FakeApiServer:
         loop = asyncio.get_running_loop()
         ends = loop.time() + float(query.get("timeoutSeconds", "1800"))
         bookmark = loop.time() + BOOKMARK_SECONDS
-        seen = {}
+        seen = self._selected_at(place, query, version) if query.get("labelSelector") else {}
         while True:
             changed = self._changed
             if epoch != self._epoch:
@@ -358,6 +358,18 @@ class FakeApiServer:
                     metadata = {"resourceVersion": str(version)}
                     text = json.dumps({"kind": place.definition.kind, "metadata": metadata}).encode()
                     yield _event("BOOKMARK", text)
+
+    def _selected_at(self, place, query, version):
+        """Return whether each object matched at *version*, as far as the storage still knows."""
+        labels = {
+            key: tree["metadata"].get("labels") or {}
+            for key, tree in self.storage.items(place.definition.name)
+            if int(tree["metadata"]["resourceVersion"]) <= version
+        }
+        for entry in self.storage.history:
+            if entry.resource == place.definition.name and entry.version <= version:
+                labels[entry.key] = entry.fields
+        return {key: _selected(query, key, each) for key, each in labels.items()}
 
     def _wake(self):
         self._changed.set()
@@ -437,12 +449,13 @@ class FakeTransport:
 def _line(place, query, entry, seen):
     if entry.resource != place.definition.name or (place.namespace and entry.key[0] != place.namespace):
         return None
-    chosen = _selected(query, entry.key, entry.fields)
-    before = seen.get(entry.key, chosen)
-    seen[entry.key] = chosen and entry.type != "DELETED"
+    # If the earlier labels were compacted away, assume that they matched, so that no DELETED is lost.
+    possible = _selected({**query, "labelSelector": ""}, entry.key, ())
+    before = entry.type != "ADDED" and seen.get(entry.key, possible)
+    chosen = seen[entry.key] = entry.type != "DELETED" and _selected(query, entry.key, entry.fields)
     if not chosen and not before:
         return None
-    type_ = entry.type if chosen else "DELETED"  # the object no longer matches the selector
+    type_ = "MODIFIED" if before and chosen else "ADDED" if chosen else "DELETED"
     tree = json.loads(entry.text)
     return _event(type_, json.dumps(_shown(place, tree)).encode())
 
