@@ -45,13 +45,14 @@ def shell(command, home):
 def peer(look, home, wanted):
     """Repeat the command *look* until the first peer in its output satisfies *wanted*. Return that peer."""
     deadline = time.monotonic() + 60
-    while time.monotonic() < deadline:
+    while True:
+        result = shell(look, home)
         with contextlib.suppress(json.JSONDecodeError, LookupError):
-            row = json.loads(shell(look, home).stdout)[0]
+            row = json.loads(result.stdout)[0]
             if wanted(row):
                 return row
+        assert time.monotonic() < deadline, result.stdout + result.stderr
         time.sleep(0.1)
-    raise AssertionError(row)
 
 
 def test_two_clusters_by_hand(tmp_path):
