@@ -218,7 +218,7 @@ async def test_signing_happens_off_the_event_loop(monkeypatch):
 
     monkeypatch.setattr(certificate_service, "sign_request", slow)
     monkeypatch.setattr(limits, "CSRS_WAITING", limits.CSRS_WAITING._replace(value=2))
-    service = _service()
+    service, before = _service(), limits.hits(limits.CSRS_WAITING)
     waiting = [asyncio.create_task(_call(service, CertificateRequest("x"))) for _ in range(2)]
     await signing.wait()
     with pytest.raises(StreamClosed) as caught:
@@ -227,5 +227,5 @@ async def test_signing_happens_off_the_event_loop(monkeypatch):
 
     assert await asyncio.gather(*waiting) == [("leaf", "roots")] * 2
     assert caught.value.code is StatusCode.RESOURCE_EXHAUSTED
-    assert limits.hits(limits.CSRS_WAITING) == 1
+    assert limits.hits(limits.CSRS_WAITING) == before + 1
     service.close()
