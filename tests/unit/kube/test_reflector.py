@@ -167,7 +167,6 @@ async def test_a_streamed_list_that_fails_again_and_again_is_paged():
 @virtual
 async def test_a_list_that_expires_between_pages_is_taken_in_one_piece():
     bench = Bench(*(f"p{number}" for number in range(600)), streams_lists=False)
-    bench.faults.answer("never", 0.0)
     async with bench.following() as handler:
         while not any("continue" in query for _, _, query in bench.server.requests):
             if bench.lists():
