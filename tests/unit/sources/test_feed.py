@@ -50,7 +50,7 @@ async def run(source, until):
     ],
     ids=["an error", "nothing", "an empty list"],
 )
-async def test_an_invalid_field_removes_no_object_and_is_reported(fault, message):
+async def test_a_failing_or_empty_feed_removes_no_object_and_is_reported(fault, message):
     sink = await run(FeedSource("x", reading([[ONE], fault])), lambda sink: bool(sink.problems))
     assert host(sink) == "one.example"
     assert message in sink.problems["x"][0].message
