@@ -27,6 +27,13 @@ _PROTOCOLS = {
     "https": AppProtocol.TLS,
     "tls": AppProtocol.TLS,
     "tcp": AppProtocol.TCP,
+    # istiod knows these names, so a well-known port does not make them TCP. ztunnel has no value for them.
+    **dict.fromkeys(("udp", "http_proxy", "mongo", "mysql", "redis"), AppProtocol.UNKNOWN),
+}
+_STANDARD = {
+    "kubernetes.io/h2c": AppProtocol.HTTP2,
+    "kubernetes.io/ws": AppProtocol.HTTP11,
+    "kubernetes.io/wss": AppProtocol.TLS,
 }
 _SERVER_FIRST = {25, 53, 3306, 27017}
 _CLOSE = LoadBalancing((Scope.NETWORK, Scope.REGION, Scope.ZONE), Mode.FAILOVER)
@@ -158,12 +165,10 @@ def _protocol(port):
     word = (port.app_protocol or port.name).lower()
     if port.protocol == "UDP" or word.startswith("grpc-web"):
         return AppProtocol.UNKNOWN
-    if word.startswith("kubernetes.io/"):
-        known = {"h2c": AppProtocol.HTTP2, "ws": AppProtocol.HTTP11, "wss": AppProtocol.TLS}
-        return known.get(word.partition("/")[2], AppProtocol.UNKNOWN)
-    name = word.partition("-")[0]
-    unsaid = AppProtocol.TCP if port.port in _SERVER_FIRST and not name else AppProtocol.UNKNOWN
-    return _PROTOCOLS.get(name, unsaid)
+    if port.app_protocol in _STANDARD:
+        return _STANDARD[port.app_protocol]
+    unsaid = AppProtocol.TCP if port.port in _SERVER_FIRST else AppProtocol.UNKNOWN
+    return _PROTOCOLS.get(word.partition("-")[0], unsaid)
 
 
 def _distribution(held, spec, obj):
