@@ -30,6 +30,7 @@ from peerd.publish.gateway_conditions import GatewayFacts, service_addresses
 log = structlog.get_logger("peerd.gateways")
 
 _LOOK = 5.0  # seconds between two checks of parameters and addresses
+_COUNT_DIGITS = 9  # parameters can set any annotation, and `replicas` has 32 bits
 
 
 class GatewayController:
@@ -234,7 +235,7 @@ def _replicas_left(name: str, objects: Mapping[Resource, Sequence[Mapping[str, A
     noted = (deployment["metadata"].get("annotations") or {}).get(REPLICAS_LEFT, "")
     if any(each["metadata"]["name"] == name for each in objects[AUTOSCALER]):
         return int(deployment["spec"].get("replicas", 0))
-    return int(noted) if noted.isdecimal() else 0
+    return int(noted) if noted.isdecimal() and len(noted) <= _COUNT_DIGITS else 0
 
 
 def _check_account(gateway: Gateway, other: str) -> None:

@@ -57,6 +57,7 @@ _NAME = re.compile(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?")
 """Names that are valid both for a Service and as a label's value."""
 _ACCOUNT = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 _SERVICE_TYPES = {"loadbalancer": "LoadBalancer", "nodeport": "NodePort", "clusterip": "ClusterIP"}
+_COMMON_SHAPE: Mapping[str, Any] = {"metadata": {"labels": {}, "annotations": {}}, "status": {}}
 
 
 class Installation(Record, frozen=True):
@@ -100,7 +101,7 @@ def workloads(
     Deployment, so when they change, Kubernetes replaces the replicas one by one.
 
     Raises ParameterError if the name of the Service or of the service account would be invalid. It is also
-    raised for an unknown parameter, for a parameter that is not a map, and for roots that are too large.
+    raised for an unknown parameter, for a parameter of the wrong shape, and for roots that are too large.
     """
     _check(gateway)
     for key, value in parameters.items():
@@ -124,7 +125,11 @@ def workloads(
         bodies[resources.AUTOSCALER] = {"spec": {"scaleTargetRef": target, "minReplicas": 2}}
     for key, resource in PARAMETERS.items():
         if resource in bodies:
-            bodies[resource] = merge(_furnished(gateway, bodies[resource]), parameters.get(key, {}))
+            body, given = _furnished(gateway, bodies[resource]), parameters.get(key, {})
+            _check_shape(merge(_COMMON_SHAPE, body), given, key)
+            if "conditions" in (given.get("status") or {}):
+                raise ParameterError(f"{key}.status.conditions: is set by Kubernetes; remove it")
+            bodies[resource] = merge(body, given)
     stated = (parameters.get("deployment", {}).get("spec") or {}).get("replicas")
     if left > _REPLICAS and not scaled and stated is None:
         kept = {"metadata": {"annotations": {REPLICAS_LEFT: str(left)}}, "spec": {"replicas": left}}
@@ -163,6 +168,22 @@ def _named(items: list[Any]) -> bool:
     return bool(items) and all(
         isinstance(each, Mapping) and isinstance(each.get("name"), str) for each in items
     )
+
+
+def _check_shape(base: Mapping[str, Any], over: Mapping[str, Any], path: str) -> None:
+    """Refuse a value whose shape differs from the one in *base*. The API server checks all other values."""
+    for key, before in base.items():
+        value = over.get(key)
+        if value is not None and _shape(value) != _shape(before):
+            raise ParameterError(f"{path}.{key}: is {_shape(value)}; write {_shape(before)}")
+        if isinstance(value, Mapping):
+            _check_shape(before, value, f"{path}.{key}")
+
+
+def _shape(value: Any) -> str:
+    if isinstance(value, Mapping):
+        return "a map"
+    return "a list" if isinstance(value, list) else "a single value"
 
 
 def _check(gateway: Gateway) -> None:

@@ -127,11 +127,17 @@ def _tree(key: str, text: str) -> Any:
     """Parse one YAML document, and return its value using only JSON's types."""
     try:
         _check_size(key, yaml.parse(text, Loader=yaml.CSafeLoader))
-        tree = yaml.load(text, Loader=yaml.CSafeLoader) or {}
+        tree = yaml.load(text, Loader=yaml.CSafeLoader)
+    except ParameterError:
+        raise
     except yaml.YAMLError as error:
         raise ParameterError(f"{key}: is not YAML: {' '.join(str(error).split())}") from error
+    except (ValueError, LookupError, AttributeError) as error:  # from values such as the date 2026-13-45
+        raise ParameterError(
+            f"{key}: has a value that YAML cannot read: {error!s:.80}; put it in quotes, without a tag"
+        ) from error
     try:
-        return msgspec.json.decode(msgspec.json.encode(tree))
+        return msgspec.json.decode(msgspec.json.encode({} if tree is None else tree))
     except (TypeError, ValueError) as error:
         raise ParameterError(f"{key}: is not a Kubernetes object: {error}; put names in quotes") from error
 

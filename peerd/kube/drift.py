@@ -103,8 +103,8 @@ def _differences(live: Any, desired: Any, path: str, *, exact: bool) -> Iterator
     if isinstance(desired, Mapping):
         fields = live if isinstance(live, Mapping) else {}
         for key, value in desired.items():
-            inner = f"{path}.{key}" if path else key
-            if inner == "status.conditions":
+            inner = f"{path}.{key}" if path else key or '""'  # only the root has an empty path
+            if path == "status" and key == "conditions":
                 yield from _condition_differences(fields.get(key) or (), value)
             else:
                 yield from _differences(fields.get(key), value, inner, exact=exact)

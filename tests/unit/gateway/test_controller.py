@@ -7,6 +7,7 @@ from random import Random
 import msgspec
 
 from peerd.gateway.controller import GatewayController
+from peerd.gateway.manifests import REPLICAS_LEFT
 from peerd.kube.base import Response
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import AlwaysAllowed
@@ -286,3 +287,17 @@ async def test_turning_an_autoscaler_on_or_off_never_shrinks_a_gateway():
         rig.parameters("edge", {})
         await asyncio.sleep(20)
         assert replicas() == 2
+
+
+@virtual
+async def test_odd_parameters_hold_up_no_other_gateway():
+    huge = f"metadata: {{annotations: {{{REPLICAS_LEFT}: '{'9' * 5000}'}}}}"
+    for text in ("spec:\n- replicas: 3\n", huge):
+        rig = Rig()
+        rig.parameters("edge", {"deployment": text})
+        rig.gateway("edge", parameters="edge")
+        async with rig.running():
+            await asyncio.sleep(20)
+            rig.gateway("other")
+            await asyncio.sleep(20)
+            assert "other" in rig.runs()

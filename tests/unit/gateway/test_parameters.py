@@ -1,11 +1,16 @@
 """A ConfigMap may change everything that a gateway needs, but nothing outside the gateway."""
 
+import msgspec
 import pytest
 import yaml
 
-from peerd.gateway.manifests import ParameterError
+from peerd.gateway.manifests import ParameterError, workloads
 from peerd.gateway.parameters import read
+from peerd.kube.drift import drift, removal_patch, transitions, with_transition_times
+from peerd.kube.managed_object import ManagedObject, encode
 from peerd.limits import GATEWAY_PARAMETER_BYTES, hits
+from peerd.model.kube.gateway import Gateway
+from tests.support.gateway_objects import INSTALLATION, a_gateway
 
 POD = "deployment.spec.template.spec"
 
@@ -115,6 +120,10 @@ def test_a_misspelt_field_is_reported_with_the_likely_name():
         ("metadata: {annotations: {on: x}}", "put names in quotes"),
         ("? [a, b]\n: c", "is not YAML"),
         ("!!python/object:os.system x", "is not YAML"),
+        ("metadata: {labels: {since: 2026-13-45}}", "deployment: has a value that YAML cannot read"),
+        ("spec: !!bool x", "has a value that YAML cannot read"),
+        ("spec: !!timestamp x", "has a value that YAML cannot read"),
+        ("spec: !!int ''", "has a value that YAML cannot read"),
     ],
 )
 def test_invalid_or_unsafe_yaml_is_refused(text, message):
@@ -128,3 +137,67 @@ def test_too_much_text_is_not_read():
     with pytest.raises(ParameterError, match="65536 are allowed; shorten it"):
         read({"deployment": "a: 1\n" * 7_000, "service": "a: 1\n" * 7_000})
     assert hits(GATEWAY_PARAMETER_BYTES) == before + 1
+
+
+def objects(trees, *, any_field=True, left=0):
+    data = {key: yaml.safe_dump(tree) for key, tree in trees.items()}
+    gateway = msgspec.convert(a_gateway("eastwest"), Gateway)
+    return workloads(gateway, read(data, any_field=any_field), INSTALLATION, left=left)
+
+
+@pytest.mark.parametrize(
+    ("tree", "message"),
+    [
+        ({"spec": [{"replicas": 3}]}, "deployment.spec: is a list; write a map"),
+        ({"metadata": {"labels": ["a"]}}, "deployment.metadata.labels: is a list; write a map"),
+        (
+            {"metadata": {"annotations": "a"}},
+            "deployment.metadata.annotations: is a single value; write a map",
+        ),
+        ({"spec": {"template": {"spec": {"containers": {}}}}}, f"{POD}.containers: is a map; write a list"),
+        ({"status": {"conditions": []}}, "deployment.status.conditions: is set by Kubernetes; remove it"),
+        ([], "deployment: is []; write the object's fields"),
+    ],
+)
+def test_a_wrong_shape_is_reported_with_field_and_fix(tree, message):
+    with pytest.raises(ParameterError) as error:
+        objects({"deployment": tree})
+    assert str(error.value).startswith(message)
+
+
+def replaced(tree, value):
+    """Yield a copy of *tree* for each node below its root, with *value* in place of that node."""
+    if isinstance(tree, dict):
+        for key, child in tree.items():
+            yield from (tree | {key: new} for new in (value, *replaced(child, value)))
+    elif isinstance(tree, list):
+        for at, child in enumerate(tree):
+            yield from ([*tree[:at], new, *tree[at + 1 :]] for new in (value, *replaced(child, value)))
+
+
+@pytest.mark.parametrize("any_field", [False, True])
+@pytest.mark.parametrize("value", [[], ["x"], [{"replicas": 3}], {"x": 1}, "x", 7, None], ids=repr)
+def test_any_value_at_any_place_is_refused_or_can_be_written(value, any_field):
+    """Another exception would end the controller or the writer, for all gateways."""
+    running = objects(NEEDED)
+    trees = [{key: tree} for key, tree in NEEDED.items()]
+    if any_field:
+        trees += [
+            {key: tree} for key, tree in zip(("serviceAccount", "service"), running.values(), strict=False)
+        ]
+        trees += [{"service": {"status": {"conditions": [{"type": "Ready"}]}}}]
+        trees += [
+            {"service": {"status.conditions": [], "": {"status": {"conditions": []}}, "kind": "Service"}}
+        ]
+    for parameters in (each for tree in trees for each in replaced(tree, value)):
+        try:
+            manifests, problem = objects(parameters, any_field=any_field, left=5), ""
+        except ParameterError as error:
+            manifests, problem = {}, str(error)
+        assert manifests or (problem.startswith(*parameters) and "; " in problem)
+        for ref, manifest in manifests.items():
+            for live in (None, running[ref]):
+                desired = ManagedObject(ref, bool).decode(encode(manifest), live)
+                list(transitions(with_transition_times(desired, live, "now"), live))
+                drift(live or {}, desired, exact=False)
+                removal_patch(live or {}, desired)
