@@ -73,6 +73,10 @@ def read_yaml(raw: bytes) -> list[Any]:
         if mark is not None:
             reason = f"line {mark.line + 1}, column {mark.column + 1}: {reason}{_hint(raw, mark.line)}"
         raise UnreadableFileError(f"is not valid YAML: {reason}") from error
+    except (LookupError, AttributeError) as error:  # PyYAML raises these for `!!bool x` and `!!timestamp x`
+        raise UnreadableFileError(
+            "is not valid YAML: a value does not fit its !!tag; remove the tag"
+        ) from error
     except (yaml.YAMLError, ValueError, RecursionError) as error:
         text = _decode(raw, "YAML")  # if the encoding is the cause, this call raises a clearer error
         reason = (str(error).splitlines() or [type(error).__name__])[0]

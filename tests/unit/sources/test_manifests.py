@@ -244,3 +244,9 @@ def test_any_bytes_are_parsed_or_refused(raw):
             parse(path, raw, 0.0)
         except UnreadableFileError:
             continue
+
+
+@pytest.mark.parametrize("value", [b"!!bool x", b"!!timestamp x", b"!!int ''"])
+def test_a_value_that_does_not_fit_its_tag_is_reported(value):
+    with pytest.raises(UnreadableFileError, match="does not fit its !!tag"):
+        parse("m.yaml", b"a: " + value, 0.0)
