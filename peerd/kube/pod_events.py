@@ -123,10 +123,7 @@ def _containers(containers: tuple[tuple[tuple[bytes, ...], str], ...]) -> tuple[
 def _ports(ports: tuple[bytes, ...]) -> tuple[core.ContainerPort, ...]:
     decoded = map(pb.ContainerPort.FromString, ports)
     return tuple(
-        [
-            core.ContainerPort(each.containerPort, _text(each.name), _text(each.protocol) or "TCP")
-            for each in decoded
-        ]
+        [core.ContainerPort(each.containerPort, _text(each.name), _text(each.protocol)) for each in decoded]
     )
 
 

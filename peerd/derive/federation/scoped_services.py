@@ -115,7 +115,7 @@ class ScopedServices:
             text = f"{info.service.hostname} is headless: it resolves only to Pods of this cluster"
             fix = "call other clusters by the global name, or give the Service a cluster IP"
             diagnostics.append(warning(where, f"metadata.labels[{TAKEOVER}]", text, fix))
-        tcp_ports = ((port.port, port.name) for port in service.spec.ports if port.protocol in {"", "TCP"})
+        tcp_ports = ((port.port, port.name) for port in service.spec.ports if port.protocol == "TCP")
         ports = _federated_ports(info, tcp_ports)
         if reach.scope is not None and not ports:
             fix = f"add one, or write {SCOPE}=cluster"
@@ -256,9 +256,7 @@ def _in_system_namespace(where: str, kind: str) -> Diagnostic:
 
 
 def _check_other_protocols(where: str, service: Service) -> Iterable[Diagnostic]:
-    others = [
-        f"{port.port}/{port.protocol}" for port in service.spec.ports if port.protocol not in {"", "TCP"}
-    ]
+    others = [f"{port.port}/{port.protocol}" for port in service.spec.ports if port.protocol != "TCP"]
     if others:
         text = f"{', '.join(others)} can be called only in this cluster: only TCP crosses clusters"
         yield warning(where, "spec.ports", text, "offer it over TCP too, if other clusters need it")

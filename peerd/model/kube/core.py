@@ -41,12 +41,21 @@ class ConfigMap(KubeObject, frozen=True):
     data: dict[str, str] = {}
 
 
+def _default_protocol(port: "ContainerPort | ServicePort | EndpointPort") -> None:
+    """Read an empty protocol as TCP, as the API server does."""
+    if not port.protocol:
+        msgspec.structs.force_setattr(port, "protocol", "TCP")
+
+
 class ContainerPort(KubeRecord, frozen=True):
     """A port that a Service can target by name."""
 
     container_port: int = 0
     name: str = ""
     protocol: str = "TCP"
+
+    def __post_init__(self) -> None:
+        _default_protocol(self)
 
 
 class Container(KubeRecord, frozen=True):
@@ -104,6 +113,9 @@ class ServicePort(KubeRecord, frozen=True):
     app_protocol: str = ""
     target_port: int | str = 0  # a number or a port name; 0: the same as `port`
     node_port: int = 0
+
+    def __post_init__(self) -> None:
+        _default_protocol(self)
 
 
 class ClientIPConfig(KubeRecord, frozen=True):
@@ -175,6 +187,9 @@ class EndpointPort(KubeRecord, frozen=True):
     port: int = 0
     protocol: str = "TCP"
     app_protocol: str = ""
+
+    def __post_init__(self) -> None:
+        _default_protocol(self)
 
 
 class EndpointSlice(KubeObject, frozen=True):

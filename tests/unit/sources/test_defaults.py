@@ -1,7 +1,9 @@
 """Hand-written objects get the defaults that an API server or a controller would add (decision D7)."""
 
+import msgspec
 import pytest
 
+from peerd.model.kube import core
 from peerd.sources.manifests import parse
 
 
@@ -22,6 +24,13 @@ def test_ports_of_a_service_get_defaults():
         (81, "http", "TCP"),
     ]
     assert spec.internal_traffic_policy == "Cluster"
+
+
+@pytest.mark.parametrize(("written", "protocol"), [("", "TCP"), ("UDP", "UDP")])
+@pytest.mark.parametrize("record", [core.ServicePort, core.ContainerPort, core.EndpointPort])
+def test_an_empty_protocol_is_tcp(record, written, protocol):
+    assert msgspec.convert({"protocol": written}, record).protocol == protocol
+    assert msgspec.json.decode(f'{{"protocol": "{written}"}}', type=record).protocol == protocol
 
 
 @pytest.mark.parametrize(
