@@ -190,7 +190,7 @@ def ca_view(counts: Counter[str], bundle: CaBundle) -> CaView:
         authentication_failures=counts["authentication_failures"],
         signing_errors=sum(count for name, count in counts.items() if name.startswith("error_")),
         root_expiry=root_expiry(bundle),
-        chain_expiry=bundle.not_after,
+        chain_expiry=bundle.chain_not_after,
     )
 
 

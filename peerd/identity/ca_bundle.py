@@ -6,6 +6,7 @@ peerd reads two file layouts (wire-contract §5.2). One is Istio's `cacerts` (`c
 are refused.
 """
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -48,11 +49,20 @@ class CaBundle:
     # certificate.
     intermediates_text: tuple[str, ...] = field(init=False, repr=False, compare=False)
     roots_text: str = field(init=False, repr=False, compare=False)
+    # When the chain or its root expires, in Unix seconds. Computed only once, because it checks signatures.
+    not_after: float = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         texts = tuple(pem.write_certificates(each).decode("ascii") for each in self.intermediates)
         object.__setattr__(self, "intermediates_text", texts)
         object.__setattr__(self, "roots_text", pem.write_certificates(*self.roots).decode("ascii"))
+        # A renewed root may be present twice, with the same key. Verifiers need only one valid copy.
+        ends = [
+            root.not_valid_after_utc.timestamp()
+            for root in self.signing_roots
+            if not ca_checks.ca_fault(root, len(self.intermediates))
+        ]
+        object.__setattr__(self, "not_after", min(self.chain_not_after, max(ends, default=math.inf)))
 
     @property
     def issuer(self) -> Issuer:
@@ -78,7 +88,7 @@ class CaBundle:
         return tuple(root for root in self.roots if anchored(self.top, (root,)))
 
     @property
-    def not_after(self) -> float:
+    def chain_not_after(self) -> float:
         """Return the earliest expiry time of `certificate` and `intermediates`, in Unix seconds."""
         path = self.intermediates or (self.certificate,)
         return min(each.not_valid_after_utc.timestamp() for each in path)

@@ -75,7 +75,8 @@ def issue(
     """
     end = min(now + seconds, bundle.not_after)
     if end <= now:
-        raise SigningError(SigningFault.NOT_READY, "the signing certificate has expired")
+        which = "signing" if bundle.chain_not_after <= now else "root"
+        raise SigningError(SigningFault.NOT_READY, f"the {which} certificate has expired")
     return x509_builder.sign_leaf(
         bundle.issuer, public_key, names, x509_builder.utc(now), x509_builder.utc(end)
     )

@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from peerd import limits
-from peerd.identity import ca_create, certificate_signer, pem
+from peerd.identity import ca_create, certificate_signer, pem, x509_builder
 from peerd.identity.certificate_signer import MAX_TTL, SigningError, SigningFault, sign_request
 from tests.support import cas
 from tests.support.cas import DAY, NOW
@@ -90,6 +90,31 @@ def test_a_leaf_does_not_outlive_its_chain(shorter):
 
     leaf = x509.load_pem_x509_certificate(chain[0].encode())
     assert leaf.not_valid_after_utc.timestamp() == NOW + DAY / 4
+
+
+@pytest.mark.parametrize(("renewal", "days"), [("none", 1), ("first", 2), ("last", 2), ("unfit", 1)])
+def test_a_leaf_does_not_outlive_its_root(renewal, days):
+    """A renewed root counts if verifiers accept it. Roots that did not issue the chain do not count."""
+    root = cas.ca("root", days=1)
+    cluster = cas.ca("cluster", issuer=root, path_length=0)
+    renewed = x509_builder.sign_ca(
+        root.certificate.subject,
+        root.key,
+        x509_builder.utc(NOW),
+        x509_builder.utc(NOW + 2 * DAY),
+        path_length=0 if renewal == "unfit" else None,
+    )
+    own = {"none": (root.certificate,), "first": (renewed, root.certificate)}
+    others = (cas.ca("root", days=0.5).certificate, cas.ca("root", days=9).certificate)
+    roots = (*own.get(renewal, (root.certificate, renewed)), *others)
+    bundle = cas.bundle_of(ca_create.cacerts_files(cluster.certificate, cluster.key, (), roots))
+
+    chain = sign_request(bundle, cas.csr(), REVIEWS, int(5 * DAY), NOW)
+
+    leaf = x509.load_pem_x509_certificate(chain[0].encode())
+    assert leaf.not_valid_after_utc.timestamp() == NOW + days * DAY
+    with pytest.raises(SigningError, match="the root certificate has expired"):
+        sign_request(bundle, cas.csr(), REVIEWS, 60, NOW + days * DAY)
 
 
 def test_an_expired_ca_signs_nothing():
