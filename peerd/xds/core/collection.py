@@ -5,6 +5,7 @@ from collections.abc import Collection as Sized
 from operator import attrgetter
 from typing import TypeVar
 
+from peerd.limits import RESPONSE_BYTES, hit
 from peerd.model.address import parse_address_key
 from peerd.model.record import Record
 from peerd.model.resource import Alias, Frame, Resource, digest
@@ -30,6 +31,8 @@ class FrameWriter:
         head = numbered_field(_SYSTEM_VERSION, f"{self._instance}/{revision}".encode())
         fields = [numbered_field(_REMOVED, name.encode()) for name in removals]
         chunks = list(self._chunks(resources, fields))
+        if len(chunks) > 1:
+            hit(RESPONSE_BYTES)
         frames = []
         for index, (count, body) in enumerate(chunks):
             nonce = f"{self._instance}-{span}" + (f"-{index}" if index else "")

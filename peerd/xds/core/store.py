@@ -8,8 +8,8 @@ Streams with the same cursor share the same bytes.
 
 from collections.abc import Callable, Generator, Iterable, Mapping
 
-from peerd.limits import CHANGE_LOG_NAMES, RESPONSE_BYTES, hit
-from peerd.model.resource import Frame, Resource, ResourceChange
+from peerd.limits import CHANGE_LOG_NAMES, RESPONSE_BYTES
+from peerd.model.resource import Resource, ResourceChange
 from peerd.model.steps import run_to_end
 from peerd.xds.core.collection import Collection, FrameWriter, Published
 from peerd.xds.core.history import ChangeLog
@@ -44,7 +44,6 @@ class ResourceStore:
         self._closing_head = 0
         self.revision = 0
         """The revision of the last closed window. Streams see this revision."""
-        self._response_bytes = response_bytes
         self._on_open: list[Callable[[], None]] = []
 
     @property
@@ -130,12 +129,6 @@ class ResourceStore:
     def gathered(self) -> int:
         """How many names have changed in the open window."""
         return sum(map(len, self._committed.values()))
-
-    def snapshot(self, type_url: str) -> tuple[Frame, ...]:
-        frames = self.collection(type_url).snapshot()
-        if len(frames) > 1:
-            hit(RESPONSE_BYTES)
-        return frames
 
     def forget_frames(self) -> None:
         for collection in self._collections.values():

@@ -151,7 +151,7 @@ def test_an_answer_past_the_message_limit_comes_in_several_and_is_counted():
     store = ztunnel_store(response_bytes=200)
     publish(store, *(put(f"n{index}", b"x" * 40) for index in range(9)), put("gone"))
     before = hits(RESPONSE_BYTES)
-    frames = store.snapshot(ADDRESS)
+    frames = store.collection(ADDRESS).snapshot()
     assert hits(RESPONSE_BYTES) == before + 1
     assert len(frames) > 3
     assert max(len(each.message) for each in frames) < 320
@@ -227,9 +227,9 @@ def test_the_digest_depends_on_content_alone():
 def test_forgotten_frames_are_rebuilt_with_the_same_bytes():
     store = ztunnel_store()
     publish(store, put("a"))
-    before = store.snapshot(ADDRESS)[0]
+    before = store.collection(ADDRESS).snapshot()[0]
     store.forget_frames()
-    assert store.snapshot(ADDRESS)[0] == before
+    assert store.collection(ADDRESS).snapshot()[0] == before
 
 
 steps = st.lists(
