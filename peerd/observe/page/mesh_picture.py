@@ -99,10 +99,11 @@ def _line(start: _Point, end: _Point, level: Level) -> Markup:
 
 def _number(start: _Point, end: _Point, link: Link) -> Markup:
     count = link.connections or 0
-    unit = next((each for each in ((1e9, "G"), (1e6, "M"), (1e3, "k")) if count >= each[0]), (1, ""))
+    rounded = float(f"{count:.3g}")
+    unit = next((each for each in ((1e9, "G"), (1e6, "M"), (1e3, "k")) if rounded >= each[0]), (1, ""))
     return element(
         "text",
-        f"{count / unit[0]:.3g}{unit[1]}" if unit[1] else str(count),
+        f"{rounded / unit[0]:g}{unit[1]}" if unit[1] else str(count),
         x=f"{(start[0] + end[0]) / 2:.0f}",
         y=f"{(start[1] + end[1]) / 2 + 5:.0f}",
         class_=f"number {link.traffic.name.lower()}",

@@ -122,11 +122,11 @@ def age(then: float, now: float) -> Markup:
 
 
 def size(count: float) -> str:
-    if count < 1000:
+    if round(count) < 1000:
         return f"{count:.0f} B"
     for unit in ("kB", "MB", "GB"):
         count /= 1000
-        if count < 1000:
+        if round(count, 1) < 1000:
             return f"{count:.1f} {unit}"
     return f"{count / 1000:,.1f} TB"
 

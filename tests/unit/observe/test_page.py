@@ -12,6 +12,7 @@ from peerd import limits
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.observe.page import page, tables
 from peerd.observe.page.style import CSS
+from peerd.observe.page.table import size
 from peerd.observe.traffic import Pair, Traffic
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
@@ -108,6 +109,27 @@ def test_traffic_is_a_table_and_numbers_in_the_picture():
     )
     assert "east to west counted by the ztunnels of callers ✓ works 1,900 0 2.0 kB 1.5 MB" in text
     assert document.find(class_="number warning").text == "2k"
+
+
+@pytest.mark.parametrize(
+    ("count", "text"),
+    [
+        (999, "999"),
+        (1_234, "1.23k"),
+        (999_499, "999k"),
+        (999_500, "1M"),
+        (999_500_000, "1G"),
+        (10**12, "1000G"),
+    ],
+)
+def test_a_count_is_rounded_before_its_unit_is_chosen(count, text):
+    pairs = (Pair("east", "west", "source", count, 0, 0, 0),)
+    document = show(traffic=Traffic("prometheus:9090", pairs=pairs, counted=True))
+    assert document.find(class_="number good").text == text
+
+
+def test_a_size_is_rounded_before_its_unit_is_chosen():
+    assert [size(each) for each in (999.6, 999_940, 999_960)] == ["1.0 kB", "999.9 kB", "1.0 MB"]
 
 
 def test_old_connections_in_use_are_not_idle():
