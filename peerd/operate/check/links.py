@@ -152,9 +152,15 @@ def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
             fix=here.describe(link.tree),
         )
     if connected["status"] == "True":
-        details = ("according to the Gateway's status; peerd itself could not be reached",)
-        text = f"Connected to {link.peer} via {link.address}"
-        return Finding(Level.OK, text, link.object, since=connected["lastTransitionTime"], details=details)
+        # Nothing corrects a good status after peerd has stopped.
+        problems = (each.problems["peers"] for each in here.replicas if "peers" in each.problems)
+        return Finding(
+            Level.UNKNOWN,
+            f"Connected to {link.peer} via {link.address} according to a status that may be outdated",
+            link.object,
+            reason=next(problems, here.unknown.get("peerd", "no peerd reports this link")),
+            since=connected["lastTransitionTime"],
+        )
     works = "imported services stay" if synced.get("status") == "True" else ""
     return _disconnected(here, mesh, link, connected["message"], connected["lastTransitionTime"], works=works)
 

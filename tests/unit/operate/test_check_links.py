@@ -71,6 +71,8 @@ def test_without_peerds_pages_the_conditions_count():
     """The debug pages cannot be read from release 0.1.0, or without rights on Pods."""
     here = msgspec.structs.replace(cluster("east", "west"), replicas=(), unknown={"peerd": "no right"})
     assert {each.level for each in problems(all_lines(here))} == {Level.UNKNOWN}
+    _, unsure = one(lines(links.peers, here))  # a good status stays good when peerd stops
+    assert (unsure.level, unsure.reason) == (Level.UNKNOWN, "no right")
     lost = link("west", "west")
     lost["status"]["conditions"][1] = condition("gloo.solo.io/PeerConnected", "False", "no heartbeat")
     here.objects["gateways"] = (lost,)
