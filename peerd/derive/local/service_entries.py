@@ -92,7 +92,11 @@ def _check_endpoints(where: str, entry: ServiceEntry) -> list[Diagnostic]:
     seen: set[str] = set()
     for at, endpoint in enumerate(spec.endpoints):
         field = f"spec.endpoints[{at}]"
-        if endpoint.address in seen:
+        if not endpoint.address and "" in seen:
+            message = "several endpoints have no address; only the last one is used, even if networks differ"
+            fix = "give each an address, or use a workloadSelector and one WorkloadEntry for each"
+            problems.append(error(where, f"{field}.address", message, fix))
+        elif endpoint.address in seen:
             message = f"{endpoint.address!r} is listed twice; the last one is used"
             problems.append(error(where, f"{field}.address", message, "remove one"))
         seen.add(endpoint.address)

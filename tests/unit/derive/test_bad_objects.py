@@ -62,6 +62,11 @@ BAD = [
     (entry(ports=[{"number": 0}]), "spec.ports[0]", "0"),
     (entry(resolution="STATIC", endpoints=TWINS), "spec.endpoints[1].address", "twice"),
     (
+        entry(resolution="STATIC", endpoints=[{"network": "a"}, {"network": "b"}]),
+        "spec.endpoints[1].address",
+        "several endpoints have no address",
+    ),
+    (
         manifest("WorkloadEntry", "bad", {"address": "192.0.2.1", "weight": 1 << 40}),
         "spec.weight",
         str(1 << 40),
