@@ -31,8 +31,8 @@ _WRITE_BATCH = 1_000
 # Names of entries in the log. A resource's entry is named `<type>\0<name>`.
 _HEARTBEAT = "heartbeat"
 _COMPLETE = "complete"
-# This name has the same form as the name of a resource's entry. So version 0.1.0 skips the entry as a
-# resource of an unknown type, and still reads all other entries.
+# This name has the same form as the name of a resource's entry. So a peerd that keeps no gateway history
+# skips the entry as a resource of an unknown type, and still reads all other entries.
 _HISTORY = "gateway\0history"
 
 

@@ -142,7 +142,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
             self._flush()
 
     def close(self) -> None:
-        """Start the TLS shutdown. The far end gets a few seconds to read the remaining data and to answer."""
+        """Start the TLS shutdown. The far end gets `_CLOSE_SECONDS` to read the rest and to answer."""
         if self._closing:
             return
         self._closing = True

@@ -123,7 +123,7 @@ class Weights:
         return Weight(share, 1 if local else FINER, stale=stale and elsewhere)
 
     def _offer(self, ctx: Context, _key: str, service: FederatedService) -> FederatedService:
-        """Set the share that an export offers to peers of version 0.1.0. These peers do not support draining.
+        """Set the share that an export offers to peers that do not support draining.
 
         If no other cluster serves the name, these peers keep sending their traffic to this cluster.
         """

@@ -197,7 +197,7 @@ def test_peers_of_version_0_1_0_see_fewer_endpoints():
     mesh.east.apply([pod("alone", "alone", "10.0.9.1")])
 
     def healthy(name):
-        """Return two counts of endpoints: as seen by a peer of version 0.1.0, and by a newer peer."""
+        """Return two counts of endpoints: as seen by peers without and with support for draining."""
         payload = decode_frame(encode_federated_service(mesh.east.exports[f"shop/{name}"]).frame).payload
         (old,) = peering_pb2.FederatedService.FromString(payload).capacity
         (new,) = decode_federated_service(payload).capacity
