@@ -26,7 +26,7 @@ def _not_root(value: Any) -> bool:
 
 
 def _confined(value: Any) -> bool:
-    return value is None or (isinstance(value, Mapping) and value.get("type") != "Unconfined")
+    return isinstance(value, Mapping) and value.get("type") != "Unconfined"
 
 
 def _routed(value: Any) -> bool:
@@ -155,6 +155,8 @@ def _check_size(key: str, events: Iterable[yaml.Event]) -> None:
 
 def _refused(tree: Any, allowed: Allowed, path: str) -> Iterator[tuple[str, str]]:
     """Yield the path of each field of *tree* that is not allowed, and a message with the fix."""
+    if tree is None and path.endswith((".securityContext", ".seccompProfile")):
+        yield path, f"is null, which would remove the gateway's restrictions; leave it out; or {_SETTING}"
     if allowed is True or tree is None:
         return
     if callable(allowed):

@@ -66,6 +66,11 @@ REFUSED = {
     f"{POD}.hostPID": of_pod(hostPID=True),
     f"{POD}.volumes": of_pod(volumes=[{"name": "ca", "secret": {"secretName": "cacerts"}}]),
     f"{POD}.ephemeralContainers": of_pod(ephemeralContainers=[]),
+    f"{POD}.securityContext": of_pod(securityContext=None),
+    f"{POD}.containers[0].securityContext": of_pod(containers=[{"name": "envoy", "securityContext": None}]),
+    f"{POD}.containers[0].securityContext.seccompProfile": of_pod(
+        containers=[{"name": "envoy", "securityContext": {"seccompProfile": None}}]
+    ),
     f"{POD}.securityContext.runAsUser": of_pod(securityContext={"runAsUser": 0}),
     f"{POD}.securityContext.seccompProfile": of_pod(
         securityContext={"seccompProfile": {"type": "Unconfined"}}
