@@ -218,7 +218,7 @@ class Linking:
     ) -> Iterator[Link]:
         now = self._clock.time()
         self._since = {row.key: self._since.get(row.key, now) for row in rows}
-        # A link has no cluster label if the id is not a valid label value. Then its name gives the id.
+        # A link has no cluster label if the id is not a valid label value. Then the link's name gives the id.
         nameless = any(not row.remote.cluster and not row.cluster for row in rows)
         known = (*announced.introduced, *announced.reported) if nameless else ()
         names = {link_name(each.cluster): each.cluster for each in known}

@@ -1,6 +1,7 @@
 """Connects all parts that write status and Events. Only the replica that holds the Lease writes.
 
-Derivation, the dialler and the probes of peers' gateways report changes by calling `Publishing`.
+Other parts report their changes to `Publishing`. They include derivation, the dialler and the probes of
+peers' gateways.
 """
 
 import asyncio

@@ -11,7 +11,9 @@ _HOUR = 3600
 
 
 class Outdated(Record, frozen=True):
-    """A program that holds certificates from before a rotation, with their number and latest expiry time.
+    """A program that holds certificates from before a rotation.
+
+    The record says how many it holds, and when the last one expires.
 
     `holder` is `<namespace>/<Pod>`, or `<namespace>/<account>` without a Pod. The holder is a ztunnel, a
     gateway or a program that requests its own certificate.

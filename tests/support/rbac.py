@@ -116,7 +116,10 @@ def granted(directory: Path = BASE) -> list[Grant]:
 
 
 def grants_of(trees: Iterable[dict[str, Any]]) -> list[Grant]:
-    """Return every verb of the roles among *trees*, one by one. Wildcards are not allowed."""
+    """Return one Grant for each verb and resource that the roles in *trees* allow.
+
+    Wildcards are not allowed.
+    """
     return sorted(
         Grant(group, resource, verb, tree["metadata"].get("namespace", ""), name)
         for tree in trees

@@ -19,7 +19,10 @@ from peerd.model.record import Record
 
 
 class Claimant(Record, frozen=True, order=True):
-    """A Gateway whose peer sends an address. The claimant that sorts first owns the address."""
+    """A link (Gateway) whose peer claims an address as its own.
+
+    The claimant that sorts first owns the address.
+    """
 
     created: str
     gateway: str

@@ -283,7 +283,7 @@ def _has_port(ports: Iterable[Port], number: int) -> bool:
 def _group_ports(
     numbers: Iterable[int], endpoints: list[tuple[tuple[Port, ...], Member]]
 ) -> list[tuple[list[int], list[Member]]]:
-    """Group the port *numbers* by the members that serve them. Return pairs of ports and members.
+    """Group the port *numbers* by the Pods (members) that serve them. Return pairs of ports and members.
 
     Pods made from the same Pod template share one tuple of ports, so each tuple is read only once.
     """

@@ -43,7 +43,7 @@ class _Selection(Record, frozen=True):
     namespace: str
     selector: labels.Labels
     created: str
-    name: str  # the resource name of its global name
+    name: str  # the Service's global name, as `<namespace>/<host>`
 
     @property
     def rank(self) -> tuple[int, str, str]:

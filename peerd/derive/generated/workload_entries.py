@@ -53,7 +53,8 @@ class GeneratedWorkloads:
 
     def _entry(self, ctx: Context, uid: str, workload: Workload) -> dict[str, GeneratedWorkloadEntry]:
         if workload.status is not WorkloadStatus.HEALTHY:
-            return {}  # a WorkloadEntry has no field for health, so this endpoint would get requests
+            # Write no WorkloadEntry: it has no field for health, so this endpoint would get requests.
+            return {}
         targets = [
             (target, {port.service_port: port.target_port for port in entry.ports})
             for entry in workload.services

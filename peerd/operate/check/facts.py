@@ -34,7 +34,8 @@ class ReplicaFacts(Record, frozen=True):
 class ClusterFacts(Record, frozen=True):
     """One cluster at the moment `now` (Unix seconds).
 
-    `objects` has the result of each query in `gather.QUERIES`, and `unknown` the error of each failed query.
+    `objects` has the result of each query in `gather.QUERIES` that succeeded.
+    `unknown` has the error of each query that failed.
     `problem` says why the cluster could not be reached; then nothing else is known.
     """
 

@@ -241,7 +241,10 @@ def _fields_24_to_27(locality: Locality | None, network_mode: NetworkMode, capac
 
 
 def _service_bytes(record: Service) -> bytes:
-    """Encode fields 1 to 6, `waypoint`, fields 8 to 12, `weighted_waypoints`, and field 14 as pieces."""
+    """Encode the service in five pieces.
+
+    They are fields 1 to 6, `waypoint`, fields 8 to 12, `weighted_waypoints`, and field 14.
+    """
     before_waypoint = pb.Service(
         name=record.name,
         namespace=record.namespace,

@@ -206,7 +206,7 @@ class Collection:
                     self._index.publish(change.name, change.old, change.new)
         else:
             self._current = window.current
-            self._index = None  # `compare` builds a new index in slices
+            self._index = None  # `compare` builds a new index in short steps
         for old in window.unindexed:
             self.unindex(old, *(gathered.get(old.name) for gathered in coming))
         self.revision = revision

@@ -1,9 +1,9 @@
 """The store of all resources that streams serve.
 
-Changes go through three steps. They are *staged* in slices, then *committed* as one revision that covers all
-types. The first commit opens a merge window, and the changes are *published* when it closes (decisions D4,
-D10). Streams see only published resources. So the position of a stream is one revision, called its cursor.
-Streams with the same cursor share the same bytes.
+Changes go through three steps. They are *staged* a few at a time, then *committed* as one revision that
+covers all types. The first commit opens a merge window, and the changes are *published* when it closes
+(decisions D4, D10). Streams see only published resources. So the position of a stream is one revision, called
+its cursor. Streams with the same cursor share the same bytes.
 """
 
 from collections.abc import Callable, Generator, Iterable, Mapping

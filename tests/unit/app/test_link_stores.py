@@ -1,4 +1,7 @@
-"""Automatic links are stored by any replica in the API server, or else in memory and on disk."""
+"""Any replica can store automatic links in the API server.
+
+Without an API server, peerd keeps them in memory and on disk.
+"""
 
 import asyncio
 

@@ -142,7 +142,7 @@ def test_an_outdated_memo_is_computed_again_when_it_is_used_again(engine):
 
 
 def test_a_change_of_a_joined_collection_runs_the_same_key(engine):
-    """`ctx.same` records no separate dependency, but still notices new records."""
+    """`ctx.same` stores no separate dependency, but still notices new records."""
     pods, extra = engine.input("pods"), engine.input("extra")
     both = engine.derive("both", pods, lambda ctx, key, pod: (pod, ctx.same(extra)), joined=(extra,))
     run(engine, (pods, "a", 1), (pods, "b", 2))

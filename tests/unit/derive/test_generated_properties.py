@@ -28,9 +28,8 @@ PORTS = (
 
 
 def a_service(draw, name):
-    ports = [
-        PORTS[NAMES.index(name)]
-    ]  # usually ports that all clusters have, because otherwise the name has no endpoints
+    # In most cases, use the same ports in all clusters. If the ports differ, the name may have no endpoints.
+    ports = [PORTS[NAMES.index(name)]]
     if draw.random() < 0.2:
         ports = draw.sample(PORTS, draw.randint(1, 3))
     labels = {"solo.io/service-scope": draw.choice(SCOPES)} if draw.random() < 0.8 else {}

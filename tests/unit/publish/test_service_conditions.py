@@ -1,4 +1,7 @@
-"""The status of a global Service names the clusters that serve it, conflicts, and unreachable endpoints."""
+"""The status of a global Service shows which clusters serve it.
+
+It also reports conflicts and unreachable endpoints.
+"""
 
 import msgspec
 import pytest
