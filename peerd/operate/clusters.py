@@ -65,7 +65,7 @@ def _read_contexts(files: str) -> tuple[list[str], str]:
             current = current or str(tree.get("current-context") or "")
     except OSError as error:
         raise CredentialsError(f"kubeconfig {path}: {error.strerror}") from error
-    except (yaml.YAMLError, LookupError, TypeError, AttributeError) as error:
+    except (yaml.YAMLError, ValueError, LookupError, TypeError, AttributeError) as error:
         raise CredentialsError(f"kubeconfig {path}: is not a kubeconfig: {error}") from error
     return sorted(known), current
 
