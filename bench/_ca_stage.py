@@ -2,7 +2,7 @@
 
 `python -m bench._ca_stage serve DIR` runs peerd and prints its address. `... ask DIR ADDRESS COUNT ROUNDS`
 runs the callers, which connect to that address. For each line on standard input, they request COUNT
-certificates at once. Their process then prints when the round started and ended.
+certificates at once. Then the process prints the start and end time of that round.
 """
 
 import asyncio

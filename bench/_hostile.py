@@ -23,7 +23,7 @@ from tests.support.hostile import INFO, Behaviour, Hostile, exporting, summaries
 from tests.support.peering import renamed, service, workload
 
 HOST = "127.21.0.1"
-NETWORK = "bench"  # peerd imports Pods only from peers on its own network, and this is that network
+NETWORK = "bench"  # peerd's own network; peerd imports Pods only from peers on this network
 FLAPS = 100  # per second
 _INFO = renamed(INFO, network=NETWORK)
 _PART = 2_000  # resources per message

@@ -116,7 +116,7 @@ async def _send(api: aiohttp.ClientSession, method: str, path: str, body: dict[s
 
 
 def manifests(nodes: int, services: int, pods: int) -> tuple[Iterator[dict[str, Any]], ...]:
-    """Return the objects by kind, in an order in which they can be created."""
+    """Return the objects, grouped by kind. They can be created in this order."""
     return _namespaces(), _nodes(nodes), _services(services), _pods(range(pods), nodes, services)
 
 

@@ -12,7 +12,7 @@ from bench._processes import Command, serve
 
 WORK_MS = 10.0
 """Processor time of `fixed_work` on the machine of docs/sizing.md."""
-_PAUSE = 2.0  # seconds between two measurements, so that they use about 1 % of a core
+_PAUSE = 2.0  # seconds between two measurements; with this pause, measuring uses about 1 % of a core
 _FEWEST = 9  # the minimum number of measurements in a phase
 
 

@@ -53,7 +53,7 @@ def address(number: int) -> str:
 
 
 def tls(root: Path, cluster: str, clock: float | None = None) -> FixedTls:
-    """Make a cluster's CA, and a certificate for its control plane issued at *clock* (Unix seconds)."""
+    """Make a cluster's CA and control plane certificate. *clock* is the certificate's Unix issue time."""
     issuer = load_root(root)
     now = time.time()
     files = make_cluster_ca(issuer, cluster, now)
@@ -172,7 +172,7 @@ class Peers:
         return sent
 
     async def dial(self, root: Path, peers: int, port: int) -> None:
-        """Keep *peers* connections to peerd open, with heartbeats. None gets past the start of its sync."""
+        """Connect that many *peers* to peerd. Each one subscribes, ACKs responses and sends heartbeats."""
         for number in range(peers):
             channel = Http2Channel("127.0.0.1", port, tls=tls(root, f"in{number}"))
             hello = Hello(f"in{number}", "one")
@@ -204,7 +204,7 @@ class Peers:
 
 
 async def _open(channel: Http2Channel, hello: Hello) -> ClientStream:
-    """Open a data stream. Retry, because the peer port opens shortly after `/ready` succeeds."""
+    """Open a data stream. Retry, because `/ready` succeeds shortly before the peer port opens."""
     deadline = time.monotonic() + 10
     while True:
         try:

@@ -68,7 +68,7 @@ def acknowledge(content: bytes) -> tuple[str, bytes]:
 
 
 class Ztunnel(asyncio.Protocol):
-    """One connection. It adds each response and its arrival time to *arrived*, except the initial ones."""
+    """One connection. After the initial responses, it adds each response to *arrived*, with its time."""
 
     def __init__(self, begin: bytes, requests: bytes, arrived: list[tuple[float, bytes]]) -> None:
         self._begin = begin

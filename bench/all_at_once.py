@@ -1,9 +1,10 @@
 """One peerd at its full design load: 50,000 Pods, 1,000 ztunnels, 1,999 peers with 100 services each.
 
-Each peer has a link in both directions, and all peers export the same 100 names. Each second, one service of
-a peer changes. The benchmark measures how long the change takes to reach the last ztunnel. It also measures
-peerd's CPU use, and the longest time for which peerd's event loop is blocked. Two ztunnels use plaintext, and
-all others use TLS. `python -m bench.all_at_once 1000 20 10` sets other numbers of Pods, ztunnels and peers.
+Each peer has a link in both directions, and all peers export the same 100 names. Once per second, a peer
+changes one of its services. The benchmark measures how long the change takes to reach the last ztunnel. It
+also measures peerd's CPU use, and the longest time for which peerd's event loop is blocked. Two ztunnels use
+plaintext, and all others use TLS. `python -m bench.all_at_once 1000 20 10` sets other numbers of Pods,
+ztunnels and peers.
 """
 
 import asyncio
@@ -86,10 +87,10 @@ async def measure(
     workloads: int,
     connect_others: Callable[[dict[str, str]], None],
 ) -> None:
-    """Connect the ztunnels, then change one service a second. *plain* is peerd's port without TLS."""
+    """Connect the ztunnels, then change a service every second. *plain* is peerd's port without TLS."""
     ztunnel, first = await synced(plain, workloads)
     await asyncio.to_thread(connect_others, ztunnel.versions)
-    ztunnel, last = await synced(plain, workloads)  # the newest stream gets each change last
+    ztunnel, last = await synced(plain, workloads)  # this stream is the newest, so it is served last
     gc.freeze()  # otherwise garbage collection in this process adds to the latency
     await asyncio.sleep(10)
     figures.begin()

@@ -2,8 +2,8 @@
 
 The "raw" variant makes the same certificate with the library `cryptography` alone. It parses and verifies the
 request. Then it builds, signs and encodes the certificate. In a storm, 1,000 connected ztunnels all request a
-certificate at once. There are ten storms. A client measures how long a change of a Pod in the server process
-takes to arrive as a push. It measures both during and between the storms.
+certificate at once. There are ten storms. The server process keeps changing a Pod. A client measures the time
+from each change to its push, both during and between the storms.
 """
 
 import asyncio

@@ -2,8 +2,8 @@
 
 Each command runs as a new process, and reads objects from a real API server. It reads the debug pages through
 a port-forward to a server in this process (see bench/page.py). `peerd --help` is the baseline, because it
-does no work. `check` skips its test connections, because they take longer with 2,000 peers. `unlink` only
-lists the names that would disappear, because the benchmark does not confirm the removal.
+does no work. `check` skips its test connections, because they are slow with 2,000 peers. `unlink` only lists
+the names that would disappear, because the benchmark does not confirm the removal.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""50,000 Pods, 1,000 Services, 1,000 Nodes: from JSON bytes to encoded resources, then one change at a time.
+"""Time from JSON to encoded resources: for 50,000 Pods, 1,000 Services and 1,000 Nodes, and for one change.
 
 The benchmark uses peerd's own World, Pipeline and ResourceStore. Each cluster size runs in a separate
 process, so that its memory can be measured.
@@ -193,7 +193,7 @@ class _Clock:
 
 
 async def holds_of(work: Coroutine[Any, Any, None]) -> tuple[list[float], list[float]]:
-    """Run *work*, and return how long another task waited for each of its turns, in ms.
+    """Run *work* beside a second task. Return how long the second task waited for each turn, in ms.
 
     The first list has wall time, and the second has this thread's CPU time. The two differ when other
     processes use the CPU.
@@ -261,7 +261,7 @@ async def measure(pods: int) -> dict[str, Any]:
     holds: list[float] = []
     burnt: list[float] = []
     for turn in range(GATEWAY_TURNS):
-        # Add and remove the link in turn. Both changes affect every workload.
+        # Alternate between adding and removing the link. Both changes affect every workload.
         link = put(GATEWAY, REMOTE_GATEWAY)
         change = link if turn % 2 == 0 else ObjectChange(GATEWAY.name, link.key, None)
         waits, cpu = await holds_of(stage.run([change]))
@@ -284,7 +284,7 @@ async def measure(pods: int) -> dict[str, Any]:
 
 
 def reference_seconds(pods: int) -> float:
-    """Return how long protobuf alone takes to encode *pods* prepared Workload messages."""
+    """Return how long protobuf alone takes to encode Workload messages. *pods* is their number."""
     world = World(Settings())
     world.apply([put(POD, pod(0)), put(SERVICE, service(0)), put(NODE, node(0))])
     world.work()

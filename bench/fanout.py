@@ -131,7 +131,7 @@ def latency(figures: Figures, folder: str) -> None:
 
 
 def reconnect(figures: Figures, folder: str) -> None:
-    """Measure what is sent when 1,000 up-to-date clients with 5,000 resources each reconnect at once."""
+    """Measure what is sent when 1,000 up-to-date clients reconnect at once. Each has 5,000 resources."""
     with server("peerd", folder) as (helper, address), load(folder) as clients:
         helper.ask("fill", count=5_000)
         first = clients.ask("connect", address=address, count=1)["first_bytes"]
@@ -181,7 +181,7 @@ def versions(figures: Figures, folder: str) -> None:
 
 
 def differing(figures: Figures, _folder: str) -> None:
-    """Measure the longest step of a resume in which half of 50,000 resources differ."""
+    """Measure the longest step when a client reconnects, and half of its 50,000 resources are outdated."""
     store = ResourceStore((ADDRESS,), "bench")
     store.commit(resource(f"pod-{number}", number.to_bytes(200)) for number in range(50_000))
     store.close_window()
@@ -206,7 +206,7 @@ def differing(figures: Figures, _folder: str) -> None:
 
 
 def withheld(figures: Figures, _folder: str) -> None:
-    """The time to stop withholding names from a client must grow linearly with their number."""
+    """Measure the time to release names that were withheld from a client. It must grow linearly."""
     seconds = []
     for count in (5_000, 50_000):
         missing = Missing(*(f"remote-{number}" for number in range(count)))

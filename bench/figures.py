@@ -92,7 +92,7 @@ class Figures:
     def quantile(
         self, name: str, samples: Sequence[float], share: float, unit: str, **bar: float | None
     ) -> None:
-        """Print one quantile of *samples* (0.5 = median, 0.99, 1.0 = worst)."""
+        """Print one quantile of *samples* (*share* 0.5 = median, 0.99 = p99, 1.0 = worst)."""
         self.figure(name, quantile(samples, share), unit, samples=samples, **bar)
 
     def _slowness(self) -> float:
@@ -128,10 +128,10 @@ class Figures:
 
 
 def quantile(samples: Sequence[float], share: float) -> float:
-    """Return the quantile *share* of *samples*, or NaN if there are no samples.
+    """Return a quantile of *samples*, or NaN if there are no samples.
 
-    The result is the smallest sample that is at least as large as that share of all samples. For 0.5,
-    it is the usual median.
+    If *share* is 0.99, the result is the smallest sample that is at least as large as 99 % of the samples. If
+    *share* is 0.5, the result is the usual median.
     """
     if not samples:
         return float("nan")

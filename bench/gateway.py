@@ -1,10 +1,10 @@
-"""A gateway with 10,000 exported services: bytes and time until Envoy ACKs a change, and request costs.
+"""A gateway with 10,000 exported services: bytes per change, time until Envoy's ACK, and tunnel speed.
 
 The benchmark runs a whole peerd with an in-process source. It also runs a real Envoy under `peerd gateway`.
-It adds services and changes endpoints, one at a time. Each change is timed from the watch event to Envoy's
-last ACK, including Envoy's requests for endpoints. Tunnel latency and throughput are compared with those of a
-statically configured Envoy that has one service. These two figures have no bar, because they measure Envoy
-and the client.
+The benchmark then adds services and changes endpoints, one at a time. Each change is timed from the watch
+event to Envoy's last ACK, including Envoy's requests for endpoints. Tunnel latency and throughput are
+compared with those of a statically configured Envoy that has one service. These two figures have no bar,
+because they measure Envoy and the client.
 """
 
 import asyncio
@@ -212,7 +212,7 @@ class Run:
         figures.quantile("endpoint-change-ack-p99", seconds, 0.99, "ms", within=100.0)
 
     async def traffic(self, figures: Figures) -> None:
-        """Use both Envoys in turn, so that other load affects both."""
+        """Alternate between the two Envoys, so that other load on the machine affects both equally."""
         server = await asyncio.start_server(_echo, self._pod, 15008)
         self._start_static()
         latency: dict[str, list[float]] = {"peerd": [], "static": []}

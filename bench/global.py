@@ -4,8 +4,8 @@ In the first case, all services have different names. In the second case, all pe
 The benchmark uses peerd's own World, Pipeline and ResourceStore. Each case runs in a separate process, so
 that its memory can be measured. Each peer has its own network and gateway. A peer exports two identities for
 each service: one that all clusters share, and one that only this peer has. In the second case this cluster
-has the 100 Services too, so 2,001 clusters serve each name. A change is timed from the importer's record to
-the encoded resources.
+has the 100 Services too, so 2,001 clusters serve each name. A change is timed from when it enters the World
+until its resources are encoded.
 """
 
 # ruff: noqa: N999 (the module is named after the word that users type: `make bench NAME=global`)
@@ -211,7 +211,7 @@ async def measure(case: str) -> dict[str, Any]:
     if sample is None or b"-of-0" not in sample.frame:
         raise AssertionError("the services of peers are not served")
     picks = [divmod(pick, SERVICES) for pick in chance.sample(range(PEERS * SERVICES), CHANGES)]
-    # The global service changes. If the names are the same, the local service changes too (takeover).
+    # The global service changes. In the case SAME, the local service changes too (takeover).
     services = 2 if case == SAME else 1
     capacity = [
         one_change(stage, peer, federated(case, peer, number, healthy=4 + turn), 1)

@@ -1,8 +1,8 @@
-"""How time grows with the size of users' input: ten times the size may take ten times as long, not a hundred.
+"""How time grows with input size: ten times the input may take ten times as long, but not 100 times as long.
 
 Each row of ROWS describes an input that has become large in a real cluster. The benchmark times derivation
-twice: with an input of a realistic size, and with one ten times as large. A figure is the ratio of the two
-times. Quadratic growth gives a ratio of 100. Then a real `peerd serve` gets the large input. That process
+twice: with an input of a realistic size, and with one ten times as large. Each figure is the ratio of the two
+durations. Quadratic growth gives a ratio of 100. Then a real `peerd serve` gets the large input. That process
 must keep answering `/ready`, and must stay within the chart's memory limit. To run only some rows:
 `python -m bench.growth "policies"`.
 """
@@ -76,7 +76,7 @@ class Row(NamedTuple):
 
 
 def put(kind: str, name: str, namespace: str = "shop", **fields: Any) -> ObjectChange:
-    """Each of the *fields* goes into the metadata (such as labels) or the top level (such as spec)."""
+    """Build an object. *fields* such as labels go into its metadata. Others, such as spec, go beside it."""
     inner = {"labels", "annotations", "creationTimestamp"}
     metadata = {"name": name, "namespace": namespace} | {k: v for k, v in fields.items() if k in inner}
     tree = {"metadata": metadata} | {k: v for k, v in fields.items() if k not in inner}
@@ -116,7 +116,7 @@ def service(
 def timed(
     world: Callable[[int], Iterable[Change]], change: Callable[[int], Iterable[Change]]
 ) -> Callable[[int], Seconds]:
-    """Return a function that times derivation and encoding: first of a whole *world*, then of a *change*."""
+    """Return a function that measures the time to derive and encode a whole *world*, and then a *change*."""
 
     def measure(size: int) -> Seconds:
         derivation = _Derivation()

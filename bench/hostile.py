@@ -2,7 +2,7 @@
 
 The benchmark runs a real `peerd serve`, a healthy peer and a ztunnel-like client. The healthy peer has 100
 services and makes 100 changes per second. The hostile peers (bench/_hostile.py) run at full speed in another
-process. Before each kind, the benchmark waits until the previous hostile peer is fully removed, and then
+process. Before it starts a hostile peer, the benchmark waits until the previous one is fully removed, and
 measures a baseline. The last kind is an honest peer of the maximum size, which is unlinked during the
 measurement. To run only some kinds: `python -m bench.hostile flaps million-pods`.
 """
@@ -114,9 +114,9 @@ class Bench:
             self._figures.figure(f"{kind}-left-meanwhile", await self._served() - self._alone, "resources")
 
     async def _rests(self, done: Callable[[int], bool]) -> None:
-        """Wait until peerd is idle and *done* accepts the number of served resources.
+        """Wait until peerd is idle and *done* returns True for the number of served resources.
 
-        peerd goes on withdrawing imports after their Gateway is deleted, which would distort the baseline.
+        After a Gateway is deleted, peerd needs time to withdraw the imports. That would distort the baseline.
         """
         async with asyncio.timeout(300):
             while True:
@@ -133,7 +133,7 @@ class Bench:
         return int(float(lines[0].rpartition(" ")[2]))
 
     async def _latencies(self, ztunnel: Latencies) -> list[float]:
-        """Measure for some seconds how long the healthy peer's changes take to reach the ztunnel, in ms."""
+        """Let the healthy peer make changes. Return how many ms each change takes to reach the ztunnel."""
         first = 10 + self._changes
         self._changes += int(RATE * SECONDS)
         answer = await asyncio.to_thread(

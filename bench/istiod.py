@@ -2,10 +2,10 @@
 
 The results are ratios: 0.5 means that peerd needs half as much time or memory as istiod.
 
-Set ISTIOD to the path of `pilot-discovery`. peerd and istiod run in turn with the same clients. Everything
-runs in an isolated network namespace, because istiod may look for a cloud's metadata server. Creating that
-namespace needs root. `python -m bench.istiod 1000 200` uses 1,000 Pods, and 200 ztunnels in the round with
-many ztunnels.
+Set ISTIOD to the path of `pilot-discovery`. The benchmark runs peerd and istiod one after the other, with the
+same clients. Everything runs in an isolated network namespace, because istiod may look for a cloud's metadata
+server. Creating that namespace needs root. `python -m bench.istiod 1000 200` uses 1,000 Pods. Its round with
+many ztunnels uses 200 ztunnels.
 """
 
 import asyncio
@@ -34,8 +34,8 @@ RATES = {
     "change": (SLOW, 1.0),
     "change-fast": (100, 10.0),
     "change-faster": (200, 20.0),
-}  # the number of changes, and changes per second
-FAST_MS = 28.0  # the bar for peerd at ten changes a second
+}  # each value is (number of changes, changes per second)
+FAST_MS = 28.0  # the bar for peerd at 10 changes/s
 MESH = "rootNamespace: istio-system\ntrustDomain: cluster.local\n"
 _ALONE = "PEERD_BENCH_ALONE"
 
@@ -154,7 +154,7 @@ def run_istiod(program: str, root: Path, kubeconfig: Path) -> Running:
 
 
 async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, int]) -> dict[str, Samples]:
-    """*size* is the number of Pods, and the number of ztunnels in the round with many ztunnels."""
+    """*size* is (Pods, ztunnels). The second number applies only to the round with many ztunnels."""
     pods, ztunnels = size
     few = min(cluster.SERVICES, pods)
     async with cluster.session(server) as api:

@@ -28,13 +28,13 @@ from tests.support.apiserver import ApiServer, Request
 STARTS = 3
 QUIET_SECONDS = 30.0
 REST_SECONDS = 5.0
-RATES = ((1.0, 60), (10.0, 1000))  # changes per second, and the number of changes
+RATES = ((1.0, 60), (10.0, 1000))  # each pair is (changes per second, number of changes)
 _WRITES = frozenset({"create", "update", "patch", "delete", "deletecollection"})
 _ASKING = frozenset({"tokenreviews", "subjectaccessreviews"})  # created, but never stored
 
 
 class Arrivals(Ztunnel):
-    """Records when each resource last arrived, without decoding it."""
+    """Records the latest arrival time of each resource. It does not decode the resources."""
 
     def __init__(self, port: int) -> None:
         super().__init__(port)
@@ -46,7 +46,7 @@ class Arrivals(Ztunnel):
         self.first.set()
 
     async def until(self, name: str, later_than: float) -> float:
-        """Wait until *name* arrives after *later_than*. Return the arrival time."""
+        """Wait until the resource *name* has an arrival time after *later_than*. Return the arrival time."""
         async with asyncio.timeout(30):
             while self.seen.get(name, 0.0) <= later_than:
                 self.changed.clear()

@@ -1,7 +1,7 @@
-"""One peer with 20,000 services: what its changes cost, and how long they delay the change of another peer.
+"""One peer with 20,000 services: what its changes cost, and how long they delay a change from another peer.
 
 The benchmark runs peerd's derivation, store and allocator in this process. The bars are relative to the time
-for importing these services in the same run.
+that the same run needs to import the 20,000 services.
 """
 
 import asyncio
@@ -55,7 +55,7 @@ async def cpu_of(pipeline: Pipeline, changes: Sequence[Change], batch: int) -> f
 
 
 async def delay_by(pipeline: Pipeline, change: Change) -> float:
-    """Submit *change*, then a change of the small peer. Return how many seconds the second change takes."""
+    """Submit *change*, then a change from the small peer. Return the second change's latency in seconds."""
     pipeline.submit([change])
     await asyncio.sleep(0)
     before = time.monotonic()

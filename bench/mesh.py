@@ -107,7 +107,7 @@ def main(count: int = CLUSTERS) -> int:
             )
         first = Cluster(root, 1, None)
         clusters = [first, *(Cluster(root, number, first) for number in range(2, count + 1))]
-        # Not one of the last three clusters, because `story` changes them.
+        # Do not watch any of the last three clusters, because `story` changes them.
         watched = clusters[min(_WATCHED, count - 3) - 1]
         try:
             for cluster in clusters:

@@ -6,7 +6,8 @@ event loop records how late it wakes up. A ztunnel or a heartbeat would wait jus
 
 For comparison, two other loads are measured. The first is a request for all names from `/debug/names`. The
 second is a thread that only increments a counter for half a second. This thread shows how late tasks wake up
-on this machine even without the page. The page may delay tasks at most 50 ms longer than this thread does.
+on this machine even without the page. The bar for the page's delay is the delay measured with this thread,
+plus 50 ms.
 """
 
 import asyncio

@@ -2,8 +2,8 @@
 
 The benchmark runs one real `peerd serve` and one ztunnel-like client on the loopback address. Fake peers run
 in a helper process. Each peer has its own CA, certificate, address and Gateway. For other numbers of peers:
-`python -m bench.peering 10 100`. With the variable PEERD_LINKING=automatic all clusters link automatically
-and share their views.
+`python -m bench.peering 10 100`. If you set PEERD_LINKING=automatic, all clusters link automatically and
+share their views.
 """
 
 import asyncio
@@ -56,7 +56,7 @@ spec:
 
 
 class Latencies(Ztunnel):
-    """A ztunnel-like client that records when each new capacity value of a remote workload arrived."""
+    """A ztunnel-like client. For each remote workload, it records when each new capacity value arrived."""
 
     def __init__(self, port: int) -> None:
         super().__init__(port)

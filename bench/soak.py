@@ -17,7 +17,7 @@ from bench.figures import Figures
 
 SECONDS = float(os.environ.get("SOAK_SECONDS", "600"))
 WARM = min(60.0, SECONDS / 4)
-CLIENTS = 20  # for each of the six kinds of client in bench/_soak_clients.py
+CLIENTS = 20  # clients of each kind; bench/_soak_clients.py has six kinds
 RESOURCES = 5_000
 CHANGES = 20  # per second
 MIB = 1024 * 1024
