@@ -1,4 +1,4 @@
-"""Time to ready and idle CPU of `peerd serve`, compared with a Python process that only imports grpc.
+"""Start-up time of `peerd serve`, compared with the time of `import grpc`, and its CPU use when idle.
 
 Three kinds of start are measured: without peers, with twenty peers that are not dialled, and with twenty
 unreachable peers. The third kind must be as fast as the second. The state directory is always empty. Each
@@ -70,7 +70,7 @@ def main() -> int:
         plain = MANIFESTS + "".join(POD % (n, n) for n in range(1, 21))
         peers = plain + "".join(PEER % (n, n, n, port) for n in range(20))
         imports, without, off, unreached = [], [], [], []
-        # Interleaved, so that other load on the machine affects all measurements equally.
+        # Alternate the measurements, so that other load on the machine affects all of them equally.
         for _ in range(ROUNDS):
             imports.append(import_grpc())
             without.append(start(root, plain)[0])
@@ -83,7 +83,7 @@ def main() -> int:
     figures.figure("ready-over-import-grpc", quantile(without, 0.5) / baseline, "x", at_most=4.0)
     figures.quantile("ready-peers-off", off, 0.5, "s")
     figures.quantile("ready-peers-unreachable", unreached, 0.5, "s")
-    # Both runs have the same objects. If peerd waited for even one dial, it would miss this bar by far.
+    # Both runs have the same objects. If peerd waited for even one dial, it would far exceed this limit.
     figures.figure(
         "ready-unreachable-over-off", quantile(unreached, 0.5) / quantile(off, 0.5), "x", at_most=1.2
     )

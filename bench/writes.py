@@ -161,7 +161,7 @@ async def one_after_the_other(cluster: Cluster, figures: Figures) -> None:
 
 
 async def fail_and_return(cluster: Cluster, figures: Figures) -> None:
-    """Let one Pod flap ten times a second. The limit on writes per object must slow the writes down."""
+    """Change one Pod's health ten times a second. The rate limit for each object must slow the writes."""
     key, entry = pod(3 * PODS)
     writes, began = cluster.writes, time.monotonic()
     for step in range(RATE * SECONDS):
