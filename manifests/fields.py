@@ -1,7 +1,7 @@
 """Lists the fields of the kinds that peerd reads: `make fields` writes peerd/sources/fields.json.
 
 Names, types, enums and required fields come from the OpenAPI documents of a real API server
-(tests/support/apiserver). That server has the CustomResourceDefinitions of Istio, the Gateway API and peerd.
+(tests/support/apiserver). The CRDs of Istio, of the Gateway API and of peerd are installed on that server.
 `--check` says whether the file is up to date.
 """
 
@@ -58,7 +58,7 @@ class _Types:
         self._schemas = schemas
 
     def add(self, name: str, schema: Mapping[str, Any]) -> str:
-        """Add a type with named fields, and its nested types. Return its name."""
+        """Add the object type *name* and the types nested in it. Return *name*."""
         if name not in self._types:
             fields = self._types[name] = {}
             required = schema.get("required", ())

@@ -1,3 +1,3 @@
-"""peerd: Istio ambient control planes that peer."""
+"""peerd: an Istio ambient control plane that peers with the control planes of other clusters."""
 
 __version__ = "0.1.0"

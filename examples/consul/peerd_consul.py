@@ -1,4 +1,4 @@
-"""Services of a Consul catalogue as objects for peerd: `--source plugin:consul:http://127.0.0.1:8500`.
+"""Turns a Consul catalogue into objects for peerd: `--source plugin:consul:http://127.0.0.1:8500`.
 
 Each service becomes a ServiceEntry in namespace `consul`, and each healthy instance becomes a WorkloadEntry.
 Callers use Consul's own name, `<service>.service.consul`. An instance with the metadata `ztunnel=true` runs a

@@ -96,7 +96,7 @@ class Federation:
         """This cluster's description for its peers; set by the first commit."""
         self._remotes: dict[str, RemotePeer] = {}
         self._restored: frozenset[ObjectKey] = frozenset()
-        """The Gateways of peers with stored imports."""
+        """The Gateways of the peers whose imports are stored."""
         self._unsynced: frozenset[ObjectKey] = frozenset()
         self._sources_synced = False
         self._exported: set[str] = set()
@@ -167,8 +167,8 @@ class Federation:
             publish=self._publish,
             automatic=self._automatic,
         )
-        # An entry of the allow list without a trust domain means our own trust domain. The authorizer always
-        # accepts our current trust domain.
+        # If an entry of the allow list names no trust domain, it means our own. The authorizer always accepts
+        # our current trust domain.
         allowed = allow_list(config.linking_allow, "") if self._automatic else ()
         trust_domains = {*config.peer_trust_domains, *(each.trust_domain for each in allowed)} - {"", "*"}
         authorizer = PeerAuthorizer(
@@ -353,7 +353,7 @@ class Federation:
         self.members_changed()
 
     def owner_of_announced(self, address: bytes) -> str:
-        """Return the local object that owns a peer's announced *address*; empty if the peer may use it.
+        """Return the local object that owns *address*; empty if a peer may announce that address.
 
         If we announce a loopback address ourselves, peers may announce one too, because then they run on the
         same machine.
@@ -366,11 +366,11 @@ class Federation:
     # -- what others ask ---------------------------------------------------------------------------------
 
     def unsynced(self) -> frozenset[ObjectKey]:
-        """Return the Gateways of peers that have neither synced since the start nor expired."""
+        """Return the Gateways of peers that have not synced since the start and have not expired."""
         return self._unsynced
 
     def unknown(self) -> frozenset[ObjectKey]:
-        """Return the unsynced Gateways without stored imports."""
+        """Return the unsynced Gateways for which no imports are stored."""
         return self._unsynced - self._restored
 
     def _add_unsynced(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:
@@ -379,7 +379,7 @@ class Federation:
         self._unsynced = (self._unsynced - removed) | (frozenset(self._importer.unsynced()) & keys.keys())
 
     async def update_unsynced(self, served: Callable[[], Awaitable[None]]) -> None:
-        """Await *served*, then remove the peers that have synced or expired from `unsynced`.
+        """Await *served*, then update `unsynced`: drop the peers that have synced or expired.
 
         *served* waits until clients can get all imports. Without this wait, a peer would count as synced
         before a revision contains its imports, and clients would be told that those imports are gone

@@ -1,4 +1,4 @@
-"""The objects that peerd generates in its own cluster, and the records that it keeps in them."""
+"""The objects that peerd generates in its own cluster, and the records that these objects hold."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
@@ -52,9 +52,9 @@ class GeneratedEntries(Allocator):
         # A service can have several entries, for example briefly while an entry is being moved. Each entry
         # records the takeover.
         self._takeovers: dict[str, dict[str, Takeover]] = {}
-        """The recorded takeovers by service and entry."""
+        """The recorded takeovers, keyed by service and then by entry."""
         self._service_of: dict[str, str] = {}
-        """The service of each entry that records a takeover."""
+        """For each entry that records a takeover: the service that the entry belongs to."""
         self._emitted: dict[str, Takeover] = {}
         """The takeovers that were passed to derivation, by service."""
         self._allocations = ClusterAllocations(
@@ -86,7 +86,7 @@ class GeneratedEntries(Allocator):
     def apply_generated(self, changes: Sequence[GeneratedChange]) -> None:
         """Receive generated objects as they are in the cluster, and pass their records to derivation (D5)."""
         self._objects.observe(changes)
-        # Any user can copy our labels, so ignore an entry that describes a service outside its own namespace.
+        # Any user can copy our labels, so ignore an entry that describes a service of another namespace.
         trusted = [
             change
             if is_trusted(change, self._system_namespace)
@@ -124,8 +124,8 @@ class GeneratedEntries(Allocator):
         """Delete objects that derivation does not need. Call it periodically after the first derivation.
 
         *unsynced* are the Gateways of peers that have not synced since the start. *unknown* are the unsynced
-        Gateways without stored imports. Objects that may belong to unsynced peers are not deleted (decision
-        D13).
+        Gateways for which no imports are stored. Objects that may belong to unsynced peers are not deleted
+        (decision D13).
         """
         self._objects.start(unknown, unsynced)
         self._allocations.allocate()  # this replica may have acquired the Lease meanwhile
@@ -146,7 +146,7 @@ class GeneratedEntries(Allocator):
             problems.append(Diagnostic(str(notice.ref), "(whole object)", notice.message, fix))
             service = self._objects.local_service(str(notice.ref))
             if service:  # users look at their Service, not at the generated object
-                text = f"{notice.ref}, which peerd generates for it, cannot be written: {notice.message}"
+                text = f"peerd cannot write {notice.ref} for this Service: {notice.message}"
                 problems.append(
                     Diagnostic(f"Service/{service}", "(global name)", text, fix, Severity.WARNING)
                 )

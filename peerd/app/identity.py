@@ -1,4 +1,4 @@
-"""The CA of one peerd, its own identity, and the authentication of its callers."""
+"""peerd's CA, peerd's own identity, and the authentication of callers."""
 
 import asyncio
 from collections.abc import Callable
@@ -104,7 +104,7 @@ class Identity:
         return self.ca.bundle
 
     def trust(self) -> Trust:
-        """Return our roots as peers receive them. The result is the same object until something changes."""
+        """Return our roots in the form sent to peers. The same object is returned until something changes."""
         domain, others = self._trust_domain(), self.other_roots.current()
         behind = self.root_config_maps is not None and self.root_config_maps.behind
         now = self._clock.time()
@@ -124,7 +124,7 @@ class Identity:
         return self._last_trust
 
     def outdated(self) -> tuple[Outdated, ...]:
-        """Return the programs that have certificates from before the last change of roots or issuer."""
+        """Return the programs whose certificates were issued before the roots or the issuer last changed."""
         if self._last_trust is None:
             return ()
         since = (each.since for each in self._last_trust.roots if each.trust_domain == self._trust_domain())

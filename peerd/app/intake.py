@@ -19,7 +19,7 @@ class Intake:
     def __init__(self, problems: Problems) -> None:
         self._problems = problems
         self.followers: list[Follower] = []
-        """These followers receive all changes except those of Pods, which are the most frequent."""
+        """These followers receive all changes except Pod changes, which are the most frequent."""
         self.pod_followers: list[Follower] = []
         """These followers receive all changes. Derivation is last, because it reads from other followers."""
         self.generated_followers: list[Callable[[Sequence[GeneratedChange]], None]] = []
@@ -48,7 +48,7 @@ class Intake:
 class LineageCheck:
     """A follower that reports a problem when the system Namespace was created again.
 
-    Peers know this cluster by the uid of its old Namespace (decision D18). A running process keeps the old
+    Peers know this cluster by the uid of the old Namespace (decision D18). A running process keeps the old
     uid as its lineage. If the lineage changed, peers would treat this cluster as a different one.
     """
 
@@ -104,7 +104,7 @@ class RemovedPeers:
         self._derived = derived
         self._has_many_imports = has_many_imports
         self._withdraw = withdraw
-        # For each Gateway: its delayed removal, followed by its latest change since then, if there is one.
+        # Each Gateway's delayed removal. If the Gateway has changed since then, the latest change follows.
         self._delayed: dict[ObjectKey, list[ObjectChange]] = {}
         self._wake = asyncio.Event()
 

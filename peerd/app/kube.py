@@ -38,7 +38,7 @@ class Kube:
     ca: CaSecret | None
     """The CA from a Secret. It is None if `--ca-dir` is set or the mode is `beside`."""
     rights: Rights
-    """Tracks which rights the API server refused to requests on `transport`."""
+    """Tracks the rights that peerd lacks, based on the refused requests on `transport`."""
     events: dict[str, Counter[str]] = field(default_factory=dict)
     """How many objects were added, updated and deleted since the start, by kind."""
     installed: set[str] = field(default_factory=set)
@@ -97,7 +97,7 @@ async def connect(config: ServeConfig, clock: Clock, random: Random) -> Kube:
             "--source",
             config.source,
             str(error),
-            "run in a Pod with a service account, or write kube:PATH with a kubeconfig",
+            "run in a Pod with a service account, or write kube:PATH, where PATH is a kubeconfig file",
         ) from error
     try:
         return await join(HttpTransport(credentials), config, clock, random)
