@@ -30,7 +30,8 @@ _Write = Callable[..., Awaitable[Any]]
 class DirectoryLinks:
     """Keeps links in memory and in the state directory, for a cluster without an API server.
 
-    *apply* gives objects to all parts of peerd, as the source does. `follow` receives the source's changes.
+    *apply* passes objects to all parts of peerd, in the same way as the source. `follow` receives the
+    source's changes.
     """
 
     def __init__(self, table: Table, apply: Callable[[Sequence[ObjectChange]], None], clock: Clock) -> None:
@@ -43,7 +44,7 @@ class DirectoryLinks:
         self._changed = asyncio.Event()
 
     def restore(self) -> None:
-        """Apply the links of the previous process. Call it before the source starts."""
+        """Apply the links that the previous process saved. Call this method before the source starts."""
         self._recorded = self._table.load()
         self._links = {name: msgspec.json.decode(raw) for name, raw in self._recorded.items()}
         for tree in self._links.values():
@@ -146,7 +147,7 @@ class ClusterLinks:
         metadata = tree["metadata"]
         key = ObjectKey(metadata["namespace"], metadata["name"])
         if self._permit.remaining() > 0:
-            # The match is not exact, because users may add annotations, such as a draining weight.
+            # Do not require an exact match, because users may add annotations, such as a draining weight.
             self._writer.ensure(_ref(key), tree, exact=False)
         elif proven and key not in self._existing:
             self._begin(key, tree, self._client.create)

@@ -41,7 +41,7 @@ class LinkStore(Protocol):
     """Stores automatic links: in the API server, or in memory if the source is a directory."""
 
     def put(self, tree: dict[str, Any], *, proven: bool) -> None:
-        """Create or change a Gateway. *proven*: the peer itself told its address to this replica."""
+        """Create or change a Gateway. *proven* means that this replica got the address from the peer."""
 
     def delete(self, key: ObjectKey) -> None:
         """Delete a Gateway that `put` created in this replica or in another replica."""
@@ -90,10 +90,10 @@ class Linking:
         self._report = report
         self._introduction: Member | None = None
         self._announced: dict[str, Member] = {}
-        self._since: dict[ObjectKey, float] = {}  # when each link was first seen here, by the wall clock
+        self._since: dict[ObjectKey, float] = {}  # the wall-clock time when each link was first seen
         self._linked: dict[str, Member] = {}  # the most recently written links, by cluster
         self._refused: dict[str, str] = {}
-        # Clusters that have switched to manual linking. Each stays here while a peer still announces it.
+        # Clusters that have switched to manual linking. A cluster stays in this set while peers announce it.
         self._left: set[str] = set()
         self._ended: set[str] = set()  # stopped revisions of peerd; we took over their links
         self._looked = float("-inf")  # when `_ended` was last updated
@@ -195,7 +195,7 @@ class Linking:
     def _announce_members(
         self, rows: tuple[PeerSnapshot, ...], proven: Mapping[ObjectKey, Member | None]
     ) -> None:
-        """Announce the clusters that are connected to us. Omit clusters that we know only from others."""
+        """Announce the clusters that are connected to us. Omit those that we only heard about from peers."""
         present: dict[str, Member] = {}
         for row in rows:
             connected = row.counts.freshness is Freshness.FRESH and row.status.state is not PeerState.REFUSED
@@ -230,7 +230,7 @@ class Linking:
                 remote=row.remote,
                 member=proven[row.key],
                 takes_part=row.status.state is not PeerState.LIVE or _takes_part(row),
-                # If another replica or an earlier process made the link, assume that the peer answered then.
+                # If another replica or an earlier process made the link, assume that the peer has answered.
                 answered=last > 0 or cluster not in self._linked,
                 silent=now - max(last, since),
             )
@@ -268,8 +268,8 @@ class Linking:
                 continue
             # If the peer's gateway moved to another namespace, there are two links. Keep the working one.
             double = written.setdefault(link.cluster, key) != key
-            # Keep a link of another peerd revision if this revision merely refuses the cluster. Delete the
-            # link if the cluster is gone.
+            # A link may belong to another revision of peerd. Keep such a link even if our revision refuses
+            # the cluster, but delete it if the cluster is gone.
             allowed_there = link.cluster in refused and not self._is_own(link.remote)
             if double or (link.cluster not in choice.links and not allowed_there):
                 log.info("cluster_unlinked", cluster=link.cluster, gateway=str(key))
@@ -281,7 +281,7 @@ class Linking:
         self._refused = refused
 
     def _leads_here(self, member: Member) -> str:
-        """Return a reason to refuse *member* if one of its addresses is ours, else an empty text."""
+        """If an address of *member* is ours, return a reason for refusal. Otherwise return an empty text."""
         for each in member.addresses:
             packed = parse_ip(each.value)
             if packed is not None and (owner := self._federation.owner_of_announced(packed)):
@@ -317,7 +317,7 @@ def _steady(member: Member, before: Member | None, info: PeerInfo | None) -> Mem
 
 
 def _proven(row: PeerSnapshot) -> Member | None:
-    """Return a connected peer's description of itself, with its proven identity."""
+    """Return how a connected peer describes itself, together with the identity that the peer has proved."""
     info, remote = row.counts.info, row.remote
     if row.status.state is not PeerState.LIVE or info is None or not row.traffic.issuer or not info.addresses:
         return None

@@ -38,7 +38,7 @@ _ANY_HOST = {"", "0.0.0.0", "::"}  # noqa: S104 (compared, not bound)
 
 
 def check_addresses(config: ServeConfig) -> None:
-    """Fail early, because peerd binds some addresses only much later.
+    """Check all addresses at the start, because peerd binds some of them much later.
 
     Raises ConfigError: peerd cannot listen on an address, or two settings have the same port.
     """

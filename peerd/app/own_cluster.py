@@ -24,7 +24,7 @@ _INTERVAL = 1.0  # seconds between two checks for unused objects and problems
 _FLAGS_UNKNOWN = Diagnostic(
     "Deployment/istiod",
     "spec.template",
-    "istiod's Deployments have not been read yet; peerd writes nothing before that",
+    "istiod's Deployments have not been read yet; peerd writes nothing until it has read them",
     "let peerd's account list and watch Deployments in the system namespace, or set --istiod-flags",
 )
 
@@ -82,7 +82,7 @@ class OwnCluster:
         self._emit([IstiodChange(flags)])
 
     async def clean_up(self, federation: Federation, problems: Problems, identity: Identity) -> None:
-        """Delete unused objects and report problems, until cancelled. Start it after the first derivation."""
+        """Delete unused objects and report problems, until cancelled. Call after the first derivation."""
         while True:
             self.entries.allow_imports(SERVICE_IMPORT.kind in self._kube.installed)
             if self._flags_known:

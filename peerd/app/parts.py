@@ -1,4 +1,4 @@
-"""The external dependencies of one peerd: the source of objects, clock, randomness, network and disk.
+"""The external dependencies of one peerd: clock, randomness, network, disk and the source of objects.
 
 `peerd serve` uses the real parts, and the simulation replaces them. All other code is the same.
 """
@@ -54,7 +54,7 @@ class SystemNetwork:
         return Http2Server(address, handlers, tls=tls, options=FOR_ZTUNNELS)
 
     def prepare_peers(self) -> None:
-        """Import the modules that only peers need. They are imported late, so peerd is ready sooner."""
+        """Import the modules that only peering needs. Importing them late makes peerd ready sooner."""
         for name in ("peerd.peering.dialer", "peerd.peering.server"):
             importlib.import_module(name)
 

@@ -49,7 +49,7 @@ class PeerDials:
     def start(self, tls: TlsSource, resolve: Resolve, resolve_announced: Resolve) -> None:
         """Allow dials from now on. *tls* has the certificate of our control plane.
 
-        *resolve* is for host names in Gateways, *resolve_announced* for those that peers announce.
+        *resolve* looks up host names from Gateways. *resolve_announced* looks up those that peers announce.
         """
         self._tls = tls
         self._resolve = resolve
@@ -67,14 +67,14 @@ class PeerDials:
                     del self._gateways[key]
 
     async def page(self, query: Query) -> object:
-        """Dial the peer that the query parameter `gateway=NAMESPACE/NAME` names. See `PAUSE`."""
+        """Dial the peer given by the query parameter `gateway=NAMESPACE/NAME`. See `PAUSE`."""
         namespace, _, name = query.get("gateway", "").partition("/")
         key = ObjectKey(namespace, name)
         row = self._table.row(key)
         if row is None:
-            raise QueryError(f"gateway={key}: /debug/peers does not have it; write NAMESPACE/NAME from there")
+            raise QueryError(f"gateway={key}: is not a known peer; use a NAMESPACE/NAME from /debug/peers")
         if row.status.state is PeerState.SELF:
-            raise QueryError(f"gateway={key}: it leads to this very cluster, which peerd does not dial")
+            raise QueryError(f"gateway={key}: it leads to this cluster, and peerd does not dial itself")
         if self._tls is None:
             raise QueryError("peerd does not connect to peers yet")
         task = self._running.get(key)

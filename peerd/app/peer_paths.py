@@ -1,4 +1,4 @@
-"""How the endpoints of each peer are reached: directly, or through gateways, which are probed."""
+"""Tracks whether each peer's endpoints are reached directly or through gateways, and probes the gateways."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -16,12 +16,12 @@ if TYPE_CHECKING:
 
 
 class PeerPaths:
-    """Tracks the gateways of peers in every commit. Probing starts when `run` is called.
+    """Reads the gateways of peers from every commit. Probing starts when `run` is called.
 
     Args:
-        owner: returns the local object that owns a given address; empty if there is none.
+        owner: returns the local object that owns a given address, or an empty text if there is none.
         learned: receives the addresses at which a peer's gateway answers.
-        changed: receives the key of an istio-remote Gateway when the result of `facts` for it has changed.
+        changed: receives the key of an istio-remote Gateway whenever `facts(key)` has a new result.
     """
 
     def __init__(
@@ -55,7 +55,7 @@ class PeerPaths:
             self._changed(ObjectKey(way[0], way[1]))
 
     async def run(self, tls: TlsSource) -> None:
-        """Probe the gateways of peers with the control plane's certificate, until cancelled."""
+        """Probe the gateways of peers until cancelled. The probes use our control plane's certificate."""
         from peerd.gateway.peer_probe import GatewayProbes  # imported late: not needed to become ready
         from peerd.peering.targets import resolve_host, resolver_of_announced
 

@@ -230,7 +230,7 @@ class Peerd:
     # -- life --------------------------------------------------------------------------------------------
 
     async def start(self) -> dict[str, str]:
-        """Listen on all addresses and start all tasks. Return the bound addresses by flag.
+        """Listen on all addresses and start all tasks. Return the bound address for each flag.
 
         Raises:
             ConfigError: peerd cannot listen on an address.
@@ -324,7 +324,7 @@ class Peerd:
     # -- from objects to resources -----------------------------------------------------------------------
 
     def _follow_objects(self) -> None:
-        """Derivation receives each change last."""
+        """Register the parts that follow objects. Derivation receives each change after all other parts."""
         followers = self.objects.followers
         followers += [
             self.identity.machines.apply,
@@ -362,7 +362,7 @@ class Peerd:
     async def derived(self, *, of_peers: bool = False) -> None:
         """Wait until all changes are derived and their addresses are recorded.
 
-        With *of_peers*, also wait for the addresses of names imported from peers.
+        With *of_peers*, also wait until the names that are imported from peers have their addresses.
         """
         await self.pipeline.idle()
         while await self._allocator.recorded(of_peers=of_peers):

@@ -24,7 +24,7 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 
-# The reason for a push, as istiod names it, by the kind of the changed object or the class of the change.
+# Maps the kind of a changed object, or the class of a change, to the push reason that istiod would report.
 _REASONS = {
     "Pod": "endpoint",
     "EndpointSlice": "endpoint",
@@ -74,7 +74,7 @@ class Pipeline:
     Args:
         on_commit: called with each commit after its resources are stored. The changes that it returns go
             first in the next batch, so that a new address is served without delay.
-        encode_more: encodes the part of a commit that ztunnels do not need.
+        encode_more: encodes a commit's resources for clients other than ztunnels.
     """
 
     def __init__(
@@ -99,7 +99,7 @@ class Pipeline:
         self._stored = 0  # the last revision of the store
         self.revisions = 0
         self.triggers: Counter[str] = Counter()
-        """How many batches changed resources, by reason. A batch can have several reasons."""
+        """For each reason, the number of batches that changed resources. A batch can have several reasons."""
 
     def submit(self, changes: Iterable[Change]) -> None:
         """Queue changes for the next batch, in order. If *changes* is empty, a batch still runs.
@@ -117,7 +117,7 @@ class Pipeline:
         await self._idle.wait()
 
     async def derived(self) -> None:
-        """Wait until the changes that are queued now are derived."""
+        """Wait until derivation has processed the changes that are now in the queue."""
         if self._queue:
             await self._done.wait()
 
@@ -168,7 +168,7 @@ class Pipeline:
         return self._stored != before
 
     def _start_slice(self) -> Callable[[], bool]:
-        """Return a function that says whether the new time slice is over."""
+        """Start a time slice, and return a function that says whether the slice is over."""
         monotonic = self._clock.monotonic
         end = monotonic() + SLICE_MS.value / 1000
         return lambda: monotonic() >= end

@@ -1,7 +1,6 @@
 """Connects all parts that write status and Events. Only the replica that holds the Lease writes.
 
-Other parts report their changes to `Publishing`. They include derivation, the dialler and the probes of
-peers' gateways.
+Derivation, the dialler, the probes of peers' gateways and other parts report their changes to `Publishing`.
 """
 
 import asyncio
@@ -47,13 +46,13 @@ log = structlog.get_logger("peerd.publishing")
 _FLUSH_SECONDS = 0.1  # how long changes are collected before they are written
 _CHECK_SECONDS = 1.0  # the time between two checks of time-dependent state
 _WEBHOOK_SECONDS = 60.0  # the time between two checks of istiod's webhook
-# How long before a status shows a silent peer as stale. After a restart, most peers answer sooner.
+# A status shows a peer as stale after this much silence. After a restart, most peers answer sooner.
 _SILENCE_SECONDS = 5.0
 _SILENT = frozenset({PeerState.STALE, PeerState.REFUSED})
 
 
 class Publishing:
-    """Writes status and Events. It exists only if the objects come from an API server.
+    """Writes status and Events. peerd uses this class only if the objects come from an API server.
 
     *source* gives random numbers that spread retries over time.
     """
@@ -170,7 +169,7 @@ class Publishing:
         self._changed.set()
 
     def settle(self) -> None:
-        """Start to write. Call this when all sources and stored imports are derived."""
+        """Start to write. Call this after derivation has processed all sources and stored imports."""
         self._settled = True
         now = self._clock.monotonic()  # count silence from now, because no peer was dialled earlier
         self._silent = {key: (cluster, now) for key, (cluster, _) in self._silent.items()}
@@ -182,7 +181,7 @@ class Publishing:
     # -- running -----------------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Try to get the Lease, and write while this replica holds it, until cancelled."""
+        """Run until cancelled: try to get the Lease, and write while this replica holds it."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.lease.run())
             tasks.create_task(self.events.run())

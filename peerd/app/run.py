@@ -18,9 +18,9 @@ from peerd.app.peerd import Peerd
 from peerd.model.config import ServeConfig
 from peerd.sources.choose import choose
 
-_GC_THRESHOLDS = (2_500, 3, 2_500)  # these values keep pauses short and full collections rare
+_GC_THRESHOLDS = (2_500, 3, 2_500)  # with these values, pauses are short and full collections are rare
 _SWITCH_SECONDS = 0.001  # how long a thread that writes to disk may block the event loop; the default is 5 ms
-# Delays the garbage collection after the start, so that waiting ztunnels are served first.
+# The first garbage collection runs this long after peerd is ready, so that waiting ztunnels are served first.
 _GC_AFTER_SECONDS = 5.0
 _M_MMAP_THRESHOLD = -3  # glibc's malloc.h
 _LARGE_BLOCK = 128 * 1024  # glibc's default
@@ -106,7 +106,7 @@ def freeze_objects() -> None:
 
 
 def _return_large_blocks() -> None:
-    """Keep large memory blocks out of glibc's heap, so that freed blocks return to the system.
+    """Keep large memory blocks out of glibc's heap, so that the system gets them back when they are freed.
 
     By default, glibc raises its mmap threshold (up to 32 MiB) when a large block is freed. The buffers of
     each connection (256 KiB, mostly unused) then lie between small blocks and stay resident. That costs 100

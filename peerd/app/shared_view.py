@@ -45,7 +45,7 @@ class OwnView:
 
 
 def view_of(rows: Iterable[PeerSnapshot], names: int, problems: int) -> SharedView:
-    """Links that do not work come first."""
+    """Build the view. It lists the links that do not work before the others."""
     peers = sorted(
         (row for row in rows if row.status.state is not PeerState.SELF),
         key=lambda row: (row.status.state is PeerState.LIVE, row.cluster, row.key),

@@ -40,7 +40,7 @@ WITH_STATUS = (GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_ENTRY, SERVICE_EXPORT)
 PURGED = ((SECRET, SELF_SIGNED_CA), (CONFIG_MAP, ROOTS_CONFIG_MAP), (CONFIG_MAP, CRL_CONFIG_MAP))
 """The CA's Secret in the system namespace, and the ConfigMaps with the roots.
 
-They are deleted only with `purge`, because certificates that were already issued depend on them.
+They are deleted only with `purge`, because existing certificates depend on them.
 """
 
 _POLL_SECONDS = 0.5
@@ -134,7 +134,7 @@ class Uninstall:
     async def _clear_status(self, resource: Resource, tree: Mapping[str, Any]) -> None:
         """Remove the status fields that only peerd owns: apply an empty manifest as its field manager."""
         meta = tree["metadata"]
-        # Send the uid, so that an object that was deleted meanwhile is not created again.
+        # Send the uid. Otherwise, if the object has just been deleted, the request would create it again.
         manifest = {"metadata": {key: meta[key] for key in ("name", "namespace", "uid") if key in meta}}
         try:
             await self._client.apply(resource, manifest, manager=FIELD_MANAGER, subresource="status")

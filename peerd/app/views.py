@@ -96,7 +96,7 @@ class Views:
         return None if view is None else printable_json(msgspec.json.encode(self._view(view)))
 
     async def serve(self, address: str, access: DebugAccess, flag: str = "--http-addr") -> str:
-        """Listen on the *address* of *flag*. Return the bound address, or raise ConfigError."""
+        """Listen on *address*. Return the bound address, or raise a ConfigError that names *flag*."""
         host, port = split_address(address)
         server = HttpServer(
             host,
@@ -195,7 +195,7 @@ def ca_view(counts: Counter[str], bundle: CaBundle) -> CaView:
 
 
 def certificates_view(identity: Identity, trust_domain: str) -> CertificatesView:
-    """Return this cluster's CAs and trusted roots, for its own *trust_domain* and for other domains."""
+    """Return this cluster's CAs, and the roots that it trusts for *trust_domain* and for other domains."""
     chain, own_roots = identity.proof.chain(), identity.proof.roots()
     above = next((root for root in own_roots if chain and issued(root, chain[-1])), None)
     roots = trusted_roots(trust_domain, own_roots, identity.other_roots.current())

@@ -1,4 +1,4 @@
-"""Withholds removals from ztunnels until the peer that may own the resources has synced (decision D13)."""
+"""Lets ztunnels keep resources that may belong to a peer, until that peer has synced (decision D13)."""
 
 from collections.abc import Callable, Collection, Iterable
 
@@ -66,18 +66,19 @@ class Withholding:
         return not self._present(name) or self._shared(name)
 
     def definition(self, _type_url: str, name: str) -> object:
-        """Return a service as the objects of this cluster define it, ignoring peers."""
+        """Return the definition of a service, based only on this cluster's objects and not on peers."""
         return self._world.global_services.scoped.values.get(_key(name))
 
     def lingers(self, type_url: str, name: str) -> bool:
         """Return whether a removed service may still exist at a silent peer.
 
-        Remote workloads never linger: one is removed only by its own peer, or with that peer's Gateway.
+        A remote workload never lingers: it is removed only when its own peer removes it, or when that peer's
+        Gateway is deleted.
         """
         return name.count("/") == 1 and self(type_url, name)
 
     def _may_be_global(self, name: str) -> bool:
-        """A peer without stored imports has an unknown domain, so any non-local domain may be global."""
+        """Without stored imports, we do not know a peer's domain. Then any non-local domain may be global."""
         if name.endswith(tuple(f".{domain}" for domain in self._global_domains())):
             return True
         namespace, _, host = name.partition("/")
@@ -87,7 +88,7 @@ class Withholding:
     def _shared(self, name: str) -> bool:
         """Return whether a peer without stored imports may also serve a local name (decision D23)."""
         if name not in self._world.hostnames.table.values:
-            return True  # no local object has this name, so it must come from a takeover
+            return True  # no local object has this name, so the name must come from a takeover
         scoped = self._world.global_services.scoped.values.get(_key(name))
         if scoped is not None and (scoped.reach.takeover or scoped.reach.opted_out):
             return scoped.reach.takeover
@@ -99,13 +100,13 @@ class Withholding:
 
 
 class AwaitedPeers:
-    """Tracks the peers for whose sync peerd withholds names from ztunnels, for the log and metrics."""
+    """Tracks which peers must sync before peerd stops withholding names. The log and metrics show them."""
 
     def __init__(self) -> None:
         self.peers: tuple[str, ...] = ()
 
     def update(self, names: int, gateways: Iterable[ObjectKey]) -> None:
-        """*names* is the number of withheld names. *gateways* are those of the silent peers."""
+        """*names* is the number of withheld names. *gateways* are the Gateways of the silent peers."""
         previous, self.peers = self.peers, tuple(sorted(map(str, gateways))) if names else ()
         if self.peers == previous:
             return
@@ -116,6 +117,6 @@ class AwaitedPeers:
 
 
 def _key(name: str) -> str:
-    """Return the `<namespace>/<name>` of a Service from its `<namespace>/<hostname>`."""
+    """Convert a Service's `<namespace>/<hostname>` to its `<namespace>/<name>`."""
     namespace, _, host = name.partition("/")
     return f"{namespace}/{host.partition('.')[0]}"

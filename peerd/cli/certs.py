@@ -25,7 +25,7 @@ from peerd.transport.tls import extension, is_ca, public_key_sha256
 def describe(certificate: x509.Certificate, now: float) -> dict[str, str]:
     """Return the properties of a certificate, in the order to print them. *now* is in Unix seconds.
 
-    The property `public key sha256` is the value that the annotation `peering.peerd.io/issuer-sha256` pins
+    The annotation `peering.peerd.io/issuer-sha256` pins the value of the property `public key sha256`
     (decision D14).
     """
     names = [str(name.value) for name in extension(certificate, x509.SubjectAlternativeName) or ()]
@@ -84,7 +84,7 @@ Two clusters under one root:
 """
 )
 def certs() -> None:
-    """Create, show, check and rotate the CAs of clusters. Only --contexts needs access to clusters."""
+    """Create, show, check and rotate the CAs of clusters. You need cluster access only for --contexts."""
 
 
 P = ParamSpec("P")
@@ -119,7 +119,7 @@ def root(*, directory: Path, organization: str, days: int, use_rsa: bool) -> Non
     """Create a root: root-cert.pem and root-key.pem. No cluster needs the key; keep it offline."""
     pair = ca_create.make_root(organization, time.time(), days=days, use_rsa=use_rsa)
     ca_create.write_new(directory, ca_create.root_files(pair))
-    say(f"{directory}: root-cert.pem, and root-key.pem to keep offline")
+    say(f"{directory}: root-cert.pem and root-key.pem; keep the key offline")
 
 
 @certs.command(epilog="Example: peerd certs cluster east west --root certs --dir certs")
@@ -134,7 +134,7 @@ def root(*, directory: Path, organization: str, days: int, use_rsa: bool) -> Non
 def cluster(
     *, names: tuple[str, ...], root_directory: Path, directory: Path, days: int, use_rsa: bool
 ) -> None:
-    """Create a CA under the root for each cluster. Each CA is a folder to pass to `peerd serve --ca-dir`.
+    """For each cluster, create a CA under the root. Each CA is a folder to pass to `peerd serve --ca-dir`.
 
     The folder has the same files as Istio's Secret `cacerts`: ca-cert.pem, ca-key.pem, root-cert.pem,
     cert-chain.pem.
@@ -178,7 +178,7 @@ def verify(directories: tuple[Path, ...], trust_domain: str) -> None:
     bundles = {directory: load_bundle(directory, now) for directory in directories}
     for directory, bundle in bundles.items():
         if faults := own_certificate.name_faults(bundle, trust_domain):
-            raise BundleError(f"{directory}: {faults[0]}; issue it without that constraint")
+            raise BundleError(f"{directory}: {faults[0]}; issue the CA without that constraint")
         end = f"{bundle.certificate.not_valid_after_utc:%Y-%m-%d}"
         say(f"{directory}: good; {pem.name_of(bundle.certificate)} signs until {end}")
     for directory, bundle in bundles.items():
@@ -217,7 +217,7 @@ A new root, step by step, with a day between the steps (docs/install.md#rotate-c
     " gateway or a ztunnel, nothing is changed.",
 )
 @kubeconfig_option
-@click.option("--force", is_flag=True, help="With --contexts: only warn if the step cuts something off.")
+@click.option("--force", is_flag=True, help="With --contexts: if the step cuts something off, only warn.")
 @_days(default=ca_create.CLUSTER_DAYS)
 @_rsa
 @_short_errors
@@ -233,7 +233,7 @@ def rotate(
     days: int,
     use_rsa: bool,
 ) -> None:
-    """Do one step of a rotation in the folders of clusters. A running peerd reloads the files by itself.
+    """Do one step of a rotation in the clusters' CA folders. A running peerd reloads the files by itself.
 
     The command refuses a step that would disconnect workloads. It does not switch to an issuer whose root is
     not trusted yet, and it does not remove a root that is in use. With --contexts it checks the whole mesh,
@@ -342,7 +342,7 @@ def token_issuer(*, directory: Path) -> None:
 )
 @_short_errors
 def token(*, account: str, issuer: Path, pod: str, pod_uid: str, ttl: int) -> None:
-    """Print a token of a service account, for a ztunnel without Kubernetes (AUTH_TOKEN)."""
+    """Print a service account token (AUTH_TOKEN) for a ztunnel that runs without Kubernetes."""
     namespace, _, name = account.partition("/")
     signed = local_tokens.service_account_token(
         local_tokens.load_issuer(issuer), namespace, name, time.time(), pod_name=pod, pod_uid=pod_uid, ttl=ttl

@@ -28,13 +28,13 @@ _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at
 @kubeconfig_option
 @contexts_option
 @click.option("-p", "--precheck", is_flag=True, help="Check whether the clusters can be linked.")
-@click.option("-v", "--verbose", is_flag=True, help="Also show results without a problem.")
+@click.option("-v", "--verbose", is_flag=True, help="Also show the results that are OK.")
 @click.option(
     "--wait",
     "patience",
     default="0",
     type=Duration(),
-    help="Repeat the checks until there are no errors, but no longer than this duration, such as 2m.",
+    help="Repeat the checks until there are no errors. Give up after this duration, such as 2m.",
 )
 @click.option("--only", default=(), metavar="ID,...", type=Names(), help="Run only these checks.")
 @click.option("--skip", default=(), metavar="ID,...", type=Names(), help="Leave out these checks.")

@@ -22,7 +22,7 @@ _BY_NAME = {setting.name: setting for setting in SETTINGS}
 def options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Decorate a click command with `--config` and one option per setting.
 
-    click only shows the defaults and the environment variables in the help. `resolve` applies them.
+    click lists the defaults and the environment variables in the help, but `resolve` applies them.
     """
     for setting in reversed(SETTINGS):
         notes = {"default": setting.default, "example": setting.example, "env": setting.variable}
@@ -54,7 +54,7 @@ def _complete(choices: tuple[str, ...]) -> Callable[[click.Context, click.Parame
 def resolve(
     flags: Mapping[str, str | None], environment: Mapping[str, str], file: Path | None
 ) -> ServeConfig:
-    """Return the settings that apply.
+    """Return the effective settings.
 
     *flags* maps each field name to the text of its flag, or to None if the flag was not given.
 

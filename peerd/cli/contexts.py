@@ -60,16 +60,17 @@ context_option = click.option(
 def choose_pairs(
     contexts: tuple[str, ...], source: str | None, target: str | None, *, other: object, option: str
 ) -> tuple[tuple[str, ...], list[tuple[str, str]]]:
-    """Return the contexts to open and the (source, target) pairs, from --from and --to or from --contexts.
+    """Return the contexts to open and the (source, target) pairs.
 
-    *option* is an option such as --peer, which names the remote clusters without contexts. *other* is its
-    value. If *other* is set, the list of pairs is empty.
+    The user gives either --contexts, or --from together with --to. *option* is an option such as --peer,
+    which names remote clusters without using contexts. *other* is the value of that option. If *other* is
+    set, the list of pairs is empty.
     """
     if bool(source) != bool(target):
         fail("--from and --to belong together; give both")
     if source and target:
         if contexts or other:
-            fail(f"--from and --to: already name both clusters; leave out --contexts and {option}")
+            fail(f"--from and --to already name both clusters; leave out --contexts and {option}")
         return (source, target), [(source, target)]
     if not other and len(set(contexts)) < 2:
         fail(f"--contexts: name two clusters or more, or use --from and --to, or {option}")
@@ -81,7 +82,10 @@ def run(command: Callable[[], Coroutine[Any, Any, int]]) -> None:
 
 
 def exit_code(command: Callable[[], Coroutine[Any, Any, int]]) -> int:
-    """Run *command*. Return 2 without usable credentials, and 3 if a cluster refuses or does not answer."""
+    """Run *command* and return its exit code, or 3 if a cluster refuses or does not answer.
+
+    If there are no usable credentials, exit with code 2.
+    """
     # Imported late: these libraries take half a second to import.
     from peerd.kube.http import CredentialsError
 

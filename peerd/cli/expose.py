@@ -20,7 +20,7 @@ from peerd.model import forms
     type=Text(forms.NAMESPACE, optional=True),
     show_default="the namespace of the existing gateway; else istio-eastwest, if peerd runs gateways there;"
     " else peerd's namespace",
-    help="The namespace of the gateway. It is created if it does not exist.",
+    help="The namespace of the gateway. A missing namespace is created.",
 )
 @click.option(
     "--service-type",
