@@ -66,7 +66,7 @@ def _facts(pod: Pod) -> PodAccount:
 
 
 class ImpersonationRefusedError(Exception):
-    """The caller may not have this identity. The message is only logged, never sent to the caller."""
+    """The caller must not get this identity. The message is only logged, never sent to the caller."""
 
 
 def check_impersonation(caller: Caller, wanted: str, trusted: Collection[str], pods: PodIndex) -> str:

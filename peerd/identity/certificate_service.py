@@ -92,7 +92,7 @@ class CertificateService:
         except QueueFullError:
             limits.hit(limit)
             raise StreamClosed(
-                StatusCode.RESOURCE_EXHAUSTED, f"{limit.value} certificate requests already wait; try again"
+                StatusCode.RESOURCE_EXHAUSTED, f"{limit.value} certificate requests are waiting; try again"
             ) from None
         self.counts["issued"] += 1
         await stream.send(encode_certificate_response(chain))

@@ -22,13 +22,13 @@ from peerd.transport.base import PeerCertificate, StreamClosed
 _HOST = re.compile(r"(\[[0-9a-f:.]+\]|[^\[\]:]+)(:\d+)?")
 _FORWARDED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip", "via")
 _OWN_PAGES = ("", "same-origin", "none")
-# A sidecar uses this source address when it forwards requests from outside to its Pod.
+# A sidecar uses this source address when it forwards incoming requests to the application.
 _SIDECAR = IPv4Address("127.0.0.6")
 _HINT = "show a token of an account in the system namespace, or run `peerd dashboard`"
 
 
 class Refusal(NamedTuple):
-    """The answer to a caller that may not see a page."""
+    """The answer to a caller that is not allowed to see a page."""
 
     status: HTTPStatus
     message: str

@@ -1,4 +1,4 @@
-"""A queue that callers share fairly: many requests of one caller do not delay those of others."""
+"""A queue that callers share fairly: a caller with many requests does not delay the other callers."""
 
 import asyncio
 from collections import deque
@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 
 
 class QueueFullError(Exception):
-    """Too many requests wait, and this caller has the most of them."""
+    """The queue is full, and this caller has the most waiting requests."""
 
 
 class FairQueue:
@@ -16,7 +16,7 @@ class FairQueue:
     def __init__(self, at_once: int) -> None:
         self._at_once = self._free = at_once
         self._waiting = 0
-        # Waiting requests by caller; the caller whose turn is next comes first.
+        # The waiting requests of each caller. The first caller in the dict gets the next turn.
         self._queues: dict[str, deque[asyncio.Future[None]]] = {}
 
     @property
@@ -26,7 +26,9 @@ class FairQueue:
 
     @asynccontextmanager
     async def take(self, caller: str, places: int) -> AsyncIterator[None]:
-        """Wait for a turn, and keep it until the end of the block. At most *places* requests run or wait.
+        """Wait for a turn, and keep it until the end of the `async with` block.
+
+        *places* limits the total number of running and waiting requests.
 
         Raises QueueFullError: the queue is full. This can also happen during the wait, if this caller has the
         most waiting requests.

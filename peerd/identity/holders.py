@@ -1,4 +1,4 @@
-"""Tracks which programs got certificates from this replica, to find certificates from before a rotation."""
+"""Tracks who got certificates from this replica, so that peerd can find those issued before a rotation."""
 
 import asyncio
 
@@ -13,7 +13,7 @@ _HOUR = 3600
 class Outdated(Record, frozen=True):
     """A program that holds certificates from before a rotation.
 
-    The record says how many it holds, and when the last one expires.
+    The record has the number of these certificates, and the time when the last one expires.
 
     `holder` is `<namespace>/<Pod>`, or `<namespace>/<account>` without a Pod. The holder is a ztunnel, a
     gateway or a program that requests its own certificate.
@@ -36,7 +36,7 @@ class Holders:
     """The last certificate that this replica issued for each holder and identity.
 
     `longest` survives restarts (long_lived.py). The event `extended` is set when this replica changes
-    `longest`. `complete` is false until the value that earlier processes stored for `longest` has been read.
+    `longest`. `complete` is false until this process has read the stored value of `longest`.
     """
 
     def __init__(self) -> None:
@@ -52,7 +52,7 @@ class Holders:
         """Note a new certificate, which replaces the holder's last one for the same identity."""
         noted = self.longest
         if seconds > MAX_TTL_FOR_OTHERS and (seconds > noted.seconds or now + seconds > noted.until):
-            # Add an hour, so that the next long-lived certificates do not change the record.
+            # Add an hour, so that `longest` does not change with every long-lived certificate.
             self.extend(Longest(int(seconds), int(now + seconds + _HOUR)))
             self.extended.set()
         if self._count >= CERTIFICATES_NOTED.value:
@@ -71,7 +71,7 @@ class Holders:
     def extend(self, longest: Longest) -> None:
         """Merge the record *longest* with our own record.
 
-        Of the two records, the earlier one is ignored if it expired before the later one was made.
+        If one of the two records expired before the other was made, the expired record is ignored.
         """
         earlier, later = sorted((self.longest, longest), key=lambda each: each.until)
         began = later.until - later.seconds - _HOUR
@@ -85,7 +85,10 @@ class Holders:
         return float(self.longest.seconds if self.longest.until > now else MAX_TTL_FOR_OTHERS)
 
     def older(self, than: float, now: float) -> tuple[Outdated, ...]:
-        """Return the holders of valid certificates issued before *than*, those with the most first."""
+        """Return the holders of valid certificates that were issued before the time *than*.
+
+        The holder with the most such certificates comes first.
+        """
         outdated = []
         for (holder, is_pod), held in self._ends.items():
             ends = [end for issued, end in held.values() if issued < than and end > now]

@@ -28,7 +28,7 @@ from peerd.transport.tls import TlsMaterial, TlsSource
 
 log = structlog.get_logger("peerd.istiod")
 
-_ROOTS_SECONDS = 10.0  # how often the mounted file with the roots is read again
+_ROOTS_SECONDS = 10.0  # the time between two reads of the mounted root certificates
 _EXPLICIT = {
     "right": IstiodFlags(True),
     "wrong": IstiodFlags(False, "--istiod-flags says that istiod's flags are wrong", "--istiod-flags"),
@@ -44,8 +44,8 @@ class IstiodIdentity:
     """peerd's own certificate from istiod, requested with a token and renewed at half its lifetime.
 
     peerd sends a CSR and never sees istiod's CA key. peerd trusts the roots that came with the certificate,
-    and the roots that istiod distributes in a ConfigMap. That ConfigMap is mounted at `istiod_root_file` of
-    *config*.
+    and the roots that istiod distributes in a ConfigMap. That ConfigMap is mounted at
+    `config.istiod_root_file`.
     """
 
     def __init__(self, config: ServeConfig, clock: Clock, random: Random, ask: Ask = ask_over_grpc) -> None:

@@ -35,9 +35,9 @@ class _Header(msgspec.Struct):
 
 
 def verify(token: str, keys: Keys) -> dict[str, Any]:
-    """Return the claims of *token* after checking its signature with one of *keys* (by key id).
+    """Return the claims of *token* after checking its signature.
 
-    If the token has no key id, every key is tried.
+    The token's key id selects one of *keys*. If the token has no key id, every key is tried.
 
     Raises JwtError: not a token, an unsupported algorithm, an unknown key, or a wrong signature.
     """

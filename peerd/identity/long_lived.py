@@ -1,7 +1,7 @@
-"""Store the expiry time of long-lived certificates (over a day), so that it survives restarts (decision D52).
+"""Store the expiry time of certificates that last longer than a day (decision D52).
 
 A program may request a certificate that lasts up to 90 days. A root rotation must also wait until such
-certificates expire.
+certificates expire, so their expiry time must survive restarts.
 """
 
 import datetime as dt

@@ -104,7 +104,7 @@ class MachineTokens:
             text = f"{identity} is not a machine: no WorkloadEntry names its account (`peerd machine list`)"
             raise StreamClosed(StatusCode.PERMISSION_DENIED, text)
         if self._client is None:
-            text = "there is no API server that makes tokens; use `peerd certs token`"
+            text = "peerd has no API server that could issue a token; use `peerd certs token`"
             raise StreamClosed(StatusCode.FAILED_PRECONDITION, text)
         try:
             async with self._turns.take(str(identity), MACHINE_TOKENS_WAITING.value):
@@ -121,7 +121,7 @@ class MachineTokens:
             raise StreamClosed(StatusCode.RESOURCE_EXHAUSTED, text) from None
         except (ApiError, ApiUnreachableError) as error:
             log.warning("machine_token_refused", identity=str(identity), reason=str(error))
-            text = "the API server gives no token now; try again"
+            text = "the API server did not issue a token; try again"
             if isinstance(error, ApiError) and error.status == FORBIDDEN:
                 text = "peerd may not renew this token; run `peerd machine add` for this machine again"
             raise StreamClosed(StatusCode.UNAVAILABLE, text) from None

@@ -67,7 +67,7 @@ def identity_certificate(bundle: CaBundle, identity: str, now: float, ttl: int =
 def name_faults(
     bundle: CaBundle, trust_domain: str, system_namespace: str = "istio-system"
 ) -> tuple[str, ...]:
-    """Return a message for each of the mesh's names that the CA's name constraints exclude."""
+    """Return a message for each name that the mesh needs but the CA's name constraints do not allow."""
     names = [
         x509_builder.uri_san(f"spiffe://{trust_domain}/ns/{system_namespace}/sa/ztunnel"),
         *(x509_builder.host_san(name) for name in server_names(system_namespace)),
@@ -112,7 +112,7 @@ class OwnTls:
         self._clock = clock
         self._trust_domain = trust_domain
         self._other_roots = other_roots
-        # The certificate in use, with the CA and the trust domain that it was issued for.
+        # The current certificate, the CA that issued it, and its trust domain.
         self._own: OwnCertificate | None = None
         self._own_bundle: CaBundle | None = None
         self._own_domain: str | None = None
@@ -183,7 +183,7 @@ class CaIdentity:
     async def tls(
         self, own: Callable[[], SpiffeId], other_roots: Callable[[], Mapping[str, bytes]] = dict
     ) -> TlsSource:
-        """When *own* changes with the mesh's trust domain, the next handshake uses a new certificate."""
+        """If the trust domain of *own* changes, the next handshake uses a new certificate."""
         return OwnTls(
             lambda: self._ca.bundle,
             lambda bundle, now: identity_certificate(bundle, str(own()), now),

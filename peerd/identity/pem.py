@@ -1,4 +1,4 @@
-"""Read certificates and keys as PEM. A truncated file is an error, never a shorter list."""
+"""Read certificates and keys as PEM. A truncated block is an error; it is never silently skipped."""
 
 import binascii
 import codecs
@@ -24,7 +24,9 @@ class PemError(ValueError):
 
 
 def read_certificates(text: bytes) -> tuple[x509.Certificate, ...]:
-    """Return all certificates of *text*, in order; none if it is empty. Text between them is ignored.
+    """Return all certificates in *text*, in order. Anything between the certificates is ignored.
+
+    An empty *text* gives an empty tuple.
 
     Raises PemError: no PEM, a truncated block, or a certificate that cannot be parsed.
     """

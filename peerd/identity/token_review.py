@@ -1,8 +1,8 @@
 """Ask the cluster's API server to verify tokens (TokenReview), and cache its answers.
 
-The API server refuses the tokens of deleted Pods and accounts. A check against a key set cannot do that.
-Answers are cached for a minute, so that many reconnecting ztunnels do not overload the API server. A revoked
-token is refused after a minute at most.
+The API server refuses the tokens of deleted Pods and accounts. A check against a key set cannot detect such
+tokens. Answers are cached for a minute, so that many reconnecting ztunnels do not overload the API server. A
+revoked token may therefore still be accepted for up to a minute.
 """
 
 import asyncio
@@ -88,7 +88,7 @@ class TokenReviewVerifier:
         return kept.account
 
     async def _once(self, digest: bytes, token: str) -> _Kept:
-        """Review a token once for all callers that wait for the result."""
+        """Review *token*. Concurrent callers with the same token share one review."""
         asking = self._asking.get(digest)
         if asking is None:
             asking = asyncio.ensure_future(self._ask(token))
@@ -155,7 +155,7 @@ def _left(token: str, now: float) -> float:
 
 
 def read_status(status: _Status, audiences: Sequence[str]) -> VerifiedToken:
-    """Read a review as in wire-contract §5.3. Raises TokenRefusedError."""
+    """Return the account in the status of a TokenReview (wire-contract §5.3). Raises TokenRefusedError."""
     if not status.authenticated:
         raise TokenRefusedError(f"the API server refuses the token: {status.error or 'no reason given'}")
     if not set(status.audiences) & set(audiences):

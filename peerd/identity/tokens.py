@@ -45,11 +45,11 @@ class _Claims(Record, frozen=True):
 
 
 SHOWN_BY: ContextVar[str] = ContextVar("shown_by", default="")
-"""The host that sent the token under review. Tokens of one host wait in one queue."""
+"""The host that sent the token that is being verified. Each host has its own queue for TokenReviews."""
 
 
 class TokenRefusedError(Exception):
-    """A token does not prove an account. The text is for our log, not for the caller."""
+    """A token was not accepted as proof of an account. The message is for our log, not for the caller."""
 
 
 def check_size(token: str) -> None:
@@ -65,7 +65,7 @@ def account_of(user: str) -> tuple[str, str] | None:
 
 
 class VerifiedToken(Record, frozen=True):
-    """The account that a token proves. The Pod fields are empty unless the token is bound to a Pod."""
+    """The account of a verified token. The Pod fields are empty unless the token is bound to a Pod."""
 
     namespace: str
     service_account: str
@@ -77,7 +77,7 @@ class TokenVerifier(Protocol):
     """Verifies tokens, either with a key set (`JwksVerifier`) or by a TokenReview at the API server."""
 
     async def verify(self, token: str) -> VerifiedToken:
-        """Return the account that *token* proves. Raises TokenRefusedError with the reason."""
+        """Verify *token*, and return its account. Raises TokenRefusedError with the reason."""
 
 
 class JwksVerifier:
@@ -86,7 +86,7 @@ class JwksVerifier:
     One of the keys must have signed the token. The token must be meant for one of *audiences*, be valid now,
     and name an account. If *issuer* is not empty, the token must also come from that issuer.
 
-    Raises TokenRefusedError: the file has no keys at the start.
+    Raises TokenRefusedError: the file has no usable keys when the verifier is created.
     """
 
     def __init__(self, path: Path, audiences: tuple[str, ...], clock: Clock, issuer: str = "") -> None:
@@ -104,7 +104,7 @@ class JwksVerifier:
             raise TokenRefusedError(self.problem)
 
     problem = ""
-    """Why the file cannot be used now; empty if it can. During a problem, the last good keys stay in use."""
+    """Why the file is unusable, or an empty string. While it is unusable, the last good keys stay in use."""
 
     async def verify(self, token: str) -> VerifiedToken:
         check_size(token)

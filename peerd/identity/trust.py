@@ -1,4 +1,8 @@
-"""What a cluster announces: the roots it trusts, since when, and which is above its CA (decision D52)."""
+"""What a cluster announces about its roots (decision D52).
+
+The cluster lists its trusted roots, each with the time when the trust began. It also names the root that its
+own CA chains to.
+"""
 
 from collections.abc import Iterable, Mapping
 
@@ -14,7 +18,7 @@ from peerd.transport.tls import public_key_sha256
 def trusted_roots(
     trust_domain: str, own: Iterable[x509.Certificate], others: Mapping[str, bytes]
 ) -> list[tuple[str, x509.Certificate]]:
-    """Return each trusted root with its trust domain. *others* has PEM roots by trust domain."""
+    """Return each trusted root with its trust domain. *others* maps trust domains to roots as PEM."""
     roots = [(trust_domain, root) for root in own]
     for domain, content in others.items():
         roots += [(domain, root) for root in read_certificates(content) if domain != trust_domain]
@@ -31,7 +35,7 @@ class TrustHistory:
     """
 
     def __init__(self) -> None:
-        self._since: dict[tuple[str, str], float] = {}  # by trust domain and key
+        self._since: dict[tuple[str, str], float] = {}  # by the root's trust domain and public key hash
         self._issuer = ""
         self._issuer_since = 0.0
 

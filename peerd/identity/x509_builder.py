@@ -12,7 +12,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from peerd.identity.pem import CaKey
 from peerd.transport.tls import extension
 
-# A leaf becomes valid two minutes before it is issued, as in istiod, because the clocks of other machines may
+# A leaf's start time is set two minutes in the past, as in istiod, because the clocks of other machines may
 # be behind.
 BACKDATE = timedelta(minutes=2)
 
@@ -87,7 +87,7 @@ def sign_ca(
     issuer: Issuer | None = None,
     path_length: int | None = None,
 ) -> x509.Certificate:
-    """Sign a CA certificate for *key*. Without *issuer* it is a root that signs itself."""
+    """Sign a CA certificate for *key*. Without *issuer*, the certificate is a self-signed root."""
     public_key = key.public_key()
     builder = (
         _builder(subject, issuer.certificate.subject if issuer else subject, public_key, now, not_after)

@@ -20,7 +20,7 @@ UNAUTHORIZED = 401
 FORBIDDEN = 403
 NOT_FOUND = 404
 CONFLICT = 409
-EXPIRED = 410  # the API server no longer knows the version that a watch or a list continues from
+EXPIRED = 410  # the API server no longer knows the resourceVersion needed to continue a watch or list
 TOO_MANY_REQUESTS = 429
 
 
@@ -75,8 +75,8 @@ def _read_status(response: Response) -> _Status:
 class ApiError(Exception):
     """The API server refused a request.
 
-    `status` is the HTTP status. `reason` is that of the Status object (`NotFound`, `Conflict`, ...), or empty
-    if the body was not a Status. `retry_after` is in seconds.
+    `status` is the HTTP status. `reason` comes from the Status object (`NotFound`, `Conflict`, ...). It is
+    empty if the body was not a Status. `retry_after` is in seconds.
     """
 
     def __init__(self, request: str, response: Response) -> None:
@@ -88,5 +88,8 @@ class ApiError(Exception):
 
 
 def is_absent(response: Response) -> bool:
-    """The status 404 is not enough: it may also come from a proxy, or from an API server that is starting."""
+    """Return whether *response* says that the object does not exist.
+
+    The status 404 is not enough: it may also come from a proxy, or from an API server that is starting.
+    """
     return response.status == NOT_FOUND and _read_status(response).reason == "NotFound"

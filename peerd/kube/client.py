@@ -99,7 +99,7 @@ class KubeClient:
     async def replace(
         self, resource: Resource, manifest: Mapping[str, Any], *, manager: str = ""
     ) -> dict[str, Any]:
-        """Replace an object, if its `metadata.resourceVersion` is still that of *manifest*."""
+        """Replace an object, but only if it still has the `metadata.resourceVersion` given in *manifest*."""
         namespace, name = _names(manifest)
         return await self._write(
             f"replace {resource.kind} {namespace}/{name}",

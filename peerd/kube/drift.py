@@ -1,8 +1,8 @@
 """Compare a live object with the desired one: pure functions on decoded JSON.
 
-The *desired* tree names the fields that peerd owns. `metadata` and `status` are shared with other programs,
-so peerd keeps their labels and conditions. All other fields of a generated object belong to peerd, so a field
-that someone added there is drift too.
+peerd owns the fields that appear in *desired*. `metadata` and `status` are shared, so peerd keeps the labels
+and conditions that other programs put there. The rest of a generated object belongs to peerd, so a field that
+someone added to that part is drift too.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -19,8 +19,8 @@ def drift(
 ) -> tuple[str, ...]:
     """Return the paths of the fields in which *live* differs from *desired*; empty if no write is needed.
 
-    With *exact*, fields that only *live* has are differences too, except in `metadata` and `status`. A
-    condition that only *live* has is a difference if *owns* returns true for its type.
+    With *exact*, an extra field in *live* also counts as a difference, except in `metadata` and `status`. An
+    extra condition in *live* counts as a difference if *owns* returns true for the condition's type.
     """
     fields = {key: value for key, value in desired.items() if key not in {"apiVersion", "kind"}}
     paths = list(_differences(live, fields, "", exact=exact))
@@ -68,7 +68,10 @@ def _annotations(tree: Tree) -> Mapping[str, Any]:
 
 
 def with_transition_times(desired: Tree, live: Tree | None, now: str) -> dict[str, Any]:
-    """Give each condition a `lastTransitionTime`: that of *live* if its status is unchanged, else *now*."""
+    """Give each condition a `lastTransitionTime`.
+
+    A condition whose status is unchanged keeps the time that it has in *live*. Other conditions get *now*.
+    """
     status = desired.get("status")
     if not isinstance(status, Mapping) or not isinstance(status.get("conditions"), list):
         return dict(desired)
@@ -84,7 +87,10 @@ def with_transition_times(desired: Tree, live: Tree | None, now: str) -> dict[st
 
 
 def transitions(desired: Tree, live: Tree | None) -> Iterator[tuple[Tree | None, Tree]]:
-    """Yield (live or None, desired) for each condition that is new or changes its status or reason."""
+    """Yield (live condition, desired condition) for each condition whose status or reason changes.
+
+    For a new condition, yield (None, desired condition).
+    """
     previous = {condition.get("type"): condition for condition in _conditions(live)}
     for condition in (desired.get("status") or {}).get("conditions") or ():
         before = previous.get(condition["type"])

@@ -25,7 +25,7 @@ _BUFFER_BYTES = 64 << 10  # aiohttp's default of 2 MiB does not fit into the pro
 _PODS = "/api/v1/pods"
 _HEADERS = {
     "Accept": "application/json",
-    # Inside a cluster, the bandwidth that compression saves is not worth the API server's CPU time.
+    # Compression costs the API server CPU time. Inside a cluster, that matters more than bandwidth.
     "Accept-Encoding": "identity",
     "User-Agent": f"peerd/{__version__}",
 }
@@ -342,7 +342,7 @@ def _abort(response: aiohttp.ClientResponse) -> None:
 
 
 async def _lines(pieces: AsyncIterator[bytes], path: str) -> AsyncIterator[list[bytes]]:
-    """Split a stream into lines, and yield the lines of each chunk; the last line may lack its line end."""
+    """Split a stream into lines, and yield the lines of each chunk; the last line may have no newline."""
     begun: list[bytes] = []  # pieces of an unfinished line
     size = 0
     async for piece in pieces:
