@@ -1,4 +1,4 @@
-"""Tracks the objects of one kind that a reflector knows, and their versions."""
+"""Tracks which objects a reflector knows, and the version of each object."""
 
 from collections import Counter
 from enum import Enum, auto
@@ -57,7 +57,7 @@ class KnownObjects:
         return News.CHANGED
 
     def remove_listed(self, key: ObjectKey) -> None:
-        """Record that an object was deleted while its list was still being read."""
+        """Record that an object was deleted while the list was still being read."""
         assert self._listed is not None  # noqa: S101 (between `begin_list` and `end_list`)
         self._listed.discard(key)
 
@@ -71,7 +71,7 @@ class KnownObjects:
         return [key for key in self._numbers if key not in listed]
 
     def end_list(self, version: str) -> None:
-        """End a complete list that has *version*, and forget the objects that were not in it."""
+        """End a complete list and forget the objects that were not in it. *version* is the list's version."""
         for key in self.missing:
             del self._numbers[key]
             self._events["delete"] += 1

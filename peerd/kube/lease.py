@@ -77,7 +77,7 @@ class Lease:
     """Allows writing while this replica holds the Lease. `run` takes and renews the Lease.
 
     Args:
-        namespace, name: identify the Lease. It is created if it does not exist.
+        namespace, name: identify the Lease. The Lease is created if it does not exist.
         identity: the unique name of this replica.
         clock: monotonic time for durations, wall time for the timestamps in the Lease.
         source: randomises the time between attempts, so that replicas do not all try at the same moment.
@@ -118,7 +118,7 @@ class Lease:
         """Take the Lease, renew it, and take it again after a loss, until cancelled."""
         while True:
             pause = await self.attempt()
-            # Wake up at the latest when the Lease ends, to report the loss in time.
+            # Do not sleep past the end of the Lease, so that its loss is reported in time.
             remaining = self.remaining()
             await asyncio.sleep(min(pause, remaining) if remaining else pause)
             self._report()

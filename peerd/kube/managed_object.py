@@ -8,7 +8,7 @@ Each method handles one event. Most return the `Step` that the writer must take 
                                                     FORGET if it is absent and should be absent
     observe   a watch reports the object            WRITE if it differs; DONE; CHECK_LATER if the report
                                                     may be older than the last write
-    check     `check_at` came without a new report  WRITE; DONE
+    check     no new report came before `check_at`  WRITE; DONE
     read      the writer read it before a write     DONE if no write is needed
     written   the API server accepted a write       DONE, unless a different state was requested meanwhile
     deleted   the API server accepted a deletion    FORGET, unless a new state was requested meanwhile
@@ -27,9 +27,9 @@ from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE
 from peerd.model.record import Record
 
 _ECHO_SECONDS = 30.0  # how long a watch may take to report a write of peerd
-# The same limit for a watch that keeps no versions. With such a watch, a late event looks like an edit.
+# Like _ECHO_SECONDS, for a watch that keeps no versions. With such a watch, a late event looks like an edit.
 _BLIND_ECHO_SECONDS = 5.0
-_FIRST_REPLICAS = 2  # the replicas of a new Deployment, until its autoscaler sets the number
+_FIRST_REPLICAS = 2  # a new Deployment has this many replicas until its autoscaler sets the number
 
 encode = msgspec.json.Encoder(order="deterministic").encode
 """Encode a manifest deterministically, so that it can be stored and compared as bytes."""
@@ -76,12 +76,12 @@ class ManagedObject:
     def __init__(self, ref: Ref, owns: Callable[[str], bool]) -> None:
         self.ref = ref
         self._owns = owns  # tells whether peerd is the only writer of a given condition type
-        self.requested = False  # a part of peerd requested a state
+        self.requested = False  # whether a part of peerd has requested a state
         self.manifest: bytes | None = None  # the requested state; None if the object must not exist
         self.order = 0  # objects with a lower order are written first and deleted last
         self.exact = True  # whether to remove fields that other programs add
         self.live: LiveObject | None = None
-        self.is_read = False  # `live` is up to date; if not, read the object before a write
+        self.is_read = False  # whether `live` is up to date; if not, read the object before a write
         self._synced: bytes | None = None  # the manifest that `live` matches
         self._last_write: _LastWrite | None = None
         self._server_form = _ServerForm()
@@ -107,7 +107,7 @@ class ManagedObject:
         return Step.WRITE
 
     def observe(self, live: LiveObject | None, now: float) -> Step:
-        """Receive the state that a watch reports; None: the object does not exist."""
+        """Receive the state that a watch reports. None means that the object does not exist."""
         last = self._last_write
         if last is not None:
             version = "" if live is None else live.resource_version
@@ -172,9 +172,9 @@ class ManagedObject:
         """Decode *manifest* into the form in which the writer applies it to the object *live*.
 
         If a Deployment's manifest has no `replicas`, an autoscaler sets that field, so copy its value from
-        *live*. If peerd applied the field earlier and now left it out, the API server would reset it to 1.
-        Also copy the version of *live*, so that the API server refuses the write if the copied value is
-        outdated.
+        *live*. The field cannot simply be left out: if peerd applied it earlier, the API server would reset
+        it to 1. Also copy the version of *live*, so that the API server refuses the write if the copied value
+        is outdated.
         """
         desired: dict[str, Any] = msgspec.json.decode(manifest)
         spec = desired.get("spec")
@@ -215,7 +215,7 @@ class ManagedObject:
             return self.sync(self.manifest)
         if self.manifest is None and live is None and self.ref.subresource:
             return Step.FORGET
-        # The name of a deleted object may belong to someone else by now: read before the write.
+        # If the object was deleted, someone else may have reused its name. So read before the write.
         self.is_read = live is not None or (self.manifest is not None and bool(self.ref.subresource))
         return Step.WRITE
 
@@ -250,7 +250,10 @@ class ManagedObject:
 
 
 def _late_until(last: _LastWrite, version: str) -> float:
-    """Return until when an event with *version* counts as older than the last write; 0 if it is not older."""
+    """Return the time until which an event with *version* counts as late; 0 if the event is not late.
+
+    A late event is one that is older than the last write.
+    """
     if version.isdigit() and last.version.isdigit() and int(version) >= int(last.version):
         return 0.0
     return last.expires if version else last.expires - _ECHO_SECONDS + _BLIND_ECHO_SECONDS

@@ -49,7 +49,7 @@ class Notices:
 
     def __init__(self, notify: Callable[[Notice], None]) -> None:
         self._notify = notify
-        self._reported: set[Ref] = set()  # all objects with a problem, and some whose problem is solved
+        self._reported: set[Ref] = set()  # every object with a problem; may also hold objects that recovered
 
     def reverted(self, ref: Ref, edits: tuple[str, ...]) -> None:
         self._send(NoticeKind.REVERTED, ref, f"was edited ({', '.join(edits)}); peerd restored it")
@@ -81,7 +81,7 @@ class Notices:
             )
 
     def problems(self, items: Mapping[Ref, ManagedObject]) -> tuple[Notice, ...]:
-        """Return the problems that prevent writes of *items* now."""
+        """Return the problems that currently keep peerd from writing *items*."""
         self._reported = {ref for ref in self._reported if ref in items and items[ref].problem}
         refs = sorted(self._reported, key=lambda ref: ref.sort_key)
         return tuple(Notice(NoticeKind.REFUSED, ref, items[ref].problem) for ref in refs)

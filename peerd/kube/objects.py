@@ -13,7 +13,7 @@ SortKey = tuple[str, str, str, str]
 
 
 class Ref(Record, frozen=True):
-    """A reference to one object. If `subresource` is `status`, it refers to the object's status."""
+    """A reference to one object. If `subresource` is `status`, only the object's status is meant."""
 
     resource: Resource
     namespace: str
@@ -63,12 +63,15 @@ _T = TypeVar("_T")
 
 
 class ObjectRequests:
-    """Sends and counts requests as peerd's field manager. All may raise ApiError and ApiUnreachableError."""
+    """Sends requests as peerd's field manager, and counts them.
+
+    Every method may raise ApiError or ApiUnreachableError.
+    """
 
     def __init__(self, client: KubeClient) -> None:
         self._client = client
         self.counts: Counter[tuple[str, str, str]] = Counter()
-        """Request counts by kind, verb (`get`, `apply`, `merge`, `delete`) and outcome (`ok`, `error`)."""
+        """Counts requests by kind, verb (`get`, `apply`, `merge`, `delete`) and outcome (`ok`, `error`)."""
 
     async def get(self, ref: Ref) -> LiveObject | None:
         tree = await self._count(ref, "get", self._client.get(ref.resource, ref.namespace, ref.name))

@@ -12,7 +12,7 @@ from peerd.model.retry import TokenBucket, retry_wait
 
 _Key = TypeVar("_Key", bound=Hashable)
 
-_LONGEST_PAUSE = 60.0  # seconds, even if the server asks for a longer wait
+_LONGEST_PAUSE = 60.0  # in seconds; this limit holds even if the server asks for a longer wait
 
 
 class ObjectLimits(Generic[_Key]):
@@ -73,7 +73,7 @@ class Overload:
 
 
 async def keep_working(work: Callable[[], Awaitable[float | None]], wake: asyncio.Event) -> None:
-    """Call *work* in a loop. In between, wait for *wake*, at most the seconds that *work* returned."""
+    """Call *work* in a loop. Between calls, wait for *wake*; *work* returns the timeout for that wait."""
     while True:
         wake.clear()
         wait = await work()

@@ -1,4 +1,4 @@
-"""Decode the events of a Pod watch that an API server sends as protobuf.
+"""Decode the Pod watch events that an API server sends as protobuf.
 
 peerd asks for Pods as protobuf because they are the most common objects. Protobuf costs less to process than
 JSON, both for peerd and for the API server.
@@ -29,7 +29,7 @@ _recent = lru_cache(maxsize=1 << 12)
 
 
 def read_pod_event(message: bytes) -> Event:
-    """Decode one event, with its Pod as `object`; raises MalformedResponseError."""
+    """Decode one event and store its Pod in `Event.object`; raises MalformedResponseError."""
     try:
         if message.startswith(_ADDED) and (start := message.find(_MAGIC, 0, _LONGEST_HEAD)) > 0:
             # A fast path for ADDED events, which make up a streamed list. It skips the outer message, because
@@ -54,7 +54,7 @@ def _event(type_: str, pod: pb.Pod) -> Event:
     converted = _pod(pod)
     meta = converted.metadata
     if type_ not in {"ADDED", "MODIFIED", "DELETED"} or not meta.name:
-        raise MalformedResponseError(f"an event {type_!r} of a Pod {meta.name!r}")
+        raise MalformedResponseError(f"a Pod event with an invalid type or name: {type_!r}, {meta.name!r}")
     head = ObjectVersion(ObjectKey(meta.namespace, meta.name), meta.uid, pod.metadata.resourceVersion)
     return Event(type_, head, object=converted)
 

@@ -66,7 +66,7 @@ ABSENT_SECONDS = (5.0, 10.0)
 """How often to look for the CustomResourceDefinition of an absent kind."""
 _CANNOT_STREAM = frozenset({400, 422})  # how servers refuse `sendInitialEvents`
 _PAGED_AFTER = 3
-"""After this many failures in a row, read a list in pages: the stream may have an unreadable event."""
+"""After this many failures in a row, use a paged list, because the stream may hold an unreadable event."""
 _REPORTED_AFTER = 3  # the handler is told of a problem after this many failures in a row
 
 
@@ -93,15 +93,15 @@ class Handler(Protocol):
     """Receives the changes that a reflector finds. Calls must not block."""
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        """Receive a changed object. *raw* is its JSON, or with *event* that of the whole watch event."""
+        """Receive a changed object. *raw* is its JSON, or the whole watch event if *event* is true."""
 
     def delete(self, key: ObjectKey) -> None: ...
 
     def listed(self) -> None:
-        """Note that every existing object was delivered. This is called after every complete list."""
+        """Called after every complete list, when all existing objects have been delivered."""
 
     def trouble(self, problem: str) -> None:
-        """Note why the kind cannot be followed now. An empty *problem* means that the problem is over."""
+        """Receive the reason why the kind cannot be followed now. An empty *problem* means it is solved."""
 
 
 class ListAgainError(Exception):
@@ -112,7 +112,7 @@ class Reflector:
     """Follows *target* for *handler*.
 
     Args:
-        cluster_uid: shows whether a list comes from the same cluster; all reflectors of a cluster share it.
+        cluster_uid: shows whether the cluster is still the same one. Shared by all reflectors of a cluster.
         random: randomises timeouts and the waits between retries.
         events: counts what changed (`peerd.kube.known.KnownObjects`).
         pods: receives the new and changed Pods that arrive as protobuf. Required to follow Pods.
@@ -159,7 +159,7 @@ class Reflector:
                 await self._wait(str(reason))
             except MalformedResponseError as error:
                 if self._backoff.failures >= _PAGED_AFTER:
-                    self._known.require_list()  # a watch would begin with the same event forever
+                    self._known.require_list()  # every new watch would fail at the same event
                 await self._wait(str(error))
             except ApiUnreachableError as error:
                 await self._wait(str(error))
@@ -251,14 +251,15 @@ class Reflector:
                 return
 
     async def _end_list(self, version: str, uid: str) -> None:
-        """Delete the objects missing from a complete list, if the list comes from the same cluster."""
+        """Delete the objects missing from a complete list, if the cluster is still the same one."""
         missing = self._known.missing
         if missing:
             now = await self._cluster_uid.read()
             if not now or now != uid:
                 raise ListAgainError(
-                    f"{len(missing)} {self._target.name} are missing in a list of an API server that lost the"
-                    f" Namespace {self._cluster_uid.namespace}; peerd keeps them until that Namespace is back"
+                    f"{len(missing)} {self._target.name} are missing from a list, but the API server has"
+                    f" also lost the Namespace {self._cluster_uid.namespace};"
+                    " peerd keeps these objects until that Namespace is back"
                 )
         for key in missing:
             self._handler.delete(key)
@@ -273,7 +274,7 @@ class Reflector:
         """Handle a kind that the server does not serve. Without a CustomResourceDefinition, wait for one."""
         if not self._target.defined:
             raise MalformedResponseError(
-                f"the API server does not know {self._target.name}, which every API server has"
+                f"the API server does not know the built-in resource {self._target.name}"
             )
         undefined = await self._is_undefined()
         if undefined is False or (undefined is None and len(self._known)):
@@ -322,7 +323,7 @@ class Reflector:
             # RBAC rule that lets us watch this kind, so the watch will fail.
         else:
             if went_back:
-                raise ListAgainError("the API server went back in time, or holds another cluster")
+                raise ListAgainError("the API server went back to an older state, or serves another cluster")
         await self._watch({**self._watch_query(), "resourceVersion": self._known.version})
 
     async def _went_back(self) -> bool:

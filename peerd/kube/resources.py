@@ -5,7 +5,7 @@ from peerd.model.record import Record
 
 
 class Resource(Record, frozen=True):
-    """One resource of the API: `group` is empty for the core group, `plural` is its name in paths."""
+    """One resource of the API. `group` is empty for the core group. `plural` names the resource in paths."""
 
     group: str
     version: str
@@ -69,4 +69,4 @@ CRL_CONFIG_MAP = "istio-ca-crl"
 """The ConfigMap with the CA's revocation list. If the CA has such a list, every namespace has a copy."""
 
 LEASE_NAME = "peerd"
-"""The Lease in the system namespace that names the writing replica. A revision adds `-<revision>`."""
+"""The Lease in the system namespace that says which replica writes. A revision adds `-<revision>`."""

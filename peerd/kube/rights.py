@@ -2,7 +2,8 @@
 
 All requests go through `RightsTransport`, so no other part of peerd needs to report a refusal itself. When a
 refusal names a right, the right counts as missing until the same verb on the same resource succeeds. A 403
-that names no right (a quota, a webhook, a terminating namespace) concerns only the object of that request.
+that names no right concerns only the object of that request. Such a 403 may come from a quota, a webhook or a
+terminating namespace.
 """
 
 import re
@@ -87,7 +88,7 @@ class Rights:
 
 
 class RightsTransport:
-    """Passes requests to *transport*, and their results to *rights*."""
+    """Passes each request to *transport*, and reports the result to *rights*."""
 
     def __init__(self, transport: ApiTransport, rights: Rights) -> None:
         self._transport = transport
@@ -129,7 +130,7 @@ class RightsTransport:
 
 
 def _split(path: str) -> tuple[str, str, str, str]:
-    """Return group, namespace, `plural/subresource` and name of a path, each possibly empty."""
+    """Split *path* into group, namespace, `plural/subresource` and name. Each part may be empty."""
     root, *rest = path.strip("/").split("/")
     group, rest = (rest[0], rest[2:]) if root == "apis" else ("", rest[1:])
     namespace = ""

@@ -9,7 +9,7 @@ from peerd.kube.managed_object import ManagedObject
 from peerd.kube.objects import Ref, SortKey
 
 Lane = tuple[str, bool]
-"""The key of a group of writes: the plural name of their resource, and whether they are retries."""
+"""The key of a group of writes: the resource's plural name, and whether the writes are retries."""
 
 _LANE_WRITES = {False: 32, True: 8}
 """How many concurrent writes a lane allows: for first attempts (False), and for retries (True)."""
@@ -32,7 +32,7 @@ class WriteQueue:
         self._ready: dict[Lane, list[tuple[bool, bool, int, SortKey, int, ManagedObject]]] = {}
         self._writing: dict[Ref, Lane] = {}
         self._in_lane: Counter[Lane] = Counter()  # the number of running writes in each lane
-        self._deferred: dict[Ref, tuple[int, ManagedObject]] = {}  # objects that became due during a write
+        self._deferred: dict[Ref, tuple[int, ManagedObject]] = {}  # due, but still being written
         self.wake = asyncio.Event()
         self.idle = asyncio.Event()
         self.idle.set()
@@ -42,7 +42,7 @@ class WriteQueue:
         return len(self._turns)
 
     def add(self, item: ManagedObject, now: float, wait: float) -> None:
-        """Queue a write for *wait* seconds from now. It replaces a queued write of the same object."""
+        """Queue a write that is due in *wait* seconds. It replaces a queued write of the same object."""
         self.remove(item)
         turn = self._turns[item] = self._next()
         self.idle.clear()
@@ -67,7 +67,7 @@ class WriteQueue:
         self.wake.set()
 
     def due(self, now: float) -> Iterator[ManagedObject]:
-        """Yield the objects whose check is due, and make the writes that are due available to `pop`."""
+        """Yield the objects whose check is due. If a write is due, make it available to `pop`."""
         while self._waiting and self._waiting[0][0] <= now:
             *_, number, item = heapq.heappop(self._waiting)
             if number == self._turns.get(item):

@@ -6,10 +6,10 @@ writer:
 - writes only differences, by server-side apply under peerd's field manager; it keeps the fields of other
   managers
 - writes only while this replica holds the Lease (`Permit`), so every replica may make the same requests
-- deletes only on request (`ensure(ref, None)`), and only an object with peerd's label and with the uid that
-  the writer last saw; `unrequested` lists the generated objects for which there is no request
+- deletes an object only on request (`ensure(ref, None)`), and only if peerd generated it and its uid is
+  unchanged; `unrequested` lists the generated objects for which there is no request
 - reverts and reports edits by others, but does not touch an object that someone else created
-- retries a failed write after growing waits; a slow or failed write delays no other object
+- retries a failed write and waits longer each time; a slow or failed write delays no other object
 - limits writes per second, in total (`KUBE_WRITES`) and for each object (`OBJECT_WRITES`)
 
 See managed_object.py for the states of one object, write_queue.py for the order of writes, and pace.py for
@@ -48,11 +48,11 @@ class Writer:
     Args:
         clock: monotonic time for rate limits, wall time for the timestamps of conditions.
         source: random numbers for the jitter of retries.
-        permit: returns how long writes are allowed; call `wake` when this replica gets the permit.
+        permit: tells for how long writes are allowed; call `wake` when this replica gets the permit.
         notify: receives notices, at most one per change.
         transitioned: receives changed conditions after they were written.
-        owns: returns whether only peerd writes conditions of a given type. The writer removes such a
-            condition if it is not requested.
+        owns: returns whether peerd is the only writer of a given condition type. A condition of such a type
+            is removed if it is not requested.
     """
 
     def __init__(
@@ -90,7 +90,7 @@ class Writer:
         object also has peerd's label (decision D36). The writer adds `apiVersion`, `kind` and the
         `lastTransitionTime` of conditions. Repeated requests cost nothing. Objects with a lower *order* are
         written first and deleted last. Use *exact* if peerd generates the whole object. The writer then
-        removes fields that others add outside of metadata and status. Without *exact*, the API server may add
+        removes fields that others add, except in metadata and status. Without *exact*, the API server may add
         defaults. A status is written only after its object exists. For a status, a *manifest* of None removes
         only the fields that peerd wrote.
         """
@@ -99,7 +99,7 @@ class Writer:
         self._follow(item, item.request(encoded, order=order, exact=exact))
 
     def observe(self, ref: Ref, live: LiveObject | None) -> None:
-        """Record what a watch reports, in the order of its events. None: the object does not exist."""
+        """Record what a watch reports. Call this in event order. *live* is None if the object is absent."""
         item = self._item(ref)
         self._follow(item, item.observe(live, self._clock.monotonic()))
 
@@ -123,7 +123,7 @@ class Writer:
         return None if item is None else item.live
 
     def problems(self) -> tuple[Notice, ...]:
-        """Return the writes that the API server refuses, and the names that other objects have taken."""
+        """Return a notice for each refused write, and for each name that someone else's object has taken."""
         return self._notices.problems(self._items)
 
     @property
@@ -135,7 +135,7 @@ class Writer:
         return self._queue.pending
 
     async def load(self, resource: Resource, *, namespace: str = "") -> list[dict[str, Any]]:
-        """Observe and return every generated object of *resource*, for kinds without a watch.
+        """Pass all generated objects of *resource* to `observe`, and return them. For kinds without a watch.
 
         Raises:
             ApiError, ApiUnreachableError: the list failed; nothing was observed.
@@ -160,7 +160,7 @@ class Writer:
         await keep_working(self.work, self._queue.wake)
 
     async def work(self) -> float | None:
-        """Do the writes that are due and allowed. Return the seconds until more is due, or None."""
+        """Do the writes that are due and allowed. Return the seconds until more work is due, or None."""
         writes: set[asyncio.Task[None]] = set()
         try:
             while True:
@@ -260,7 +260,8 @@ class Writer:
         removal = removal_patch(answer, desired) if item.exact else {}
         if removal and not item.is_server_form(removal):
             # Someone added the fields in `removal`, and no watch has reported the change yet. If the API
-            # server itself added these fields, they come back, and `written` records them as the server's.
+            # server itself added these fields, it adds them again after the patch. `written` then records
+            # them as the server's own fields.
             answer = await self._requests.merge(ref, removal)
         step = item.written(manifest, desired, answer, self._clock.monotonic())
         if item.check_at is not None and not ref.subresource:
@@ -288,7 +289,7 @@ class Writer:
         ref = item.ref
         status = error.status if isinstance(error, ApiError) else 0
         if ref.subresource and status == NOT_FOUND:
-            # The object is gone. Usually a watch reports that, but not if the API server briefly lost data.
+            # The object is gone. A watch reports a deletion, but not a brief loss of data in the API server.
             if item.manifest is None:
                 self._forget(item)
             else:
@@ -318,7 +319,7 @@ class Writer:
             self._queue.check_at(item, item.check_at)
 
     def _enqueue(self, item: ManagedObject, wait: float = 0.0) -> None:
-        """Write the object in *wait* seconds, or as soon as its own limit allows."""
+        """Queue a write that is due in *wait* seconds, or later if the object's rate limit requires that."""
         now = self._clock.monotonic()
         pause = self._object_limits.wait(item.ref, now)
         if pause > wait:
