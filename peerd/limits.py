@@ -31,31 +31,31 @@ class Limit(NamedTuple):
 
 MERGE_WINDOW_MS = Limit("merge_window", 10, "ms",
     "All changes that arrived during the window go to ztunnels in one message.",
-    "A replaced Pod needs one message, not two. Later changes never extend the window (D10).")
+    "Replacing a Pod then takes one message, not two. Later changes never extend the window (D10).")
 SLICE_MS = Limit("slice", 4, "ms",
     "Derivation and encoding pause, and go on after other work.",
     "Streams and heartbeats must not wait for a large batch (D3).")
 GRADUAL_READERS = Limit("reweighted_services", 128, "services",
     "Further services get their new weight or gateway in the next batches.",
-    "A large peer that becomes stale, is drained or moves must not delay other changes (D3).")
+    "Other changes must not wait when a large peer becomes stale, is drained or changes its gateway (D3).")
 GRADUAL_CHANGES = Limit("unfinished_peer_changes", 8, "changes",
     "All services of the peer get their new weight or gateway in one batch.",
-    "ztunnels keep each old gateway of a peer until all its services have the new one (D3).")
+    "ztunnels keep each old gateway of a peer until all services of that peer use the new gateway (D3).")
 POD_SHAPES = Limit("pod_shapes", 65_536, "shapes",
     "The table of shared labels and ports is emptied and filled again.",
     "Pods with the same labels and ports share one copy of them.")
 ENTRY_PORTS = Limit("entry_ports", 1_000_000, "ports",
     "Only the first endpoints of the ServiceEntry are served. A problem names the entry.",
-    "Counts hosts times ports times endpoints of one ServiceEntry. At the limit, ztunnels receive 10 MB."
-    " Istio allows 2 GB.")
+    "For one ServiceEntry, the numbers of hosts, ports and endpoints are multiplied. At the limit, ztunnels"
+    " receive 10 MB. Istio allows 2 GB.")
 MACHINE_NETWORKS = Limit("machine_networks", 16, "networks",
     "Machines in further networks cannot resolve global names.",
     "Each global name has an address for each network in which there are machines outside Kubernetes.")
 GATEWAY_FIELDS = Limit("gateway_fields", 4_096, "gateways",
-    "The least used waypoint or gateway is encoded again for its next workload.",
+    "The least recently used waypoint or gateway leaves the cache, and is encoded again when needed.",
     "Thousands of workloads name the same few waypoints and gateways; each is encoded once.")
 WORKLOAD_FIELDS = Limit("workload_fields", 4_096, "groups of fields",
-    "The least used group is encoded again for its next workload.",
+    "The least recently used group leaves the cache, and is encoded again when needed.",
     "Workloads of a Deployment have most fields in common; each group of common fields is encoded once.")
 
 # -- objects ----------------------------------------------------------------------------------------------
@@ -95,8 +95,9 @@ KUBE_WRITE_S = Limit("kube_write_seconds", 35, "s",
     "The write fails and is tried again.",
     "A webhook may take 30 s. A write ends earlier if this replica loses the Lease.")
 STATUS_NAMES = Limit("status_names", 20, "names",
-    "The status of the Service counts further names, but does not list them.",
-    "The status of a Service lists its clusters and its workloads outside the mesh.")
+    "Further names are counted, but not listed.",
+    "The status of a Service lists the clusters that export it, and those of its workloads that are outside"
+    " the mesh.")
 STATUS_MESSAGE_CHARACTERS = Limit("status_message_characters", 1_024, "characters",
     "The message is cut.",
     "Applies to one condition or Event. An API server refuses an Event with a longer message.")
@@ -104,7 +105,7 @@ EVENTS = Limit("events", 5, "Events/s",
     "Further Events wait.",
     "etcd keeps each Event for an hour. A burst may have ten times as many Events.")
 EVENTS_PER_OBJECT = Limit("events_per_object", 10, "Events",
-    "Further Events of the object are dropped, except one a minute.",
+    "Further Events of the object are dropped, except for one per minute.",
     "An object that changes all the time must not hide the Events of other objects.")
 EVENTS_WAITING = Limit("events_waiting", 1_000, "Events",
     "The oldest Event is dropped.",
@@ -153,7 +154,7 @@ MACHINE_TOKENS_WAITING = Limit("machine_tokens_waiting", 10_000, "tokens",
 
 PEERS_INBOUND = Limit("peers_inbound", 10_000, "streams",
     "The peer is refused and tries again.",
-    "A served peer costs about 100 KiB with its TLS state.")
+    "Serving one peer costs about 100 KiB, including the TLS state.")
 PEER_DIALS = Limit("peer_dials", 100, "connections",
     "Further connections to peers wait.",
     "Two thousand TLS handshakes at the same time would all time out and start again.")
@@ -171,12 +172,13 @@ PEER_ADDRESSES = Limit("peer_addresses", 16, "addresses",
     "Counts the addresses of one Gateway after DNS resolution.")
 PEER_REST_S = Limit("peer_rest", 90, "s",
     "The stream ends; the peer connects again.",
-    "A peer may leave data unread or unanswered for a minute, even while its heartbeats arrive (D17).")
+    "The time that a peer has to read or answer a message. A peer that still sends heartbeats must be able"
+    " to pause for a minute (D17).")
 PEER_METADATA_CHARACTERS = Limit("peer_metadata_characters", 253, "characters",
     "The stream is refused.",
     "Applies to each name at the start of a stream, such as cluster or segment. No DNS name is longer.")
 PEER_VERSION_MAP_BYTES = Limit("peer_version_map_bytes", 3 * _MIB, "bytes",
-    "A full sync replaces the resume.",
+    "The stream starts with a full sync instead of resuming.",
     "The versions of all imports must fit into one message of 4 MiB. With more versions, a full sync is"
     " cheaper.")
 PEER_MESSAGE_BYTES = Limit("peer_message_bytes", 4 * _MIB, "bytes",
@@ -184,7 +186,8 @@ PEER_MESSAGE_BYTES = Limit("peer_message_bytes", 4 * _MIB, "bytes",
     "A message is held in memory before peerd can check it.")
 PEER_UNREAD_BYTES = Limit("peer_unread_bytes", 8 * _MIB, "bytes",
     "The connection is closed.",
-    "Replies to pings and settings have no flow control, and pile up if they are not read (CVE-2019-9512).")
+    "Replies to PING and SETTINGS frames have no flow control, so unread replies fill the memory"
+    " (CVE-2019-9512).")
 PEER_FRAME_BYTES = Limit("peer_frame_bytes", _MIB, "bytes",
     "The response continues in another message.",
     "A message to a peer must not fill the flow-control window for long.")
@@ -192,7 +195,7 @@ PEER_CHANGES = Limit("peer_changes", 2_000, "changes a second",
     "Further changes wait in the stream of that peer.",
     "Applies to each peer, after its first sync.")
 PEER_ROUND_MS = Limit("peer_round", 25, "ms",
-    "After a change of one peer, changes of other peers wait for the next round.",
+    "After peerd imports a change from one peer, changes from other peers wait for the next round.",
     "Importing the changes of several peers together saves processor time and messages to ztunnels (D54).")
 PEER_RESOURCES = Limit("peer_resources", 20_000, "resources",
     "Further resources are refused.",
@@ -226,7 +229,7 @@ PEER_UID_CHARACTERS = Limit("peer_uid_characters", 768, "characters",
     "The sum of the maximum lengths of a workload's cluster, kind, namespace, name and host.")
 PEER_REFUSALS = Limit("peer_refusals", 1_000, "resources",
     "Further refused resources are only counted.",
-    "peerd keeps each peer's refused resources and the reasons, for `/debug/peers`.")
+    "For each peer, `/debug/peers` shows which resources were refused, and why.")
 PEER_REFUSED_BYTES = Limit("peer_refused_bytes", 16 * _MIB, "bytes",
     "The stream ends.",
     "The digest of a sync needs the names and versions of refused resources. For each type, 50,000 refused"
@@ -240,7 +243,8 @@ MEMBERS = Limit("members", 1_000, "clusters",
     " and a connection.")
 MEMBER_TELLERS = Limit("member_tellers", 64, "peers",
     "peerd does not ask further peers which clusters they know.",
-    "All members of a mesh know the same clusters. peerd asks 16 peers, or about 32 in a mesh of 1,000.")
+    "All members of a mesh know the same clusters. peerd asks 16 peers, or about 32 in a mesh of 1,000"
+    " clusters.")
 MEMBER_BYTES = Limit("member_bytes", 4 * _KIB, "bytes",
     "The description is ignored.",
     "The description of one cluster has its identity and up to eight addresses.")
@@ -258,7 +262,7 @@ DESCRIBED_ROOTS = Limit("described_roots", 10, "certificates",
     "The page at `/` and `peerd multicluster check` show the progress of only the most common roots.",
     "Each root is compared with every cluster. A rotation has two roots for each trust domain.")
 PLACES = Limit("places", 64, "places",
-    "Counts of endpoints are added up by zone, then by region.",
+    "The endpoints are counted per zone. If there are still too many places, they are counted per region.",
     "A place is a combination of network and locality. The limit applies to each service of a peer.")
 TOLD_GATEWAYS = Limit("told_gateways", 8, "addresses",
     "Only some addresses of the gateway are used.",
@@ -311,7 +315,8 @@ NODE_METADATA_BYTES = Limit("node_metadata_bytes", 64 * _KIB, "bytes",
     "The description of the client is kept as long as its stream is open. The description of a ztunnel has"
     " 1 KiB.")
 CHANGE_LOG_NAMES = Limit("change_log_names", 200_000, "names",
-    "A stream that is further behind ends; the client reconnects and resumes by versions.",
+    "If a client falls further behind, its stream ends. It reconnects and resumes from the versions that"
+    " it has.",
     "Applies to each type. With more changes, a resume is cheaper (D4).")
 ACK_OVERDUE_S = Limit("ack_overdue", 30, "s",
     "The stream ends; the client reconnects.",
@@ -322,7 +327,7 @@ WRITE_DEADLINE_S = Limit("write_deadline", 60, "s",
     "A client that does not read keeps one message in memory, and delays the first responses to other"
     " clients.")
 REJECTIONS_PER_STREAM = Limit("rejections_per_stream", 1_000, "names",
-    "If the client rejects further resources, their reasons are not kept.",
+    "If the client rejects further resources, peerd does not keep the reasons.",
     "peerd keeps the reason for a NACK until the rejected resource changes.")
 REFUSAL_TEXT = Limit("refusal_text", 256 * _KIB, "characters",
     "The text is cut.",
@@ -345,11 +350,11 @@ PAGE_ROWS = Limit("page_rows", 50, "rows",
     "Applies to each table of the page at `/`. The worst rows come first.")
 PAGE_NAMES = Limit("page_names", 100_000, "entries",
     "The page at `/` shows only the first names. A search finds the others.",
-    "The page scans names and their clusters for serious problems. A scan of this many entries takes"
-    " half a second.")
+    "To find serious problems, the page checks each name and each cluster that serves it. Checking this"
+    " many entries takes half a second.")
 HTTP_SECONDS = Limit("http_seconds", 10, "s",
     "The connection is closed.",
-    "A client has this time to send its request headers, and the same time to read the response.")
+    "The time that a client has to send its request headers. It has the same time to read the response.")
 PROMETHEUS_SECONDS = Limit("prometheus_seconds", 10, "s",
     "The page shows that the traffic is unknown.",
     "The time that Prometheus (`--prometheus-url`) has to answer. The page itself waits for only one second.")
@@ -386,12 +391,12 @@ GATEWAY_STREAMS = Limit("gateway_streams", 1_000, "tunnels",
     "none: callers know the limit and obey it")
 GATEWAY_TUNNELS = Limit("gateway_tunnels", 50_000, "tunnels",
     "New tunnels are refused.",
-    "Counts the tunnels of one replica to one name. Each tunnel is a TCP connection, and the replica's"
+    "Counts the tunnels from one replica to one name. Each tunnel is a TCP connection, and the replica's"
     " address has 28,000 source ports for each destination Pod.",
     "`envoy_cluster_upstream_rq_pending_overflow`")
 GATEWAY_RESETS = Limit("gateway_resets", 500, "streams",
-    "The connection is closed if most streams were reset within a second.",
-    "Counts the streams of one connection that have ended. That many early resets indicate an attack"
+    "The connection is closed if most streams were reset within a second of their start.",
+    "Counts the finished streams of one connection. So many early resets indicate an attack"
     " (CVE-2023-44487).",
     "`envoy_http_downstream_rq_too_many_premature_resets`")
 GATEWAY_HEADERS = Limit("gateway_headers", 32, "headers",
@@ -400,11 +405,11 @@ GATEWAY_HEADERS = Limit("gateway_headers", 32, "headers",
     "`envoy_http2_header_overflow`")
 GATEWAY_HEADER_KIB = Limit("gateway_header_kib", 8, "KiB",
     "The tunnel is refused.",
-    "The longest headers of a CONNECT, baggage and forwarded, have less than 1 KiB.",
+    "The longest headers of a CONNECT are `baggage` and `forwarded`. They have less than 1 KiB.",
     "access log: `http2.header_list_size_too_large`")
 GATEWAY_EMPTY_FRAMES = Limit("gateway_empty_frames", 1, "frames",
     "The connection is closed.",
-    "Empty DATA frames in a row have no meaning and cost work (CVE-2019-9518).",
+    "A series of empty DATA frames has no meaning and wastes processor time (CVE-2019-9518).",
     "`envoy_http2_inbound_empty_frames_flood`")
 GATEWAY_PRIORITY_FRAMES = Limit("gateway_priority_frames", 10, "frames",
     "The connection is closed.",
@@ -453,7 +458,7 @@ _hits: Counter[str] = Counter()
 
 
 def hit(limit: Limit, times: int = 1) -> None:
-    """Count that *limit* refused, cut or delayed something."""
+    """Record that *limit* refused, cut or delayed something."""
     _hits[limit.name] += times
 
 

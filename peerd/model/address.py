@@ -141,7 +141,7 @@ class IPFamilies(IntEnum):
 
 
 class Visibility(IntEnum):
-    """Whether clients of all namespaces can look up a service, or only clients in the service's namespace."""
+    """Which clients can look up a service: all clients, or only those in the service's namespace."""
 
     PUBLIC = 0
     NAMESPACE = 1
@@ -166,7 +166,7 @@ class Service(Record, frozen=True):
     waypoint: GatewayAddress | None = None
     load_balancing: LoadBalancing | None = None
     ip_families: IPFamilies = IPFamilies.AUTOMATIC
-    canonical: bool = False  # this service is preferred if other namespaces have the same host name
+    canonical: bool = False  # preferred over services with the same host name in other namespaces
     ingress_use_waypoint: bool = False
     weighted_waypoints: tuple[WeightedWaypoint, ...] = ()
     visibility: Visibility = Visibility.PUBLIC
@@ -256,5 +256,6 @@ class Workload(Record, frozen=True):
     locality: Locality | None = None
     network_mode: NetworkMode = NetworkMode.STANDARD
     capacity: int | None = None  # None means 1; 0 is never sent
-    # This field is never sent. istiod configures the sidecar, and a sidecar accepts no calls by host name.
+    # Whether the workload has a sidecar, which istiod configures. A sidecar accepts no calls by host name.
+    # This field is never sent.
     sidecar: bool = False

@@ -21,7 +21,7 @@ class Action(IntEnum):
 
 
 class MatchKind(IntEnum):
-    """The field of the StringMatch oneof that is set."""
+    """Which field is set in the `oneof` of the protobuf message StringMatch."""
 
     EXACT = 1
     PREFIX = 2
@@ -53,7 +53,7 @@ class ServiceAccountMatch(Record, frozen=True):
 class Match(Record, frozen=True):
     """Conditions on a connection.
 
-    Every field that is set must match. A field with several values needs only one of them to match. A Match
+    Every field that is set must match. If a field has several values, one matching value is enough. A Match
     without any field never matches.
     """
 

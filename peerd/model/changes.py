@@ -59,7 +59,7 @@ class GatewayHistoryChange(Record, frozen=True):
 
 
 class AllocationChange(Record, frozen=True):
-    """A change of the recorded addresses of a host name: they were either allocated or freed."""
+    """Addresses were allocated to a host name, or were freed."""
 
     host: str
     allocation: Allocation | None

@@ -24,7 +24,7 @@ class Setting(Record, frozen=True):
     kind: Literal["text", "list", "switch", "seconds", "address", "target"] = "text"
     """How the text is read; the field's type does not decide this. `seconds` is a number from 1 to 300.
 
-    `address` is an address to listen on, `target` one to connect to.
+    `address` is an address to listen on. `target` is an address to connect to.
     """
     choices: tuple[str, ...] = ()
     form: forms.Form | None = None
@@ -102,7 +102,7 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "FILE",
-            "The token of peerd's service account for istiod, with audience istio-ca.",
+            "The service account token that peerd sends to istiod. The audience must be istio-ca.",
             form=forms.PATH,
         ),
     ] = "/var/run/secrets/tokens/istio-token"  # noqa: S105 (a path)
@@ -117,9 +117,7 @@ class ServeConfig(Record, frozen=True):
     ] = ""
     cluster_id: Annotated[
         str,
-        Setting(
-            "ID", "The id of this cluster. Its peers must have other ids.", "east", form=forms.CLUSTER_ID
-        ),
+        Setting("ID", "The id of this cluster. No peer may have the same id.", "east", form=forms.CLUSTER_ID),
     ] = "Kubernetes"
     trust_domain: Annotated[
         str,
@@ -192,7 +190,8 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "IMAGE",
-            "Run the Gateways of class istio-eastwest, with this image of peerd.",
+            "If this is set, peerd runs the Gateways of class istio-eastwest. The value is the image of peerd"
+            " for their Pods.",
             "registry.example.com/peerd:0.1.0",
             default="peerd runs no gateways",
             form=forms.IMAGE,
@@ -215,8 +214,8 @@ class ServeConfig(Record, frozen=True):
         tuple[str, ...],
         Setting(
             "NS,…",
-            "More namespaces where peerd accepts Gateways of the classes istio-remote and istio-eastwest,"
-            " besides the system namespace. Every user who can create a Gateway there can link clusters.",
+            "peerd accepts Gateways of the classes istio-remote and istio-eastwest in these namespaces and in"
+            " the system namespace. Every user who can create a Gateway there can link clusters.",
             kind="list",
             form=forms.NAMESPACE,
             may_be_empty=True,
@@ -260,7 +259,7 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "",
-            "Which callers may see / and /debug over loopback, as through a port-forward. open: all"
+            "Which callers may see / and /debug over loopback, for example through a port-forward. open: all"
             " callers. token: only callers with a token, as for requests over the network.",
             choices=("open", "token"),
         ),
@@ -335,8 +334,8 @@ class ServeConfig(Record, frozen=True):
         tuple[str, ...],
         Setting(
             "CLUSTER[=TD[=ISSUER]],…",
-            "The clusters that may be linked automatically. An entry has a cluster id, and optionally a"
-            " trust domain and the SHA-256 of the public key of the CA. * means any.",
+            "The clusters that may be linked automatically. An entry has a cluster id. It may also have a"
+            " trust domain and the SHA-256 of the CA's public key. * means any.",
             "west,*=prod.example.com",
             default="every cluster of this trust domain",
             kind="list",
@@ -356,8 +355,8 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "",
-            "Whether operators of other clusters see this cluster's links, and its numbers of global names"
-            " and problems. auto: yes, if linking is automatic.",
+            "Whether operators of other clusters see this cluster's links, and how many global names and"
+            " problems it has. auto: yes, if linking is automatic.",
             choices=("auto", "on", "off"),
         ),
     ] = "auto"
@@ -419,8 +418,8 @@ class ServeConfig(Record, frozen=True):
         tuple[str, ...],
         Setting(
             "TD,…",
-            "More trust domains of peers that may connect, besides this cluster's trust domain and the"
-            " trust domains in its istio-remote Gateways.",
+            "More trust domains from which peers may connect. This cluster's trust domain and the trust"
+            " domains in its istio-remote Gateways are always allowed.",
             "west.example.com",
             kind="list",
             form=forms.TRUST_DOMAIN,
@@ -431,8 +430,8 @@ class ServeConfig(Record, frozen=True):
         int,
         Setting(
             "SECONDS",
-            "The time between two heartbeats to a peer, from 1 to 300 seconds. A peer is stale if three of"
-            " its heartbeats in a row do not arrive. Use the same value in all clusters.",
+            "The time between two heartbeats to a peer, from 1 to 300 seconds. A peer becomes stale when"
+            " three heartbeats in a row are missing. Use the same value in all clusters.",
             kind="seconds",
         ),
     ] = 15
@@ -445,7 +444,7 @@ class ServeConfig(Record, frozen=True):
         ),
     ] = "auto"
     log_level: Annotated[
-        str, Setting("", "The lowest level in the log.", choices=("debug", "info", "warning", "error"))
+        str, Setting("", "The lowest level that is logged.", choices=("debug", "info", "warning", "error"))
     ] = "info"
     drain_seconds: float = 8.0
     """How long open streams may go on after SIGTERM. Users cannot set this field; only tests shorten it."""

@@ -23,7 +23,7 @@ class UnreadableFileError(Exception):
 
 
 class DuplicateField(Record, frozen=True):
-    """If a field is written twice, the parsed mapping keeps the earlier value under this key."""
+    """An extra key in a parsed mapping. It holds the earlier value of a field that is written twice."""
 
     name: str
     line: int = 0  # where the field is written again; 0 if unknown
@@ -133,7 +133,7 @@ def _hint(raw: bytes, line: int) -> str:
 
 
 _ENCODINGS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),  # must come first, because this mark begins with the mark of UTF-16
+    (codecs.BOM_UTF32_LE, "utf-32"),  # must come first, because BOM_UTF32_LE begins with BOM_UTF16_LE
     (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
@@ -165,7 +165,7 @@ _BLANK = re.compile(r"[ \t\r\n\ufeff]*")
 
 
 def _has_all_fields(value: Any, raw: bytes) -> bool:
-    """Whether *value* certainly has all fields of *raw*. Of two fields with one name, msgspec drops one."""
+    """Whether *value* certainly has all fields of *raw*. If a field is written twice, msgspec drops one."""
     return msgspec.json.encode(value).count(b'":') == raw.count(b'":') and _SPACED_COLON.search(raw) is None
 
 
@@ -190,8 +190,8 @@ _JSON = json.JSONDecoder(object_pairs_hook=_mapping, parse_constant=_refuse_cons
 class _Loader(yaml.CSafeLoader):
     """Parse YAML as Kubernetes does: times stay text, and `12:30` is text, not a base-60 number.
 
-    This class builds the values itself, because PyYAML drops fields that are written twice and takes
-    three times as long.
+    This class builds the values itself. PyYAML would take three times as long, and would drop the earlier
+    value of a field that is written twice.
     """
 
     def construct_document(self, node: yaml.Node) -> Any:

@@ -63,7 +63,7 @@ class FederatedService(Record, frozen=True):
     # Only for a Service with a ServiceExport:
     headless: bool = False
     affinity_seconds: int = 0  # how long a client stays with one endpoint; 0: no affinity
-    # The percentage of `capacity` that is reported to peers that do not understand PeerInfo.draining (D47).
+    # Peers that do not understand PeerInfo.draining are told only this percentage of `capacity` (D47).
     offered: int = 100
 
     @property
@@ -80,11 +80,10 @@ class FederatedName(Record, frozen=True):
     own: bool  # whether our cluster exports the service
     clusters: tuple[str, ...]  # other clusters that export it, sorted; at most STATUS_NAMES of them
     others: int  # the number of all other clusters that export it
-    # Our Deployments (and the like) whose Pods other clusters cannot reach:
+    # Other clusters cannot reach the Pods of these local Deployments (or similar owners):
     outside: tuple[str, ...] = ()  # because they are not in the mesh
     sidecars: tuple[str, ...] = ()  # because they have a sidecar
-    # Whether sidecars and ingress gateways of other clusters can still reach the Pods of the Deployments in
-    # `sidecars`.
+    # Whether the Pods in `sidecars` are still reachable from sidecars and ingress gateways of other clusters.
     passthrough: bool = False
 
 
@@ -117,7 +116,7 @@ class DataPlaneAddress(Record, frozen=True):
 
 
 class Root(Record, frozen=True):
-    """A root certificate that a cluster trusts, without its key. That cluster supplies all the values."""
+    """A cluster's description of a root certificate that it trusts. The key itself is not included."""
 
     key_sha256: str  # of its public key, as `peerd certs show` prints it
     name: str = ""
@@ -139,7 +138,7 @@ class GatewayNamespaces(Record, frozen=True, rename="camel"):
 
 
 class Trust(Record, frozen=True):
-    """Which roots a cluster trusts, and which is above its own CA (decision D52). Times are Unix seconds."""
+    """The roots that a cluster trusts, and the root above the cluster's CA (D52). Times are Unix seconds."""
 
     roots: tuple[Root, ...] = ()
     issuer: str = ""  # the key_sha256 of the root above the cluster's CA
@@ -168,7 +167,7 @@ class PeerInfo(Record, frozen=True):
 
 
 class Member(Record, frozen=True):
-    """Another cluster that links automatically, with the data needed to link to it (decision D48)."""
+    """The data needed to link to another cluster that uses automatic linking (decision D48)."""
 
     cluster: str
     network: str
@@ -208,10 +207,10 @@ class Answers(Record, frozen=True):
 
 
 class GatewayHistory(Record, frozen=True):
-    """The addresses at which a peer's gateway was reached, stored with the imports (decision D46)."""
+    """The addresses at which a peer's gateway was reached. They are stored with the imports (D46)."""
 
     link: tuple[str, ...] = ()
-    """The addresses of the istio-remote Gateway when the peer last connected.
+    """The addresses that the istio-remote Gateway had when the peer last connected.
 
     If the Gateway's addresses have changed since then, the Gateway may lead to a different cluster.
     """
@@ -260,7 +259,7 @@ class RemotePeer(Record, frozen=True):
     outdated: str = ""  # why `addresses` are outdated (decision D46)
     draining: int = 0  # the percentage of the peer's traffic that other clusters should take (decision D47)
     record: GatewayRecord = GatewayRecord()  # to be kept in the Gateway's status
-    automatic: bool = False  # peerd made the Gateway, from other clusters' announcements (decision D48)
+    automatic: bool = False  # peerd created the Gateway because other clusters announced the peer (D48)
     revision: str = ""  # which revision of peerd made the Gateway; empty: unknown
 
 
@@ -291,9 +290,9 @@ class Allocation(Record, frozen=True):
 
 
 class Takeover(Record, frozen=True):
-    """The record of a takeover. It outlives the Service that requested the takeover (decision D23)."""
+    """The record of a takeover. It stays even if the Service that requested it is deleted (decision D23)."""
 
-    # True if a mesh rule (`istio.io/global=true`) requested the takeover, not a `solo.io/` label (D26).
+    # True: a mesh rule (`istio.io/global=true`) requested the takeover. False: a `solo.io/` label did (D26).
     by_rule: bool = False
 
 
