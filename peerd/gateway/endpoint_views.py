@@ -18,7 +18,7 @@ from peerd.xds.core.rules import View
 
 
 class GatewayPlaces:
-    """The places where gateways' Pods run. `apply` takes the same changes as derivation."""
+    """The places where gateways' Pods run. `apply` receives the same changes that derivation receives."""
 
     def __init__(self) -> None:
         self._pods: dict[ObjectKey, str] = {}  # the node of each Pod

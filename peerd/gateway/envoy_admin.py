@@ -39,7 +39,7 @@ async def ask(directory: Path, method: str, path: str) -> str:
 
 
 async def drain(directory: Path, notice: float, seconds: float) -> None:
-    """Ask callers to leave, and wait until the open tunnels have ended, but at most *seconds*.
+    """Ask callers to leave, and wait at most *seconds* for the open tunnels to end.
 
     From now on, health probes fail, and callers are asked (by GOAWAY) to open their next tunnel elsewhere.
     Load balancers need a moment to notice, so new callers are still served for *notice* seconds. Open tunnels

@@ -158,7 +158,7 @@ def _connection_limit() -> dict[str, Any]:
 
 
 def _health_listener(settings: GatewaySettings) -> dict[str, Any]:
-    """The listener reports ready once Envoy has a complete configuration, and until the drain begins."""
+    """The listener answers "ready" from the time Envoy is fully configured until the drain begins."""
     check = {
         "name": "envoy.filters.http.health_check",
         "typed_config": {

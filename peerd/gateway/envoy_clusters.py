@@ -1,4 +1,4 @@
-"""The names that can be called through a gateway, and their endpoints, as Envoy's messages.
+"""Encode a gateway's clusters and their endpoints as Envoy's messages.
 
 Each Envoy cluster is named after the authority that callers request, `<host>:<port>`. A single CONNECT route
 selects the cluster by the `:authority` header, so a new service needs a cluster and its endpoints, but no new
@@ -94,9 +94,9 @@ def _unseen(endpoints: GatewayEndpoints) -> bytes:
     """Return data that is not in the message, but must still affect the message's version.
 
     Envoy gets the endpoints again if the version is new. The data includes hosts and ports, because a new
-    host or port creates a new cluster, for which Envoy needs the endpoints again. The data also includes what
-    determines the order of the endpoints. That order depends on the gateway's place, so it is computed only
-    when the endpoints are sent.
+    host or port creates a new cluster, for which Envoy needs the endpoints again. The data also includes the
+    fields that determine the order of the endpoints. That order depends on the gateway's place, so it is
+    computed only when the endpoints are sent.
     """
     parts = [f"{scope:d}".encode() for scope in endpoints.prefers]
     parts += [host.encode() for host in endpoints.hosts]

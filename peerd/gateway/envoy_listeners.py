@@ -24,7 +24,7 @@ from peerd.xds.core.protobuf import any_header, frame, version_of
 
 ROUTE_NAME = "hbone"
 PEERS_CLUSTER = "peerd-peers"
-"""The bootstrap's cluster for peerd's peer port. The name is no authority, so CONNECT cannot select it."""
+"""The bootstrap's cluster for peerd's peer port. CONNECT cannot select it: the name is not `host:port`."""
 
 IDENTITY_FILE = "sds/identity.yaml"
 TRUST_FILE = "sds/trust.yaml"
@@ -271,19 +271,19 @@ def _serials_header() -> pb.TypedExtensionConfig:
 
 
 def _peers_chain() -> pb.FilterChain:
-    """Return the chain that passes TLS on unchanged: peerd itself authenticates the peer (decision D14)."""
+    """Return the chain that forwards TLS unchanged: peerd itself authenticates the peer (decision D14)."""
     proxy = pb.TcpProxy(
         stat_prefix="peers",
         cluster=PEERS_CLUSTER,
         access_log=[_log(_PEERS_LOG)],
-        # Heartbeats come every 15 s (decision D17), so a stream that is silent for this long is dead.
+        # Heartbeats come every 15 s (decision D17), so a stream that is silent for 300 s is dead.
         idle_timeout=Duration(seconds=300),
     )
     return pb.FilterChain(filters=[_filter("tcp_proxy.v3.TcpProxy", proxy)])
 
 
 def _sidecar_chain() -> pb.FilterChain:
-    """Return the chain that passes Istio's mutual TLS on to the sidecar that the SNI names.
+    """Return the chain that forwards Istio's mutual TLS to the sidecar named in the SNI.
 
     Other TLS connections are refused, because a sidecar might pass them on to its application.
     """
@@ -316,7 +316,7 @@ _CHAINS = {
 
 
 def _log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
-    """Log to standard output as JSON, which escapes a caller's text, so that it cannot forge other fields."""
+    """Log to standard output as JSON. JSON escapes a caller's text, so callers cannot forge other fields."""
     json = Struct()
     json.update(fields)
     log = pb.StdoutAccessLog(log_format=pb.SubstitutionFormatString(json_format=json, omit_empty_values=True))

@@ -1,4 +1,4 @@
-"""Envoy's files: secrets for its file-based SDS, always written completely or not at all."""
+"""The files from which Envoy reads its secrets (SDS). Each file is written completely or not at all."""
 
 import json
 from collections.abc import Mapping
@@ -46,7 +46,7 @@ def identity_secret(identity: Identity) -> str:
 
 
 def trust_secret(roots_by_trust_domain: Mapping[str, str]) -> str:
-    """Only a trust domain's own roots verify its callers."""
+    """Each caller is verified only with the roots of its own trust domain."""
     validator = {
         "@type": f"{_TLS}.SPIFFECertValidatorConfig",
         "trust_domains": [

@@ -21,7 +21,7 @@ def gateway_of(node: Node) -> str:
 
 
 def gateway_rules(view: Callable[[Node], View | None] | None = None) -> dict[str, TypeRules]:
-    """Return how Envoy's types are served.
+    """Return the rules for serving each of Envoy's resource types.
 
     Clusters and the route are the same for all gateways. Endpoints are requested by name, and *view* orders
     them by their distance from the gateway that asks. Each gateway gets its own listeners.
@@ -38,9 +38,9 @@ def gateway_rules(view: Callable[[Node], View | None] | None = None) -> dict[str
 
 
 def check_gateway(node: Node | None, caller: Caller, own: Mapping[str, OwnGateway]) -> None:
-    """Run `check_node`, and check that the caller has the service account of the Gateway that *node* names.
+    """Run `check_node`, and check that the caller has the service account of the Gateway named in *node*.
 
-    *own* holds our Gateways by `<namespace>/<name>`.
+    *own* maps `<namespace>/<name>` to each of our Gateways.
 
     Raises StreamClosed. The status is INVALID_ARGUMENT if *node* is missing or malformed. It is
     PERMISSION_DENIED if *node* names a Gateway that is not the caller's.

@@ -3,8 +3,8 @@
 The objects are a Deployment (an unmodified Envoy and its companion), a Service, a ServiceAccount and a
 PodDisruptionBudget. The parameters may add a HorizontalPodAutoscaler. All these objects and the Pods carry
 the labels and annotations of `spec.infrastructure`. The parameters are a ConfigMap that the Gateway names in
-its `parametersRef`. Each key of the ConfigMap names one of these objects, and its value has fields that are
-merged into that object.
+its `parametersRef`. Each key of the ConfigMap names one of these objects. The fields under that key are
+merged into the object.
 """
 
 import json
@@ -65,7 +65,8 @@ class Installation(Record, frozen=True):
 
     `image` contains the command `peerd gateway`. `envoy_image` contains an unmodified Envoy. `host` is
     peerd's own Service. `ca_host` is the Service of the CA: istiod, if there is one (decision D34). Gateways
-    run in `system_namespace` and `namespaces`. With `any_parameter`, their parameters may set every field.
+    run in `system_namespace` and `namespaces`. With `any_parameter`, a gateway's parameters may set every
+    field.
     """
 
     image: str
@@ -148,7 +149,7 @@ def workloads(
 
 
 def merge(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
-    """Merge maps by key and lists of named objects by name. For any other value, *over* wins."""
+    """Merge maps by key. Merge lists by `name`, if all items have one. For any other value, *over* wins."""
     merged = dict(base)
     for key, value in over.items():
         before = merged.get(key)
@@ -200,7 +201,10 @@ def _check(gateway: Gateway) -> None:
 
 
 def _furnished(gateway: Gateway, tree: dict[str, Any]) -> dict[str, Any]:
-    """Add `spec.infrastructure` to *tree*. In a conflict, our labels and the user's annotations win."""
+    """Add `spec.infrastructure` to *tree*.
+
+    If two labels conflict, ours wins. If two annotations conflict, the user's wins.
+    """
     wanted = gateway.spec.infrastructure
     if not wanted.labels and not wanted.annotations:
         return tree
@@ -233,12 +237,12 @@ def _metadata(gateway: Gateway, name: str) -> dict[str, Any]:
         "namespace": meta.namespace,
         "labels": {**_selector(gateway), labels.GATEWAY_MANAGED: MANAGED, GENERATED_LABEL: GENERATED_VALUE},
     }
-    # Kubernetes deletes these objects with the Gateway, even if peerd does not run.
+    # When the Gateway is deleted, Kubernetes deletes these objects too, even if peerd is not running.
     return metadata | ({"ownerReferences": [owner]} if meta.uid else {})
 
 
 def _ports(gateway: Gateway) -> dict[str, int]:
-    """Return the ports by name. A Gateway without an HBONE listener forwards only connections of peers."""
+    """Return the ports by name. A Gateway without an HBONE listener forwards only connections from peers."""
     ports = {
         "hbone": hbone_port(gateway),
         "peers": exposed_port(gateway) or 0,
@@ -269,8 +273,8 @@ def _trust(installation: Installation, other_roots: Mapping[str, bytes]) -> list
     if len(text) > GATEWAY_TRUST_BYTES.value:
         hit(GATEWAY_TRUST_BYTES)
         raise ParameterError(
-            f"the mesh configuration's caCertificates of other trust domains have {len(text)} bytes, but"
-            f" a gateway gets at most {GATEWAY_TRUST_BYTES.value}; remove unused roots"
+            f"the roots of other trust domains (mesh configuration, caCertificates) have {len(text)} bytes,"
+            f" but a gateway gets at most {GATEWAY_TRUST_BYTES.value}; remove unused roots"
         )
     return [{"name": "PEERD_GATEWAY_TRUST_JSON", "value": text}] if roots else []
 
@@ -310,7 +314,7 @@ def _deployment(
             "periodSeconds": 2,
             "failureThreshold": 1,
         },
-        # This sleep gives the companion time to drain Envoy and then end it.
+        # This sleep gives the companion time to drain Envoy and then stop Envoy.
         "lifecycle": {"preStop": {"sleep": {"seconds": _DRAIN_SECONDS + 5}}},
         "volumeMounts": mounts[:1],
         "securityContext": _CONTAINED,

@@ -18,7 +18,10 @@ from peerd.limits import GATEWAY_PARAMETER_BYTES, hit
 _DEPTH = 50  # the maximum nesting of maps and lists; Kubernetes objects have about fifteen levels
 
 Allowed = bool | Mapping[str, Any] | Callable[[Any], bool]
-"""True allows any value, a map lists the allowed fields (also of a list's items), a function tests it."""
+"""True allows any value. A function tests the value.
+
+A map lists the allowed fields. If the value is a list, the map applies to each item.
+"""
 
 
 def _not_root(value: Any) -> bool:
@@ -96,9 +99,9 @@ ALLOWED: Mapping[str, Allowed] = {
 }
 """The allowed fields, by key of the ConfigMap.
 
-No field may affect more than the gateway. So a ConfigMap cannot choose other images, commands, volumes or
-service accounts. It cannot grant privileges or access to the node's network. It also cannot claim the
-addresses or Pods of other workloads.
+No field may affect anything outside the gateway. So a ConfigMap cannot choose other images, commands, volumes
+or service accounts. It cannot grant privileges, and it cannot give access to the node's network. It also
+cannot claim the addresses or Pods of other workloads.
 """
 
 
@@ -154,7 +157,7 @@ def _check_size(key: str, events: Iterable[yaml.Event]) -> None:
 
 
 def _refused(tree: Any, allowed: Allowed, path: str) -> Iterator[tuple[str, str]]:
-    """Yield the path of each field of *tree* that is not allowed, and a message with the fix."""
+    """For each forbidden field in *tree*, yield its path and a message with the fix."""
     if tree is None and path.endswith((".securityContext", ".seccompProfile")):
         yield path, f"is null, which would remove the gateway's restrictions; leave it out; or {_SETTING}"
     if allowed is True or tree is None:

@@ -30,7 +30,7 @@ INTERVAL = 30.0
 _FAILURES = 2  # failures in a row before a gateway counts as unreachable; one may be just a lost packet
 _AT_ONCE = 16
 _LOOK = 1.0
-_TRUSTED_AGAIN = 5  # successes in a row, before ztunnels return to an address that has failed
+_TRUSTED_AGAIN = 5  # successes in a row that a failed address needs before ztunnels use it again
 
 Probe = Callable[[str, int], Awaitable[tuple[str, ...]]]
 """Returns the URI SANs of the server at an address (IP or host name) and port; raises ProbeError."""
@@ -77,14 +77,14 @@ class _State:
             self.replaced = False
 
     def failed(self, failure: str, now: float, others: Iterable["_State"]) -> None:
-        """Note a failure. *others* are the states of the same gateway's other addresses."""
+        """Note a failure. *others* has one state for each other address of the same gateway."""
         self.asked, self.successes = True, 0
         self.failures += 1
         if not self.reached or self.failures >= _FAILURES:
             self.reached, self.failure = False, failure
         if self.failures > 1:
-            # Another address counts only if it has answered since this address first failed. If the whole
-            # gateway was down, no address has.
+            # Another address counts only if it has answered since this address first failed. So no address
+            # counts if the whole gateway was down.
             self.replaced |= any(each.reached and each.answered_at > self.failing_since for each in others)
             return
         self.failing_since = now
@@ -158,7 +158,7 @@ class GatewayProbes:
         return PathFacts(Path.UNREACHABLE, problems)
 
     def answers(self, key: ObjectKey) -> Answers | None:
-        """Return which addresses ztunnels can use, or None if that is unknown now.
+        """Return which addresses ztunnels can use, or None if that is not known at the moment.
 
         The result includes spare addresses, which are probed as possible replacements.
         """

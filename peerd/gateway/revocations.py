@@ -1,8 +1,8 @@
 """Certificate revocation for gateways, which use the same lists as ztunnels (ConfigMap `istio-ca-crl`).
 
-Envoy's own check refuses a caller if any issuer in its chain has no revocation list. But Istio has lists only
-for the root and the local CA. So gateways do not use that check. They compare serial numbers with those in
-the lists.
+Envoy's own check requires a revocation list for every issuer in the caller's chain. But Istio has lists only
+for the root and the local CA. So gateways do not use that check. Instead, they look up the chain's serial
+numbers in the lists.
 """
 
 import heapq
@@ -52,7 +52,7 @@ class Revocations:
         self._good = _DECODER.decode(recorded[CRL]) if CRL in recorded else ()
         self._is_recorded = CRL in recorded
         self.serials: tuple[str, ...] = ()
-        """The serial numbers of revoked certificates, sorted and in Envoy's format."""
+        """The sorted serial numbers of revoked certificates, in Envoy's format."""
 
     def apply(self, changes: Iterable[Change]) -> None:
         for change in changes:

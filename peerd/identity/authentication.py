@@ -28,7 +28,7 @@ bad.
 REFUSAL = "authentication failure"
 
 _BEARER = "bearer "
-_LINES = 10  # the most refusals of one host that are logged per second
+_LINES = 10  # at most this many refusals are logged per second for each host
 _HOSTS = 1_000  # refusals are counted for at most this many hosts at a time
 
 
@@ -57,10 +57,10 @@ def chain(*steps: Step) -> Authenticate:
 
 
 class Refusals:
-    """Logs why callers are refused. Beyond a few refusals per host and second, it only counts them."""
+    """Logs why callers are refused. For each host, it logs a few refusals per second and counts the rest."""
 
     def __init__(self) -> None:
-        self._hosts: dict[str, tuple[float, int]] = {}  # by host: when counting began, and the refusals since
+        self._hosts: dict[str, tuple[float, int]] = {}  # by host: (start of counting, number of refusals)
 
     def log(self, call: Call, reason: str) -> None:
         now, host = asyncio.get_running_loop().time(), host_of(call.remote)
@@ -134,5 +134,5 @@ def by_token(
 
 
 async def loopback(_call: Call) -> Caller:
-    """Accept every caller. The plaintext loopback port uses this, and is off by default (decision D42)."""
+    """Accept every caller. Used for the plaintext loopback port, which is off by default (decision D42)."""
     return Caller(CallerKind.LOOPBACK)

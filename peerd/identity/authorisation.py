@@ -36,7 +36,7 @@ TABLE: dict[Role, frozenset[str]] = {
     Role.LOOPBACK: _MESH | _DEBUG,
 }
 GOVERNED = frozenset[str]({resource.SECRET}).union(*TABLE.values())
-"""All types in the table, plus secrets, which no role may request (decision D37)."""
+"""All types in the table, plus secrets. No role may request secrets (decision D37)."""
 
 
 class Authorisation:
@@ -82,6 +82,6 @@ class Authorisation:
             return f"{who} may not ask for {type_url}: {reason}"
         if type_url in _DEBUG:
             home = self._system_namespace
-            fix = f"use a token of an account in {home} that is not a ztunnel's, such as {home}/default"
+            fix = f"use a token of an account in {home}, such as {home}/default, but not a ztunnel's account"
             return f"{who} may not ask for {type_url}: {fix}"
         return f"{who} may not ask for {type_url}"

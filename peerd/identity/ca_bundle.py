@@ -1,9 +1,9 @@
 """The CA's files: a signing certificate and its key, the chain above it, and the roots that clients trust.
 
 peerd reads two file layouts (wire-contract §5.2). One is Istio's `cacerts` (`ca-cert.pem`, `ca-key.pem`,
-`root-cert.pem`, `cert-chain.pem`, optionally `ca-crl.pem`). The other is that of a kubernetes.io/tls Secret
-(`tls.crt`, `tls.key`, `ca.crt`), as cert-manager writes it. If the files do not match each other, all of them
-are refused.
+`root-cert.pem`, `cert-chain.pem`, optionally `ca-crl.pem`). The other is a kubernetes.io/tls Secret
+(`tls.crt`, `tls.key`, `ca.crt`), as written by cert-manager. If the files do not match each other, all of
+them are refused.
 """
 
 import math
@@ -33,9 +33,10 @@ class CaBundle:
     """A CA that can sign.
 
     `certificate` signs with `key`. `intermediates` holds `certificate` and the CAs above it, without the
-    root. It is empty if `certificate` is itself a root. `roots` are the certificates in the root file, in the
-    same order (decision D42). `crl` is the unchanged content of `ca-crl.pem`, or empty. `changed` is the time
-    of the last known change to any of the files, in Unix seconds. It is 0 if no change time is known.
+    root. `intermediates` is empty if `certificate` is itself a root. `roots` are the certificates in the root
+    file, in the file's order (decision D42). `crl` is the unchanged content of `ca-crl.pem`, or empty.
+    `changed` is the time of the last known change to any of the files, in Unix seconds. It is 0 if no change
+    time is known.
     """
 
     certificate: x509.Certificate
@@ -49,7 +50,7 @@ class CaBundle:
     # certificate.
     intermediates_text: tuple[str, ...] = field(init=False, repr=False, compare=False)
     roots_text: str = field(init=False, repr=False, compare=False)
-    # When the chain or its root expires, in Unix seconds. Computed only once, because it checks signatures.
+    # When the chain or its root expires, in Unix seconds. Stored, to avoid repeated signature checks.
     not_after: float = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -79,7 +80,7 @@ class CaBundle:
 
     @property
     def top(self) -> x509.Certificate:
-        """Return the highest CA below the root, or the root if it is itself the signing certificate."""
+        """Return the highest CA below the root. If the signing certificate is a root, return that root."""
         return self.intermediates[-1] if self.intermediates else self.certificate
 
     @property
@@ -150,7 +151,7 @@ def _changed(directory: Path) -> float:
 def parse_bundle(
     files: dict[str, bytes], directory: Path, now: float, changed: float = 0.0, *, at_start: bool = False
 ) -> CaBundle:
-    """Make a bundle from the files of `read_files`. Raises BundleError like `load_bundle`."""
+    """Make a bundle from the result of `read_files`. Raises BundleError like `load_bundle`."""
     if CACERTS[0] in files:
         certificate_file, key_file, root_file, chain_file = CACERTS
         above = _certificates(directory / chain_file, files[chain_file], may_be_empty=True)
@@ -158,7 +159,7 @@ def parse_bundle(
         certificate_file, key_file, root_file = TLS_SECRET
         chain_file = certificate_file
         above = ()
-    # The first certificate signs. Its issuers may follow it, as in cert-manager's tls.crt.
+    # The signing certificate comes first. Its issuers may follow it, as in cert-manager's tls.crt.
     certificate, *issuers = _certificates(directory / certificate_file, files[certificate_file])
     above = (*issuers, *above)
     roots = _certificates(directory / root_file, files[root_file])
@@ -259,7 +260,7 @@ def _check_path(
     files: tuple[Path, Path],
     now: float,
 ) -> None:
-    """Check that every CA below the root may sign now, and that verifiers accept its signature."""
+    """Check that every CA below the root may sign now, and that verifiers accept the signature on each."""
     for below, each in enumerate(path):
         fault = ca_checks.validity_fault(each, now) or ca_checks.ca_fault(each, below)
         if each not in roots:
@@ -298,7 +299,7 @@ def bundle_of(
     entries empty, such as the chain. Old versions of istiod also left out the root, so the signing
     certificate is used as the root if there is none.
 
-    Raises BundleError: the Secret has no CA, an incomplete one, two CAs, or one that cannot sign.
+    Raises BundleError if the Secret has no CA or two CAs, or if the CA is incomplete or cannot sign.
     """
     files = {name: data[name] for name in (*CACERTS, *TLS_SECRET, CRL) if data.get(name) is not None}
     if self_made:

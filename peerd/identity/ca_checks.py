@@ -80,7 +80,7 @@ def _usage_fault(certificate: x509.Certificate) -> str:
 
 
 def signature_fault(certificate: x509.Certificate) -> str:
-    """Return why the signature on *certificate* is refused. Programs do not check the signature on a root."""
+    """Return why the signature on *certificate* is refused. Verifiers ignore the signature on a root."""
     if isinstance(certificate.signature_hash_algorithm, _WEAK):
         algorithm = certificate.signature_hash_algorithm.name.upper()
         return f"{pem.name_of(certificate)!r} is signed with {algorithm}; issue it with SHA-256"
@@ -88,7 +88,7 @@ def signature_fault(certificate: x509.Certificate) -> str:
 
 
 def name_faults(path: Iterable[x509.Certificate], names: Iterable[x509.GeneralName]) -> tuple[str, ...]:
-    """Return a message for each of *names* that violates the name constraints of a CA in *path*."""
+    """Check *names* against the name constraints of the CAs in *path*. Return one message per violation."""
     wanted = tuple(names)
     faults = []
     for certificate in path:

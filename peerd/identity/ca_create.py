@@ -1,4 +1,4 @@
-"""Make root CAs, and one intermediate CA per cluster in the `cacerts` layout."""
+"""Make root CAs. Also make an intermediate CA for each cluster, as files in the `cacerts` layout."""
 
 import os
 import shutil
@@ -108,7 +108,7 @@ def load_root_certificate(directory: Path) -> x509.Certificate:
 
 
 def read_key_file(path: Path, fix: str) -> CaKey:
-    """Raises BundleError with the file's name, and with *fix* if the file cannot be read."""
+    """Raises BundleError with the file's name. If the file cannot be read, the message includes *fix*."""
     try:
         return pem.read_key(_read(path, fix))
     except PemError as error:
@@ -165,7 +165,7 @@ def _write(path: Path, content: bytes) -> None:
             file.flush()
             os.fsync(file.fileno())
     except OSError as error:
-        # Add the path, because the error for a full disk has none.
+        # Add the path, because the error for a full disk does not name the file.
         raise OSError(error.errno, error.strerror, str(path)) from error
 
 
@@ -180,7 +180,7 @@ def _subject(organization: str, role: str, locality: str = "") -> x509.Name:
 
 
 def ensure_self_signed(directory: Path, organization: str, now: float) -> Path:
-    """Make *directory* hold a self-signed CA in the `cacerts` layout, unless it holds a CA already.
+    """If *directory* has no CA yet, create a self-signed CA there, in the `cacerts` layout.
 
     The files are made in another directory, which is then renamed. So a reader sees all files or none, and
     two racing processes use the same CA. Only the owner can read the keys. Returns *directory*.

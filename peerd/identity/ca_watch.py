@@ -117,13 +117,13 @@ log = structlog.get_logger("peerd")
 
 
 class WatchedCa(Protocol):
-    """A CA that is kept up to date. `bundle` is in use, and `problem` says why newer files are not."""
+    """A CA that is kept up to date. `bundle` is the CA in use. `problem` says why newer files are refused."""
 
     bundle: CaBundle
     problem: str
 
     async def watch(self, changed: Callable[[CaBundle], None], faulty: Callable[[str], None]) -> None:
-        """Follow the CA until cancelled. *changed* gets each new CA, and *faulty* each new problem."""
+        """Watch until cancelled. Call *changed* with each new CA. Call *faulty* with each new problem."""
 
 
 def from_files(config: ServeConfig, clock: Clock) -> WatchedCa:
