@@ -28,7 +28,7 @@ Examples:
 @click.command(epilog=_EXAMPLES)
 @kubeconfig_option
 @contexts_option
-@click.option("--from", "source", metavar="CONTEXT", help="Give only this cluster a link. Needs --to.")
+@click.option("--from", "source", metavar="CONTEXT", help="Create the link only in this cluster. Needs --to.")
 @click.option("--to", "target", metavar="CONTEXT", help="The cluster that the --from cluster may call.")
 @click.option(
     "--peer",
@@ -41,8 +41,8 @@ Examples:
     "--namespace",
     default="",
     type=Text(forms.NAMESPACE, optional=True),
-    show_default="the namespace of the existing link; else the namespace of the peer's gateway, if links are"
-    " trusted there",
+    show_default="the namespace of the existing link; else the namespace of the peer's gateway, if this"
+    " cluster allows links there",
     help="The namespace of the links.",
 )
 @click.option("--pin", is_flag=True, help="Accept the peer only while it keeps using its current CA.")
@@ -52,7 +52,7 @@ Examples:
     "--output",
     type=click.Choice(["yaml", "values"]),
     help="Print instead of changing the clusters. `yaml` prints manifests. `values` prints all links of each"
-    " cluster as values of the chart peering.",
+    " cluster as Helm values for the `peering` chart.",
 )
 @directory_option
 @wait_option("until the clusters are connected")

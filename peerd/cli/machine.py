@@ -61,8 +61,8 @@ control_plane_option = click.option(
     "--control-plane",
     default="",
     type=Address(target=True, optional=True),
-    show_default="a load balancer of the cluster that forwards to that port",
-    help="Where the machine reaches peerd's port for ztunnels.",
+    show_default="the load balancer in front of that port",
+    help="The address that the machine uses to reach peerd's port for ztunnels.",
 )
 
 
@@ -113,7 +113,7 @@ def add(
     kubeconfig: str,
     contexts: tuple[str, ...],
 ) -> None:
-    """Add a machine to the mesh, and write a folder that sets it up.
+    """Add a machine to the mesh, and write a folder with its setup files.
 
     Run the command again after a change of the machine's address or ports.
     """

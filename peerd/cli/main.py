@@ -10,7 +10,7 @@ from peerd.cli.lazy_group import LazyGroup
 
 _HELPS = {
     "serve": "Run the control plane of one cluster.",
-    "demo": "Run two whole clusters on this machine and watch them peer.",
+    "demo": "Run two whole clusters on this machine and watch them connect.",
     "install": "Install the whole mesh of a cluster from one description.",
     "gateway": "Give an east-west gateway's Envoy its certificate and files, and drain it.",
     "multicluster": "Link clusters, from any machine that has a kubeconfig.",
@@ -73,5 +73,5 @@ def completion(shell: str) -> None:
     kind = get_completion_class(shell)
     assert kind is not None  # noqa: S101 (click supports all three shells)
     script = kind(main, {}, "peerd", "_PEERD_COMPLETE").source()
-    # With these options bash completes file names if click has no suggestion.
+    # These options make bash complete file names if click has no suggestion.
     click.echo(script.replace("complete -o nosort", "complete -o nosort -o bashdefault -o default"))

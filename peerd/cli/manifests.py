@@ -22,7 +22,7 @@ directory_option = click.option(
 
 
 def wait_option(what: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-    """Return the option `--wait`. *what* completes "How long to wait …"."""
+    """Return the option `--wait`. Its help text is "How long to wait", followed by *what*."""
     text = f"How long to wait {what}; 0: not at all."
     return click.option("--wait", "patience", default="2m", type=Duration(), help=text)
 

@@ -8,7 +8,7 @@ _HELPS = {
     "expose": "Create the gateway through which other clusters reach this one.",
     "card": "Print what other clusters need to know to link to this one.",
     "link": "Let clusters use each other's global services.",
-    "unlink": "Delete links, after showing which names stop resolving.",
+    "unlink": "Delete links, after showing which names will stop resolving.",
     "drain": "Send new connections to other clusters, for maintenance.",
     "check": "Check that clusters are linked, and that their links work now.",
 }

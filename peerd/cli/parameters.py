@@ -104,7 +104,7 @@ class Duration(click.ParamType[float]):
 
 
 class NonEmptyPath(click.Path):
-    """Refuses an empty path, which an unset shell variable gives and which means the current directory."""
+    """Refuses an empty path. Otherwise an unset shell variable would mean the current directory."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         if not str(value):

@@ -35,7 +35,7 @@ FSDS,SGDS,WDS   the client is the control plane of another cluster
     "--all",
     "mesh",
     is_flag=True,
-    help="Also show all clusters of the mesh, as the cluster of the first context knows them.",
+    help="Also show all clusters of the mesh. This list comes from the first context.",
 )
 @click.option("--stale", is_flag=True, help="Show only clients that are stale, failed or not connected.")
 @click.option(

@@ -22,8 +22,10 @@ Examples:
 @kubeconfig_option
 @contexts_option
 @click.option("--from", "source", metavar="CONTEXT", help="Delete a link only in this cluster; needs --to.")
-@click.option("--to", "target", metavar="CONTEXT", help="The cluster that --from may no longer call.")
-@click.option("--cluster", "gone", metavar="ID", help="Delete all links to this cluster; it need not exist.")
+@click.option(
+    "--to", "target", metavar="CONTEXT", help="The cluster that the --from cluster may no longer call."
+)
+@click.option("--cluster", "gone", metavar="ID", help="Delete all links to this cluster, even if it is gone.")
 @click.option("--yes", is_flag=True, help="Do not ask.")
 @click.option("--generate", is_flag=True, help="Print what to delete, and delete nothing.")
 @directory_option

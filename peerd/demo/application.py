@@ -15,7 +15,7 @@ _SEPARATOR = "---\n"
 def write_manifests(
     cluster: str, target: Path, ports: Mapping[str, int], addresses: Mapping[str, str] | None = None
 ) -> None:
-    """Write the manifests of *cluster* into *target*, with `${…}` replaced by *ports*.
+    """Write the manifests of *cluster* into *target*, and replace each `${…}` with its value in *ports*.
 
     *addresses* maps prefixes of Pod addresses to new prefixes, so that the demo's Pods can listen on this
     machine.

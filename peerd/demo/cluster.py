@@ -156,7 +156,7 @@ class Cluster:
             )
 
     async def check_certificate(self, roots: bytes) -> None:
-        """Connect to the xDS port by TLS with *roots*, so that a wrong CA gives a clear error."""
+        """Verify the xDS port's TLS certificate against *roots*, so that a wrong CA gives a clear error."""
         # Python's default context is stricter than real clients are.
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
@@ -216,7 +216,7 @@ _USUAL = 32_768
 
 
 def first_ephemeral() -> int:
-    """Return the lowest port that the OS chooses itself for connections and listeners."""
+    """Return the lowest port that the OS may assign automatically to a connection or listener."""
     try:
         return int(_RANGE.read_text("ascii").split()[0])
     except (OSError, ValueError, IndexError):  # not Linux

@@ -46,7 +46,7 @@ _PORTS_BY_HAND = {"east_peer": 16013, "west_peer": 26013, "east_hbone": 15008, "
 )
 @click.option("--patience", default=20.0, type=Seconds(least=0.1), help="Seconds that one step may take.")
 def demo(*, keep: bool, manifests: Path | None, serve_command: str, patience: float) -> None:
-    """Run two whole clusters on this machine, peered, and show what a ztunnel receives."""
+    """Run two whole clusters on this machine, link them, and show what a ztunnel receives."""
     if manifests is not None:
         if manifests.exists():
             raise click.UsageError(f"--manifests {manifests}: is already there; name a new directory")
@@ -62,7 +62,7 @@ def demo(*, keep: bool, manifests: Path | None, serve_command: str, patience: fl
     try:
         root = Path(tempfile.mkdtemp(prefix="peerd-demo-"))
     except OSError as error:
-        fail(f"a temporary directory cannot be made: {error}; set TMPDIR to one that can be written")
+        fail(f"a temporary directory cannot be made: {error}; set TMPDIR to a writable directory")
     try:
         code = asyncio.run(_run(Story(root, command, show, patience), root, show, keep=keep))
     except KeyboardInterrupt:

@@ -18,7 +18,7 @@ async def tunnel_through(pipe: Pipe, material: TlsMaterial, expected: Collection
 
     The far end must have one of the SPIFFE URIs in *expected*.
 
-    Raises HboneError: TLS fails, or another identity answers.
+    Raises HboneError if TLS fails, or if the far end has another identity.
     """
     tls = TlsPipe(pipe, client_context(material), material, server=False)
     try:
@@ -71,7 +71,7 @@ class Caller:
 
         *identities* are the service's identities, as the control plane sent them.
 
-        Raises HboneError: the request did not arrive, or another identity answered.
+        Raises HboneError if the request did not arrive, or if the far end has another identity.
         """
         async with self._connecting:
             if self._outer is None:

@@ -1,4 +1,4 @@
-"""The parts of HBONE: TLS, HTTP/2 and CONNECT streams, each of them a pipe over another pipe.
+"""The layers of HBONE: TLS, HTTP/2 and CONNECT streams. Each layer runs over a pipe.
 
 A *pipe* is anything with `read`, `write` and `close`. Because pipes can be stacked, an inner tunnel is built
 from the same parts as the outer tunnel that carries it. This module needs only the libraries h2 and ssl.
@@ -52,7 +52,7 @@ class Pipe(Protocol):
     """A connection that carries bytes both ways."""
 
     async def read(self) -> bytes:
-        """Return the received data, at least one byte. Return no bytes after the far end has closed."""
+        """Return the received data, at least one byte. Once the far end has closed, return empty bytes."""
 
     async def write(self, data: bytes) -> None:
         """Send the data."""
@@ -166,7 +166,7 @@ class Http2:
         self._runner: asyncio.Task[None] | None = None
 
     async def begin(self, accept: Accept | None = None) -> None:
-        """Start HTTP/2 and the task that reads. *accept* handles each tunnel that the far end opens."""
+        """Start HTTP/2 and the background task. *accept* handles each tunnel that the far end opens."""
         self._accept = accept
         await self.flush()
         self._runner = asyncio.ensure_future(self._run())
@@ -181,7 +181,7 @@ class Http2:
             await asyncio.wait({self._runner})
 
     async def connect(self, authority: str, headers: Mapping[str, str]) -> "Tunnel":
-        """Open a tunnel. Raises RefusedError if the status is not 200, and HboneError without an answer."""
+        """Open a tunnel. Raises RefusedError if the status is not 200, and HboneError if no answer comes."""
         stream = self._state.get_next_available_stream_id()
         tunnel = self._tunnels[stream] = Tunnel(self, stream, authority, headers)
         self._state.send_headers(

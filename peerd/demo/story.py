@@ -19,7 +19,7 @@ from peerd.model.address import NamespacedHostname, NetworkAddress, Service, Tun
 from peerd.model.resource import ADDRESS
 
 RESYNC_BYTES = 1024
-"""The most bytes of gRPC messages that a reconnect may transfer if nothing has changed (decision D18)."""
+"""If nothing changed, a reconnect may transfer at most this many bytes of gRPC messages (decision D18)."""
 
 _GLOBAL = f"{application.SERVICE}.{application.NAMESPACE}.mesh.internal"
 _NAME = f"{application.NAMESPACE}/{_GLOBAL}"
@@ -144,7 +144,7 @@ class Story:
         return client
 
     async def _they_peer(self, east: Ztunnel) -> None:
-        self._show.step("They peer: each dials the other's peer port with mutual TLS")
+        self._show.step("The clusters become peers: each connects to the other's peer port with mutual TLS")
         started = time.monotonic()
         for name, other in (("east", "west"), ("west", "east")):
             peer = await self._peer(name, other, lambda peer: peer["state"] == "live", "in sync")
@@ -268,14 +268,14 @@ class Story:
                 f"east: its ztunnel received {total} resources again although nothing had changed"
             )
         self._show.done(
-            f"the resync moved no data: {moved} bytes of protocol (the first sync: {self._first_sync}), "
+            f"the resync moved no data: {moved} bytes of overhead (the first sync: {self._first_sync}), "
             "0 messages to east's ztunnel"
         )
 
     async def _peer(
         self, name: str, other: str, happened: Callable[[dict[str, Any]], bool], what: str
     ) -> dict[str, Any]:
-        """Poll cluster *name*'s debug view of its peer *other*. Return the view once *happened* is true."""
+        """Poll /debug/peers of cluster *name*. Return the entry of *other* once *happened* is true for it."""
         last: dict[str, Any] = {}
         try:
             async with asyncio.timeout(self._patience):
@@ -336,7 +336,7 @@ def _check_service(service: Service) -> None:
             f"east: {_GLOBAL} lacks the identity {_IDENTITY}; it has {', '.join(service.subject_alt_names)}"
         )
     if [port.service_port for port in service.ports] != [80]:
-        raise DemoError(f"east: {_GLOBAL} does not have exactly port 80")
+        raise DemoError(f"east: {_GLOBAL} does not have port 80 as its only port")
 
 
 def _check_remote(remote: list[Workload], client: Ztunnel) -> Workload:

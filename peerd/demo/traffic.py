@@ -33,7 +33,8 @@ _HBONE_PORT = 15008
 _GATEWAY = "istio-system/istio-eastwest"
 _STOP_SECONDS = 10.0
 
-# For each cluster's answering service: namespace, name, prefix of Pod addresses in the manifests, Pods.
+# The service that answers in each cluster: (namespace, name, prefix of the Pod addresses in the manifests,
+# number of Pods).
 _SERVICES = {"west": ("books", "reviews", "10.244.5.1", 4), "east": ("sales", "orders", "10.244.3.1", 2)}
 
 
@@ -62,7 +63,7 @@ class Traffic:
         return ""
 
     def addresses(self, name: str) -> Mapping[str, str]:
-        """Return a map from the prefix of Pod addresses in the manifests to a loopback prefix."""
+        """Return a map from the manifests' Pod address prefix to the loopback prefix that replaces it."""
         return {} if self.missing else {_SERVICES[name][2]: f"{self._blocks[name]}.1"}
 
     async def start(self, clusters: Mapping[str, Cluster], root: Path, patience: float) -> None:
@@ -76,7 +77,7 @@ class Traffic:
     async def request(self, client: Ztunnel, caller: Cluster, service: str, patience: float) -> str:
         """Call *service* (`<namespace>/<host>`) from a Pod of *caller* by double HBONE; return the answer.
 
-        Raises DemoError: the client does not know the service, or there was no answer.
+        Raises DemoError if the client does not know the service, or if there was no answer.
         """
         await client.until(lambda: bool(client.remote(service)), patience, f"remote endpoints of {service}")
         target, remote = client.services[service], client.remote(service)[0]

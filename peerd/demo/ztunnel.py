@@ -90,13 +90,13 @@ class Ztunnel:
         await self.until(
             lambda: self._machine.ready(ADDRESS) and self._machine.ready(AUTHORIZATION),
             seconds,
-            "both first answers, of Address and of Authorization",
+            "the first Address response and the first Authorization response",
         )
 
     async def until(self, happened: Callable[[], bool], seconds: float, what: str) -> float:
         """Wait until *happened* is true. Return the monotonic time of the message that made it true.
 
-        Raises DemoError: *happened* did not become true in time, or the stream ended.
+        Raises DemoError if *happened* does not become true in time, or if the stream ends first.
         """
         try:
             async with asyncio.timeout(seconds), self._changed:
@@ -167,7 +167,7 @@ class Ztunnel:
         return self._machine.reject(response, refused) if refused else self._machine.accept(response)
 
     def endpoints(self, service: str) -> list[Workload]:
-        """Return the workloads of the service with the resource name *service*, sorted by uid."""
+        """Return a service's workloads, sorted by uid. *service* is its resource name."""
         return [
             workload
             for _, workload in sorted(self.workloads.items())

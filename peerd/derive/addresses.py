@@ -42,14 +42,15 @@ def parse_block(text: str, network: str) -> NetworkAddress | None:
         return None
     bits = text.partition("/")[2]
     if not bits.isdigit() or (len(bits) > 1 and bits.startswith("0")) or "%" in text:
-        return None  # Python also accepts netmasks (10.0.0.0/255.0.0.0), /08 and zones; Istio does not
+        return None  # unlike Python, Istio refuses IPv6 zones, /08 and netmasks (10.0.0.0/255.0.0.0)
     single = block.prefixlen == block.max_prefixlen
     return NetworkAddress(network, block.network_address.packed, None if single else block.prefixlen)
 
 
-# For global names. It does not overlap istiod's pools, so peerd and istiod can both allocate in one cluster.
+# The pool for global names. It does not overlap istiod's pools, so peerd and istiod can both allocate
+# addresses in one cluster.
 GLOBAL_POOL = "global"
-# For users' ServiceEntries. It equals istiod's pool, so that addresses stay in the range that users know.
+# The pool for users' ServiceEntries. It equals istiod's pool, so that addresses stay in a familiar range.
 SERVICE_ENTRY_POOL = "service-entry"
 
 
@@ -67,7 +68,7 @@ POOLS = {
 
 
 def choose_allocation(host: str, pool: str, taken: Set[bytes]) -> Allocation | None:
-    """Choose a free address of each family for a new *host*, or None if the pool is full.
+    """Choose a free address of each family for a new *host*. Return None if the pool is full.
 
     The hash of the name gives the first candidate, so every replica chooses the same address. The writer of
     allocations (peerd/publish/disk_allocations.py) keeps existing allocations, and waits before it reuses a

@@ -17,7 +17,7 @@ from peerd.model.record import Record
 
 
 class Commit(Record, frozen=True):
-    """The changes since the previous commit, as pairs of key and record. None means that it was removed."""
+    """The changes since the previous commit, as (key, record) pairs. A removed key has the record None."""
 
     # The revision increases by 1 with each commit.
     revision: int
@@ -33,9 +33,9 @@ class Commit(Record, frozen=True):
 
     # Summaries of our global services, by resource name.
     exports: tuple[tuple[str, FederatedService | None], ...] = ()
-    # Our endpoints of global services, by uid, for peers on our own network (decision D31).
+    # Our endpoints of global services, by uid. They are sent to peers on our own network (decision D31).
     flat_exports: tuple[tuple[str, Workload | None], ...] = ()
-    # Like `flat_exports`, plus the services with scope `segment`; for peers of our own segment.
+    # The same for peers in our own segment. It also has the endpoints of services with scope `segment`.
     segment_flat_exports: tuple[tuple[str, Workload | None], ...] = ()
     # This cluster's description for peers; None if unchanged. The lineage is added later, outside derivation.
     info: PeerInfo | None = None
@@ -61,7 +61,7 @@ class Commit(Record, frozen=True):
     diagnostics: tuple[tuple[str, Diagnostic | None], ...] = ()
     # Objects to create, by `<Kind>/<namespace>/<name>`.
     generated: tuple[tuple[str, Generated | None], ...] = ()
-    # The clusters that serve a global name, by `<namespace>/<host>`. The status of Services shows them.
+    # The clusters that serve a global name, by `<namespace>/<host>`. They appear in the Service's status.
     federation: tuple[tuple[str, FederatedName | None], ...] = ()
 
     # -- for our east-west gateways ----------------------------------------------------------------------

@@ -62,7 +62,8 @@ class AddressOwners:
         self._slices = engine.index("slice workloads by address", slices, lambda _uid, each: each.addresses)
         self._allocated = allocated
         self._gateways = engine.index("configured gateways by address", gateways.table, _configured)
-        # Claims are summed up, so a change has constant cost even if thousands of endpoints share an address.
+        # Equal claims are only counted, so a change has constant cost even if thousands of endpoints share an
+        # address.
         sums = engine.aggregate("sums of claimed addresses", (candidates, gateways.table), _claims)
         claims = engine.index(
             "claims by address",
@@ -91,7 +92,7 @@ class AddressOwners:
         )
 
     def claimants(self, ctx: Context, address: NetworkAddress) -> tuple[Claimant, ...]:
-        """Return the owner of the address and the next claimant, so that both can get a diagnostic."""
+        """Return the address's owner and the next claimant in line, so that both can get a diagnostic."""
         return ctx.get(self._claimants, address) or ()
 
 

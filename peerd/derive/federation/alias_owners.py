@@ -17,7 +17,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
 from peerd.model.record import Record
 
-# The peer's Gateway (empty for this cluster), the service and the alias.
+# (the peer's Gateway, service, alias). The Gateway is empty for a claim of this cluster.
 _ClaimKey = tuple[str, str, str]
 
 
@@ -38,7 +38,7 @@ class Claim(Record, frozen=True):
 
 
 class AliasOwners:
-    """Finds the service that owns each alias, and the definition of the alias in that service's clusters."""
+    """Finds the service that owns each alias, and how each cluster with that service defines the alias."""
 
     def __init__(
         self,
@@ -109,7 +109,7 @@ def _owner_definitions(_ctx: Context, alias: str, claims: tuple[Claim, ...]) -> 
 
 
 def _conflicts(_ctx: Context, alias: str, claims: tuple[Claim, ...]) -> dict[str, Diagnostic]:
-    """Return a warning for each of our Services that loses the alias, or wins it against a peer's service."""
+    """Return a warning for each local Service that loses the alias, or wins it against a peer's service."""
     owner = _owner(claims)
     own = [claim.service for claim in claims if not claim.definition.peer]
     messages = {

@@ -1,4 +1,4 @@
-"""Aliases of global services: host names that a segment's templates make (decisions D23, D25).
+"""Aliases of global services: host names made from a segment's templates (decisions D23, D25).
 
 A template is text with the placeholders `{service}`, `{namespace}`, `{labels['k']}` and `{annotations['k']}`.
 The exporting cluster makes the names, because no other cluster knows the Service. An importing cluster
@@ -21,7 +21,7 @@ _LONGEST_HOST = 253
 
 
 class AliasTemplate(Record, frozen=True):
-    """A template of a Segment, and the labels of the Services that it applies to."""
+    """A template of a Segment. It applies to the Services that have the labels in `selector`."""
 
     pattern: str
     selector: labels.Labels
@@ -37,7 +37,7 @@ class TemplateValues(Record, frozen=True):
 
 
 def check_template(pattern: str) -> str:
-    """Return what is wrong with a template, or an empty text."""
+    """Return what is wrong with a template. Return an empty text if it is valid."""
     if not pattern:
         return "is empty"
     rest = _PLACEHOLDER.sub("x", pattern)

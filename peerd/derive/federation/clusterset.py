@@ -20,7 +20,7 @@ def clusterset_host(name: str, namespace: str) -> str:
 
 
 def all_ports(port_lists: Iterable[tuple[FederatedPort, ...]]) -> tuple[FederatedPort, ...]:
-    """Merge the port lists of all clusters, which must be given with the oldest service first.
+    """Merge a service's port lists from all clusters. The list of the oldest service must come first.
 
     A port is left out if an earlier port has the same name or number.
     """
