@@ -28,11 +28,14 @@ def check_draining(gateway: Gateway) -> tuple[Diagnostic, ...]:
     if not text or _WEIGHT.fullmatch(text):
         return ()
     problem = f"{text!r} is not a number from 0 to 100, so nothing is drained"
-    fix = "write 0 to stop, 1 to 99 to move that percentage of traffic away, or 100 for no new connections"
+    fix = (
+        "write 0 to stop draining, 1 to 99 to move that percentage of traffic away,"
+        " or 100 for no new connections"
+    )
     return (warning(name_of("Gateway", gateway), f"metadata.annotations[{ANNOTATION}]", problem, fix),)
 
 
 def remaining_share(gateway: Gateway, info: PeerInfo | None) -> int:
-    """Return a peer's share of traffic, out of WHOLE. Both the peer and our Gateway can drain it."""
+    """Return a peer's share of traffic, out of WHOLE. Both the peer and our Gateway can reduce the share."""
     own = 0 if info is None else min(100, info.draining)
     return (100 - own) * (100 - draining_weight(gateway))

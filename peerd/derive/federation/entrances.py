@@ -78,7 +78,7 @@ class Entrances(Record, frozen=True):
     used: tuple[tuple[DataPlaneAddress, bool], ...] = ()
     spare: tuple[tuple[DataPlaneAddress, bool], ...] = ()  # probed as possible replacements
     announced: tuple[DataPlaneAddress, ...] = ()  # sent by the peer; may replace the link's addresses
-    refused: tuple[str, ...] = ()  # announced addresses that we would use, but that cannot be the peer's
+    refused: tuple[str, ...] = ()  # announced addresses that we would use, but they cannot belong to the peer
     outdated: OutdatedLink | None = None
     record: GatewayRecord = GatewayRecord()  # for the Gateway's status
 
@@ -153,7 +153,7 @@ def _has_ports(address: DataPlaneAddress) -> bool:
 
 
 def recorded_entrances(gateway: Gateway) -> GatewayRecord:
-    """The result is empty if the status was written for other addresses than the Gateway has now."""
+    """The result is empty if the Gateway's addresses have changed since its status was written."""
     dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
     addresses = gateway.status.addresses
     if dialled != tuple(address.value for address in addresses if address.type in _ORDINARY):

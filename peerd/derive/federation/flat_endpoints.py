@@ -158,7 +158,7 @@ class FlatEndpoints:
     def _old_gateways(
         self, ctx: Context, _network: str, replaced: tuple[tuple[NetworkGateway, ...], ...]
     ) -> dict[str, Workload]:
-        """Return replaced gateways that endpoints still refer to, unless their address has a new owner."""
+        """Return each replaced gateway that endpoints still use, unless its address has a new owner."""
         workloads = {}
         for gateway in chain.from_iterable(replaced):
             address = gateway.address.destination
@@ -225,7 +225,7 @@ def _is_allowed(workload: Workload, imported: Import) -> bool:
 
 
 def _is_used(workload: Workload, weight: Weight) -> bool:
-    """Return whether clients receive this endpoint, given how far its peer is drained.
+    """Return whether clients receive this endpoint, which depends on how much its peer is drained.
 
     Local endpoints have weight 1, and no weight can be lower. So instead of lowering weights, draining omits
     some of the peer's endpoints.

@@ -19,7 +19,7 @@ class ExportedName(Record, frozen=True):
 
 
 class FlatExports:
-    """Exported Workloads by uid: `everybody` is for all peers, `segment` for those of our own segment."""
+    """Exported Workloads by uid. `everybody` is for all peers, and `segment` is for peers in our segment."""
 
     def __init__(
         self,
@@ -71,7 +71,7 @@ class FlatExports:
 
 
 def _is_candidate(workload: Workload, local: str) -> bool:
-    """Without HBONE, callers cannot check the workload's identity. The workload need not be ready."""
+    """A candidate need not be ready, but it must use HBONE so that callers can check its identity."""
     for entry in workload.services:
         if not entry.service.endswith(local):
             return workload.tunnel_protocol is TunnelProtocol.HBONE and bool(workload.addresses)

@@ -61,7 +61,7 @@ def exposed_port(gateway: Gateway) -> int | None:
 
 
 def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
-    """Return a Gateway's listeners by name: one for each port and each address that a replica may bind."""
+    """Return a Gateway's listeners by name: one per port on each address that a replica may bind."""
     addresses = [ANY_IPV4, ANY_IPV6]
     addresses += [
         address.value
@@ -85,8 +85,8 @@ def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
 class PortEndpoints(Record, frozen=True):
     """The endpoints of an exported service, and the endpoints that each port leads to.
 
-    Ports that the same Pods serve share one set of endpoints. So if a service has 200 ports and one Pod
-    changes, a gateway gets one message, not 200.
+    If the same Pods serve several ports, these ports share one set of endpoints. So if a service has 200
+    ports and one Pod changes, a gateway gets one message, not 200.
     """
 
     names: tuple[tuple[int, str], ...]  # port, name of its endpoints
@@ -107,7 +107,7 @@ def clusters(
 
 
 def preference(distribution: str) -> tuple[Scope, ...]:
-    """Return those preferences of a traffic distribution that can rank endpoints within one cluster (D26)."""
+    """Return a traffic distribution's preferences, but only those that apply within one cluster (D26)."""
     balancing = global_load_balancing(distribution)
     if balancing is None or balancing.mode is not Mode.FAILOVER:
         return ()
@@ -143,7 +143,7 @@ class GatewayConfig:
             by_alias,
             lambda _ctx, _alias, services: min(services, key=age_rank).resource_name,
         )
-        # Keep only endpoints of global names and waypoints, so that other Pods cause no work here.
+        # Keep only the endpoints of global names and of waypoints, so that other Pods cause no work here.
         local = f".svc.{settings.domain}"
 
         def services_of(_uid: str, workload: Workload) -> Iterable[str]:
@@ -213,7 +213,7 @@ class GatewayConfig:
         return PortEndpoints(tuple((number, names[number]) for number in numbers), tuple(endpoints))
 
     def _healthy(self, ctx: Context, service: str, local: str = "") -> list[tuple[tuple[Port, ...], Member]]:
-        """Return a service's healthy endpoints on our own network: those that count towards capacity (D27).
+        """Return a service's healthy endpoints on our own network. Only these count as capacity (D27).
 
         Each endpoint is returned with its ports. The ports of the *local* name are preferred, because peers
         influence the ports of a global name.
@@ -271,7 +271,7 @@ class GatewayConfig:
 
 
 def _service_ports(workload: Workload, *services: str) -> tuple[Port, ...]:
-    """Return the workload's ports for the first of *services* that it serves."""
+    """Find the first of *services* that the workload serves, and return the workload's ports for it."""
     ports = {entry.service: entry.ports for entry in workload.services}
     return next((ports[service] for service in services if service in ports), ())
 

@@ -14,7 +14,7 @@ _LARGEST_WEIGHT = 65_535  # Envoy limits the sum of a cluster's weights to 32 bi
 
 
 class Member(Record, frozen=True):
-    """A Pod that accepts HBONE for a service, either as its endpoint or as its waypoint."""
+    """A Pod that accepts HBONE for a service. The Pod is an endpoint or a waypoint of that service."""
 
     address: bytes
     port: int = HBONE_PORT
@@ -61,14 +61,15 @@ _IS_SHARED: Mapping[Scope, Callable[[GatewayPlace, GatewayLocation], bool]] = {
     Scope.NODE: lambda place, here: place.node == here.node,
 }
 RANKED = tuple(_IS_SHARED)
-"""The routing preferences that can tell apart the endpoints within one cluster and network."""
+"""The routing preferences that can distinguish between endpoints within one cluster and network."""
 
 
 def ranked(endpoints: GatewayEndpoints, here: GatewayLocation) -> GatewayEndpoints:
-    """Set the priorities for a gateway at *here*, like ztunnel's mode FAILOVER (wire-contract §3.3).
+    """Set the priorities as ztunnel does in mode FAILOVER (wire-contract §3.3).
 
-    Places that match more preferences rank higher. Preferences are checked in order, and those after the
-    first mismatch do not count. Priorities start at 0 and have no gaps, because Envoy requires that.
+    *here* is the gateway's location. Places that match more preferences rank higher. Preferences are checked
+    in order, and those after the first mismatch do not count. Priorities start at 0 and have no gaps, because
+    Envoy requires that.
     """
 
     def count_shared(place: GatewayPlace) -> int:

@@ -42,7 +42,7 @@ def untrusted(gateway: Gateway, settings: Settings) -> Diagnostic | None:
     trusted = trusted_namespaces(gateway_class, settings)
     if namespace in trusted:
         return None
-    fix = f"move it there, or add {namespace} to --trusted-gateway-namespaces"
+    fix = f"move the Gateway there, or add {namespace} to --trusted-gateway-namespaces"
     if gateway_class == EAST_WEST_CLASS:
         fix += " (or to --gateway-namespaces, so that peerd also runs the gateway)"
     text = f"Gateways of class {gateway_class} have an effect in {', '.join(trusted)} only"
@@ -56,7 +56,7 @@ def remote_network(gateway: Gateway, view: PeerView | None) -> str:
 
 
 def gateway_service_account(gateway: Gateway) -> str:
-    """Return the account that the Gateway's annotation names, or its class's default (wire-contract §4.6)."""
+    """Return the account in the Gateway's annotation, or the Gateway class's default (wire-contract §4.6)."""
     account = gateway.metadata.annotations.gateway_service_account
     if account:
         return account
@@ -130,7 +130,7 @@ def gateway_workload(gateway: NetworkGateway) -> Workload:
         network=gateway.network,
         trust_domain=gateway.trust_domain,
         service_account=gateway.service_account,
-        workload_name=gateway.service_account,  # as in Istio, a gateway has its account's name
+        workload_name=gateway.service_account,  # as in Istio, a gateway is named after its account
         cluster_id=gateway.cluster,
         workload_type=WorkloadType.DEPLOYMENT,  # istiod leaves it unset (golden: networks)
     )
@@ -232,9 +232,10 @@ class NetworkGateways:
         return {(meta.namespace, meta.name, address_text(entry)): entry for entry in reversed(gateways)}
 
     def _find(self, ctx: Context, network: str) -> GatewayAddress | None:
-        """Prefer a Gateway labelled with *network*, then the oldest Gateway whose peer announces it.
+        """Prefer a Gateway labelled with *network*, then the oldest Gateway whose peer announces *network*.
 
-        A peer that announces our own network is ignored, or all our workloads would get its gateway.
+        A peer that announces our own network is ignored. Otherwise, all our workloads would get that peer's
+        gateway.
         """
         gateways = ctx.find(self.by_network, network)
         labelled = next((gateway for gateway in gateways if not gateway.network_from_peer), None)

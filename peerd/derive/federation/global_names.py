@@ -49,9 +49,10 @@ def global_load_balancing(distribution: str) -> LoadBalancing | None:
 
 
 def with_service_policy(balancing: LoadBalancing | None, own: LoadBalancing | None) -> LoadBalancing | None:
-    """Apply our Service's traffic settings, which in this cluster affect all names of the Service.
+    """Apply our Service's traffic settings. In this cluster, they affect all names of the Service.
 
-    `internalTrafficPolicy: Local` overrides any preference. `publishNotReadyAddresses` adds to it.
+    `internalTrafficPolicy: Local` overrides any preference. `publishNotReadyAddresses` applies in addition to
+    the preference.
     """
     if own is None:
         return balancing
@@ -84,12 +85,12 @@ class Definition(Record, frozen=True):
 
 
 class GlobalName(Record, frozen=True):
-    """A host name as all clusters together define it."""
+    """The merged definitions of one host name, from all clusters."""
 
     host: str
     name: str  # of the service
     namespace: str
-    ports: tuple[FederatedPort, ...]  # of the oldest definition; with ServiceExports, of all definitions
+    ports: tuple[FederatedPort, ...]  # of the oldest definition (of all, if ServiceExports made the name)
     distribution: str  # of the oldest definition
     identities: tuple[str, ...]  # of all peers
     common_ports: frozenset[int]  # the port numbers that every cluster has
@@ -152,7 +153,7 @@ def _oldest(definitions: tuple[Definition, ...]) -> Definition:
 
 
 def _without_repeats(definitions: Iterable[Definition], value: Callable[[Definition], object]) -> list[Any]:
-    """Return *value* of each definition, without consecutive repeats. Most clusters have the same value."""
+    """Apply *value* to each definition, and drop consecutive repeats. Most clusters have the same value."""
     return [run for run, _ in groupby(map(value, definitions))]
 
 
@@ -234,8 +235,8 @@ _EXPORTS_MUST_AGREE: tuple[tuple[str, Callable[[Definition], object], Callable[[
 def shared_ports(ports: Iterable[Port], common: frozenset[int]) -> tuple[Port, ...]:
     """Adjust *ports* for a Service that several clusters serve. Every cluster has the *common* ports.
 
-    Any other port gets no target port, so that ztunnel uses only the endpoints with their own mapping for
-    it. With a target port, ztunnel would use every endpoint (wire-contract §3.3).
+    Any other port gets no target port, so that ztunnel uses only the endpoints that list this port
+    themselves. With a target port, ztunnel would use every endpoint (wire-contract §3.3).
     """
     return shared(
         tuple(

@@ -43,7 +43,7 @@ from peerd.model.record import Record
 
 
 class Membership(Record, frozen=True):
-    """A global name that the endpoints of a local service also serve, and the ports of the name."""
+    """A global name and its ports. The endpoints of a local service serve this name too."""
 
     service: str
     ports: frozenset[int]
@@ -94,7 +94,7 @@ class GlobalServices:
         )
         self.scoped = scoped.table  # by `<namespace>/<name>` of the service
         # Finds the Service of a waypoint that is given by its IP address. ServiceEntries are left out,
-        # because their authors can claim any address; Kubernetes allocates those of Services.
+        # because their authors can claim any address. A Service's address is allocated by Kubernetes.
         self.by_address = engine.index(
             "Services by address",
             hostnames.table,
@@ -109,8 +109,9 @@ class GlobalServices:
             views=views,
             imports=imports,
         )
-        self.imports = accepted.table  # by the key of the Gateway and `<namespace>/<name>` of the service
-        # Hides the most frequent changes of an import, such as its number of endpoints or a stale peer.
+        self.imports = accepted.table  # by the Gateway's key and the service's `<namespace>/<name>`
+        # This view hides the most frequent changes of an import, for example when the number of endpoints
+        # changes or the peer becomes stale.
         described = engine.view("descriptions of imports", self.imports, same_description)
         self._takeovers = Takeovers(
             engine,
@@ -199,7 +200,7 @@ class GlobalServices:
         return [ports for key in keys if (ports := ctx.get(self.ports, key)) is not None]
 
     def served_local_name(self, ctx: Context, imported: Import) -> list[ServicePorts]:
-        """Return the Service for an import's local name after a takeover, with all its ports."""
+        """Return the Service, with all its ports, for an import's local name after a takeover."""
         key = f"{imported.service.namespace}/{imported.service.local_host}"
         ports = ctx.get(self.local_ports, key) or ctx.get(self.ports, key)
         return [] if ports is None else [ports]
@@ -245,7 +246,7 @@ class GlobalServices:
         return {name.host: GLOBAL_POOL}
 
     def _is_service_entry(self, ctx: Context, name: GlobalName) -> bool:
-        """Return whether *name* is a local ServiceEntry's host and also an alias that only peers define.
+        """Return whether *name* is an alias that only peers define, and a local ServiceEntry has that host.
 
         An alias that already has an address stays in use: a later ServiceEntry cannot take it over.
         """
@@ -271,7 +272,7 @@ class GlobalServices:
         )
 
     def _of_other_namespace(self, ctx: Context, service: WireService) -> WireService | None:
-        """Return a global service with the same host as a ServiceEntry, but in another namespace.
+        """Return a global service of another namespace that has the same host as the ServiceEntry *service*.
 
         If several Services have the same host, only one of them is canonical (§4.4). A ServiceEntry must not
         receive requests that are meant for another service.

@@ -27,7 +27,10 @@ from peerd.model.record import Record, shared
 
 
 class Link(Record, frozen=True, order=True):
-    """An istio-remote Gateway with a connected peer. Per cluster, the link that sorts first is used."""
+    """An istio-remote Gateway with a connected peer.
+
+    If several links lead to one cluster, the first link in sort order is used.
+    """
 
     stale: bool
     created: str
@@ -99,11 +102,11 @@ class Origin(Record, frozen=True):
     # The peer's global names are in our segment's domain, so one name means one service in both clusters.
     same_names: bool
     locality: Locality  # of the Gateway
-    sidecar_port: int = 0  # where the peer's gateways pass TLS on to its sidecars
+    sidecar_port: int = 0  # the port on which the peer's gateways forward TLS to sidecars
 
 
 class Import(Record, frozen=True):
-    """A service of a peer that this cluster imports."""
+    """A service that this cluster imports from a peer."""
 
     origin: Origin
     key: str  # `<namespace>/<global host>`; stored because many look-ups need it
@@ -114,7 +117,7 @@ class Import(Record, frozen=True):
 class Source(Record, frozen=True):
     """The peer behind a Gateway, and the services that the Gateway allows."""
 
-    preferred: tuple[str, ...]  # Gateways to the same cluster that are preferred to this Gateway
+    preferred: tuple[str, ...]  # Gateways that lead to the same cluster and are preferred to this one
     domain: str  # of the peer's global names
     same_segment: bool
     namespaces: frozenset[str]  # the allowed ones; empty: all
@@ -239,7 +242,7 @@ def accept(source: Source, service: FederatedService, system_namespace: str) -> 
 
 
 def _same_permissions(old: Source, new: Source) -> bool:
-    """A change of only weight or locality may reach the imports over several batches."""
+    """If nothing changes except weight or locality, the imports may be updated over several batches."""
     origin = msgspec.structs.replace(
         old.origin, stale=new.origin.stale, share=new.origin.share, locality=new.origin.locality
     )
@@ -269,7 +272,7 @@ def definition_of(imported: Import) -> Definition:
         namespace=service.namespace,
         cluster=imported.origin.cluster,
         peer=imported.origin.peer,
-        ports=shared(service.ports),  # equal in thousands of clusters; one shared copy compares fast
+        ports=shared(service.ports),  # equal in thousands of clusters; sharing makes comparisons fast
         distribution=service.distribution,
         scope=service.scope,
         identities=service.identities,

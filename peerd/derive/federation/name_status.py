@@ -12,7 +12,7 @@ from peerd.limits import STATUS_NAMES
 from peerd.model.address import Workload
 from peerd.model.federation import FederatedName
 
-# The service's resource name, the owner of its Pods (such as a Deployment), and whether they have sidecars.
+# The service's resource name, the Pods' owner (such as a Deployment), and whether the Pods have sidecars.
 _OwnerKey = tuple[str, str, bool]
 
 
@@ -47,7 +47,7 @@ class NameStatus:
     def _status(self, ctx: Context, _key: str, definitions: tuple[Definition, ...]) -> FederatedName:
         first = definitions[0]
         service = f"{first.namespace}/{first.name}"
-        # peerd shows the serving clusters only in the status of a Service, not in that of a ServiceEntry.
+        # The clusters that serve a name appear only in a Service's status, not in a ServiceEntry's status.
         own = any(not each.peer and each.source == SERVICE for each in definitions)
         clusters = sorted({each.cluster for each in definitions if each.peer})
         scoped = ctx.get(self._global_services.scoped, service) if own else None

@@ -1,9 +1,9 @@
 """Find outdated addresses in links, and their replacements (decision D46).
 
 A link is a copy of the addresses and ports of the peer's gateway. The user may have a good reason to write
-other addresses than the peer announces, for example to use a private connection, a NAT or a host name. So an
-address is outdated only if the peer has stopped announcing it, or if it fails while an announced address
-answers.
+addresses that the peer does not announce, for example to use a private connection, a NAT or a host name. So
+an address is outdated only if the peer has stopped announcing it, or if the address fails while an announced
+address answers.
 """
 
 from collections.abc import Iterable, Sequence
@@ -13,7 +13,7 @@ from peerd.model.federation import DataPlaneAddress, GatewayHistory, HostPort, P
 from peerd.model.gateway_history import announced_places, host_port, host_port_text
 from peerd.model.record import Record
 
-_NAMED = 3  # the most addresses that a message lists
+_NAMED = 3  # the maximum number of addresses in a message
 
 
 class Link(Record, frozen=True):
@@ -82,7 +82,7 @@ def find_outdated(
 def _gone(
     places: Iterable[HostPort], announced: frozenset[HostPort], previous: Sequence[HostPort]
 ) -> frozenset[HostPort]:
-    """Return the *places* whose host, or whose pair of host and port, the peer no longer announces."""
+    """Return the *places* that the peer has stopped announcing, either as a host or as a host and port."""
     hosts, previous_hosts = {host for host, _ in announced}, {host for host, _ in previous}
     return frozenset(
         place
@@ -93,7 +93,7 @@ def _gone(
 
 
 def _names(old: Sequence[HostPort], new: Sequence[DataPlaneAddress], *, control: bool) -> tuple[str, str]:
-    """Return the old and the new addresses as text. Ports are included if only a port has changed."""
+    """Return the old and the new addresses as text. Ports are included if no host has changed."""
     places = [host_port(each.value, each.control_port if control else each.port) for each in new]
     if {host for host, _ in old} <= {host for host, _ in places}:
         return _text(map(host_port_text, old)), _text(map(host_port_text, places))

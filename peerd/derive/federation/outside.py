@@ -68,9 +68,9 @@ class Outside:
         services: Collection[str, Service],
         exports: Collection[str, FederatedService],
     ) -> Collection[str, Service]:
-        """Return the global *services* as machines in other networks need them; empty without machines.
+        """Return the global *services*, extended for machines in other networks.
 
-        *exports* have the identities of our endpoints.
+        Without such machines, the result is empty. *exports* contain the identities of our endpoints.
         """
 
         def extend(ctx: Context, _key: str, service: Service) -> Service | None:
@@ -133,7 +133,7 @@ class Outside:
 
 
 class _Entrance(Record, frozen=True):
-    """Our own gateway: its first address, as in `network_gateway`, and its Workloads by uid."""
+    """Our own gateway: its first address (used for `network_gateway`) and its Workloads by uid."""
 
     address: GatewayAddress
     workloads: dict[str, Workload]

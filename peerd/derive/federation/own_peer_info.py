@@ -82,7 +82,7 @@ class OwnPeerInfo:
         return {port.port: port.node_port for service in services for port in service.spec.ports}
 
     def _check_network(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-        """A network label that differs from the cluster's is the most common configuration mistake."""
+        """The most common configuration mistake is that the Gateway's label names the wrong network."""
         label, network = gateway.metadata.labels.get(labels.NETWORK, ""), self._mesh.of(ctx).network
         if not label or label == network:
             return {}

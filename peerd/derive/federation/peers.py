@@ -26,7 +26,10 @@ _SHA256 = re.compile(r"[0-9a-f]{64}")
 
 
 def parse_expiry(text: str) -> int | None:
-    """Convert `90`, `90s`, `10m`, `24h` or `7d` to seconds. Empty gives the default; invalid gives None."""
+    """Convert `90`, `90s`, `10m`, `24h` or `7d` to seconds.
+
+    Return the default if *text* is empty, and None if it is invalid.
+    """
     if not text:
         return EXPIRE_AFTER
     match = _DURATION.fullmatch(text)
@@ -54,7 +57,7 @@ def check(gateway: Gateway) -> tuple[Diagnostic, ...]:
     expiry = gateway.metadata.annotations.peer_expiry
     if parse_expiry(expiry) is None:
         field = "metadata.annotations[peering.peerd.io/expire-after]"
-        fix = "write seconds or 90s, 10m, 24h; 0 means never. Until this is corrected, 24h is used"
+        fix = "write a duration like 90, 90s, 10m or 24h; 0 means never. Until this is corrected, 24h is used"
         problems.append(error(where, field, f"{expiry!r} is not a duration", fix))
     issuer = _issuer(gateway)
     if issuer and not _SHA256.fullmatch(issuer):
@@ -73,12 +76,12 @@ def remote_peer(
     *,
     entrances: Entrances = Entrances(),  # noqa: B008 (it is frozen)
 ) -> RemotePeer | None:
-    """Return the peer behind an istio-remote Gateway, or None if its configuration is invalid.
+    """Return the peer behind an istio-remote Gateway, or None if the Gateway's configuration is invalid.
 
     *trust_domain* is the mesh's trust domain, which is used if the Gateway names none. *domains* are the
     domains that the peer's segment may have. *entrances* are the addresses of the peer's gateway. By default,
-    the peer's control plane must have the service account from our settings and the same system namespace as
-    ours (D14).
+    the peer's control plane must run in the same system namespace as ours, and must use the service account
+    from our settings (D14).
     """
     addresses, port, issuer = _addresses(gateway), xds_port(gateway), _issuer(gateway)
     if not addresses or not 0 < port < 65536 or (issuer and not _SHA256.fullmatch(issuer)):

@@ -34,7 +34,7 @@ from peerd.model.record import shared
 
 
 def split(capacity: int, gateways: int) -> tuple[int, ...]:
-    """Split *capacity* evenly (D27). The first gateways get the remainder, and each gets at least 1."""
+    """Split *capacity* evenly (D27). The first gateways get the remainder. Every gateway gets at least 1."""
     share, rest = divmod(capacity, gateways)
     return tuple(max(1, share + (position < rest)) for position in range(gateways))
 
@@ -64,11 +64,11 @@ def remote_workloads(
     own_network: str,
     weight: Weight = Weight(),  # noqa: B008 (it is frozen)
 ) -> dict[str, Workload]:
-    """Return the Workloads of an import by uid: one for each network, locality and gateway.
+    """Return the Workloads of an import by uid: one for each combination of network, locality and gateway.
 
-    *services* are this cluster's Services that lead to the import, with the peer's ports. Without a gateway
-    there is no Workload. For a peer on *own_network*, the cluster name is added to the network name, because
-    ztunnel uses gateways only for other networks.
+    *services* are this cluster's Services that lead to the import. They list only ports that the peer has.
+    Without a gateway there is no Workload. For a peer on *own_network*, the cluster name is added to the
+    network name, because ztunnel uses gateways only for other networks.
     """
     by_address = {gateway.address: gateway for gateway in gateways}
     workloads: dict[str, Workload] = {}
@@ -102,7 +102,7 @@ def remote_workloads(
 
 @lru_cache(maxsize=1 << 12)
 def remote_ports(theirs: tuple[FederatedPort, ...], ports: tuple[Port, ...]) -> tuple[Port, ...]:
-    """Return those *ports* of a Service that the peer also has, each with a non-zero target port (§3.3)."""
+    """Keep each of a Service's *ports* if the peer has it too. Each gets a non-zero target port (§3.3)."""
     targets = {port.number: port.target or port.number for port in theirs}
     return tuple(
         Port(port.service_port, port.target_port or targets[port.service_port])
@@ -119,7 +119,7 @@ def fill_locality(locality: Locality, gateway: Locality) -> Locality:
 
 
 def remote_uid(imported: Import, text: str) -> str:
-    """Return the uid of one Workload of an import. *text* tells the Workloads of that import apart."""
+    """Return the uid of one Workload of an import. *text* differs for each Workload of that import."""
     digest = f"{xxhash.xxh32_intdigest(text.encode()):08x}"
     return f"autogen.{imported.origin.cluster}.{imported.service.namespace}.{imported.service.name}.{digest}"
 
@@ -167,7 +167,7 @@ class RemoteEndpoints:
         self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)
 
     def entrances(self, ctx: Context, peer: str, network: str) -> tuple[NetworkGateway, ...]:
-        """Return the peer's gateways into *network*; if it has none, those of any cluster in that network."""
+        """Return the peer's gateways into *network*. If the peer has none, return all gateways into it."""
         gateways = ctx.find(self._gateways.gradual, network)
         if self._beside_istiod:
             return gateways[:1]  # istiod uses one gateway for a network
@@ -178,7 +178,7 @@ class RemoteEndpoints:
         if ctx.same(self._global_services.taken_over) is not None:
             services += self._global_services.served_local_name(ctx, imported)
         if not services:
-            return {}  # no name has its addresses yet
+            return {}  # none of the import's names has an address yet
         own = self._mesh.of(ctx).network
         networks = {capacity.network for capacity in imported.service.capacity} - {own}
         gateways = [
@@ -225,7 +225,8 @@ class RemoteEndpoints:
                         "metadata.labels[topology.istio.io/network]",
                         f"neither this cluster nor {cluster} names its network, so it is unknown whether"
                         " its Pods can be reached, and they are not used",
-                        "label both system namespaces with a network, the same one if Pods reach each other",
+                        "label both system namespaces with a network; use the same network if Pods can"
+                        " reach each other",
                     )
                 )
             elif network != mesh.network and not self.entrances(ctx, peer, network):

@@ -31,7 +31,7 @@ LOCAL_ONLY = Reach(opted_out=True)
 def read_reach(
     service: Mapping[str, str], namespace: Mapping[str, str], rules: Iterable[ScopeRule] = ()
 ) -> Reach:
-    """Return the reach of a Service from its labels, those of its Namespace, and the mesh's *rules*.
+    """Return how far a Service is visible, based on its labels, its Namespace's labels and mesh *rules*.
 
     The Service's labels win over the Namespace's, and both win over *rules*. Unknown values are ignored;
     `check_labels` reports them.

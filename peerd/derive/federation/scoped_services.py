@@ -34,7 +34,7 @@ _NO_TCP_PORT = "has no TCP port, but other clusters can only be reached by TCP"
 
 
 class ScopedService(Record, frozen=True):
-    """A local Service or ServiceEntry that is exported, taken over, or has a problem with its labels."""
+    """A local Service or ServiceEntry that is exported, is taken over, or has a problem with its labels."""
 
     info: ServiceInfo
     reach: Reach
@@ -48,7 +48,7 @@ class ScopedService(Record, frozen=True):
 
 
 class ScopedServices:
-    """ScopedService records under `<namespace>/<name>`. A Service wins over a ServiceEntry of its name."""
+    """ScopedService records under `<namespace>/<name>`. A Service wins over a ServiceEntry with that key."""
 
     def __init__(
         self,
@@ -271,7 +271,7 @@ def _check_workload_entry(_ctx: Context, _key: str, entry: WorkloadEntry) -> dic
 
 
 def _federated_ports(info: ServiceInfo, ports: Iterable[tuple[int, str]]) -> tuple[FederatedPort, ...]:
-    """Return those *ports* (pairs of number and name) that the service serves, without duplicate numbers."""
+    """Return the *ports* that the service serves, each number only once. *ports* are (number, name) pairs."""
     served = {port.service_port: port for port in info.service.ports}
     by_number: dict[int, FederatedPort] = {}
     for number, name in ports:

@@ -10,7 +10,7 @@ from peerd.model.kube.istio import Segment as SegmentObject
 from peerd.model.mesh import Settings
 
 MEMBERSHIP = "admin.solo.io/segment"
-"""The label of the system namespace that names the cluster's segment."""
+"""This label on the system namespace names the cluster's segment."""
 
 
 class Segments:
@@ -57,8 +57,9 @@ class Segments:
     def peer_domains(self, ctx: Context, listed: str) -> frozenset[str]:
         """Return the domains in which a peer may name its services.
 
-        These are the default domain, those of the Segments in our system namespace, and those that the
-        peer's Gateway has *listed*. A name in another domain could belong to this cluster or a public site.
+        These are the default domain, the domains of the Segments in our system namespace, and the domains
+        *listed* in the peer's Gateway. A name in another domain could belong to this cluster or a public
+        site.
         """
         return ctx.ask(self._peer_domains, listed)
 
@@ -112,7 +113,7 @@ def check_domain(domain: str, cluster_domain: str) -> str:
 def _check_segment(segment: SegmentObject, cluster_domain: str) -> tuple[Diagnostic, ...]:
     where, problems = name_of("Segment", segment), []
     if problem := check_domain(segment.spec.domain, cluster_domain):
-        fix = f"write a domain of the segment's own, like mesh.acme; until then, {DEFAULT_DOMAIN} is used"
+        fix = f"give the segment its own domain, like mesh.acme; until then, {DEFAULT_DOMAIN} is used"
         problems.append(error(where, "spec.domain", problem, fix))
     fix = "correct the template; until then, it makes no names"
     for position, alias in enumerate(segment.spec.aliases):

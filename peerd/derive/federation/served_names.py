@@ -14,7 +14,7 @@ from peerd.model.federation import FederatedService, ServedName, ServingCluster
 
 
 class ServedNames:
-    """Reads the derived tables. It may be used from threads other than the one that derives them.
+    """Reads the derived tables. Any thread may use this class, not only the thread that derives the tables.
 
     While a batch is being derived, an answer may show only some changes of that batch. `healthy` is None if
     the number of healthy endpoints is not derived yet.
@@ -52,7 +52,7 @@ class ServedNames:
         )
 
     def _own(self, key: str, name: GlobalName) -> Iterator[ServingCluster]:
-        """Yield this cluster if it exports the name, or has the Service whose local name is taken over."""
+        """Yield this cluster if it exports the name, or if a local Service has this name (a takeover)."""
         local = self._hostnames.get(key)
         if name.own or (local is not None and local.source == SERVICE):
             summary = self._exports.get(f"{name.namespace}/{name.name}")

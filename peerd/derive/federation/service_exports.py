@@ -1,4 +1,4 @@
-"""Problems of ServiceExports (KEP-1645). What they export is decided in scoped_services.py.
+"""Problems of ServiceExports (KEP-1645). scoped_services.py decides what is exported.
 
 The first word of a problem's key says which status condition shows the problem
 (peerd/publish/service_conditions.py).
