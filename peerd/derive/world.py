@@ -340,7 +340,7 @@ class World:
             "federation": self._status_of(names, exports.without_ztunnel, info.sidecar_port),
             "ways": [gateways.probed],
         }
-        # Each output with the name of its field in `Commit`.
+        # Pairs of a field name of `Commit` and an output for that field.
         self._outputs = [
             (field, engine.output(table)) for field, sources in tables.items() for table in sources
         ]
@@ -379,7 +379,7 @@ class World:
         return self.engine.work(should_yield)
 
     def commit(self) -> Commit:
-        """Return the batch's changes as one revision. Raises RuntimeError if `work` has not finished it."""
+        """Return the batch's changes as one revision. Raises RuntimeError if `work` has not finished."""
         revision = self.engine.commit()
         facts = self.mesh.facts.values[ONLY]
         taken: dict[str, list[Any]] = {"diagnostics": list(self._faults())}
@@ -391,7 +391,7 @@ class World:
         return Commit(revision=revision, info=info, network=facts.network, **changes)
 
     def _faults(self) -> Iterator[tuple[str, Diagnostic | None]]:
-        """Yield the faults (exceptions in derivation, so bugs in peerd) that appeared or disappeared."""
+        """Yield the faults that appeared or disappeared. A fault is an exception in derivation: a bug."""
         faults = self.engine.faults
         for name in [name for name in self._reported if name not in faults]:
             del self._reported[name]

@@ -1,9 +1,9 @@
-"""Run a program that ends with the process that started it, even if that process is killed.
+"""Run a program so that it ends when its parent process ends, even if the parent is killed.
 
 Started as a script: `python child.py PARENT-PID PROGRAM [ARGUMENT...]`. On Linux, the script asks the kernel
-to send it SIGTERM when the parent dies. Then it starts the program with exec, and the request stays in force.
-The script is needed because the parent has threads, and so cannot safely make the request between fork and
-exec.
+to send it SIGTERM when the parent dies. Then the script starts the program with exec, which keeps this
+setting. The script is needed because the parent has threads, and so cannot safely make that system call
+between fork and exec.
 """
 
 import ctypes

@@ -52,7 +52,7 @@ class GatewaySettings(Record, frozen=True):
         return self.bind or self._any
 
     def listening(self, address: str, usual_port: int) -> str:
-        """Return the `host:port` to listen on for *address*. An empty host means all IP families."""
+        """Return the `host:port` to listen on for *address*. An empty host means all addresses."""
         host, port = split_address(address) if address else ("", usual_port)
         return join_address(host or self._any, port)
 

@@ -1,6 +1,6 @@
 """Runs this cluster's east-west gateways, which have class `istio-eastwest` (decisions D33, D39).
 
-peerd does not watch the gateways' Deployments and parameters. There are few of these objects, so it reads
+peerd does not watch the gateways' Deployments and parameters. These objects are few, so peerd simply reads
 them every few seconds. An unused object is deleted only if peerd made it, and only after the source of
 Kubernetes objects has reported all Gateways.
 """
@@ -30,16 +30,17 @@ from peerd.publish.gateway_conditions import GatewayFacts, service_addresses
 log = structlog.get_logger("peerd.gateways")
 
 _LOOK = 5.0  # seconds between two checks of parameters and addresses
-_COUNT_DIGITS = 9  # parameters can set any annotation, and `replicas` has 32 bits
+# `replicas` has 32 bits. The annotation REPLICAS_LEFT may hold a larger number, because users can set it.
+_COUNT_DIGITS = 9
 
 
 class GatewayController:
     """Makes and deletes the objects of gateways. Call it from one event loop.
 
     Args:
-        permit: only the replica that may write does anything here.
+        permit: says whether this replica may write. If it may not, the controller does nothing.
         changed: called with the key of a Gateway when its `facts` have changed.
-        other_roots: returns the roots of other trust domains, as PEM by name.
+        other_roots: returns the roots of other trust domains, as a map from trust domain to PEM.
     """
 
     def __init__(
@@ -85,7 +86,7 @@ class GatewayController:
             self._wake.set()
 
     def settle(self) -> None:
-        """Note that the source has reported all Gateways."""
+        """Record that the source has reported all Gateways."""
         self._settled = True
         self._wake.set()
 
@@ -106,7 +107,7 @@ class GatewayController:
             try:
                 await self._bring_in(namespace)
             except ApiError as error:
-                self._trouble(namespace, error)  # go on, because a Role may be missing only here
+                self._trouble(namespace, error)  # go on, because a Role may be missing in this namespace only
             except ApiUnreachableError as error:
                 self._trouble(namespace, error)
                 return
@@ -241,7 +242,7 @@ def _replicas_left(name: str, objects: Mapping[Resource, Sequence[Mapping[str, A
 def _check_account(gateway: Gateway, other: str) -> None:
     if other:
         raise ParameterError(
-            f"account {gateway_service_account(gateway)} also belongs to Gateway {other}, so each could pass"
-            " for the other; give this Gateway its own account with the annotation"
+            f"account {gateway_service_account(gateway)} also belongs to Gateway {other}, so both would have"
+            " the same identity; give this Gateway its own account with the annotation"
             " gateway.istio.io/service-account"
         )

@@ -1,7 +1,7 @@
 """Logic shared by all kinds of workload (wire-contract §4.2).
 
-Pods of a ReplicaSet differ in name, address and node only. One memo computes all fields that depend on
-namespace, labels and named ports, once for all these Pods. So each Pod has two dependencies instead of
+Pods of a ReplicaSet differ in name, address and node only. The fields that depend on namespace, labels and
+named ports are computed once for all these Pods, in one memo. So each Pod has two dependencies instead of
 twenty.
 """
 
@@ -61,10 +61,10 @@ class PodContext(Record, frozen=True):
 
 
 def takes_names(workload: Workload, entry: ServicePorts) -> bool:
-    """Whether *workload* accepts calls that address the service of *entry* by its host name.
+    """Whether *workload* accepts calls to the host name of *entry*'s service.
 
-    A gateway sends such calls, and ztunnels and waypoints accept them. A waypoint's Pod is recognised by port
-    15008 of its Service. A sidecar accepts only calls to its own address.
+    Gateways send such calls. Both ztunnels and waypoints accept them. A Pod counts as a waypoint if its
+    Service has port 15008. A sidecar accepts only calls to its own address.
     """
     return has_ztunnel(workload) or any(port.service_port == HBONE_PORT for port in entry.ports)
 

@@ -15,7 +15,7 @@ from peerd.model.kube.core import ConfigMap, Namespace
 from peerd.model.mesh import MeshConfig, Settings
 from peerd.model.record import Record
 
-# The key of tables that hold one record.
+# A table that holds only one record uses this key.
 ONLY = ""
 
 _FIELDS = {field.encode_name: field for field in msgspec.structs.fields(MeshConfig)}
@@ -25,7 +25,7 @@ class NamespaceFacts(Record, frozen=True):
     """The parts of a Namespace that derivation reads."""
 
     name: str
-    # The labels bind waypoints and name the network (wire-contract §4.4, §4.5).
+    # The labels say which waypoints and which network are used (wire-contract §4.4, §4.5).
     labels: dict[str, str]
     # Annotations that Services inherit.
     traffic_distribution: str = ""
@@ -52,7 +52,7 @@ class MeshFacts(Record, frozen=True):
     config: MeshConfig
     # The trust domain as ztunnel expects it: empty for `cluster.local`.
     trust_domain: str
-    # The trust domain, always spelt out.
+    # The trust domain, even if it is `cluster.local`.
     identity_domain: str
     # The network of this cluster.
     network: str
@@ -154,7 +154,7 @@ class Mesh:
         self._settings = settings
         self._namespaces = namespaces
         self._config_maps = config_maps
-        # World puts one record here, so that `facts` is computed even if the cluster has no objects.
+        # `World` puts one record here, so that `facts` is computed even if the cluster has no objects.
         self.anchor: Input[str, str] = engine.input("the mesh")
         self.facts = engine.derive("mesh", self.anchor, self._facts)
         self.facts.common = True
@@ -191,7 +191,7 @@ class Mesh:
         )
 
     def _network_label(self, ctx: Context) -> str | None:
-        """Our own network setting applies only without this label (wire-contract §4.2, decision D6)."""
+        """The system namespace's label overrides our network setting (wire-contract §4.2, decision D6)."""
         system = ctx.get(self._namespaces, self._settings.system_namespace)
         return None if system is None else system.labels.get(labels.NETWORK)
 

@@ -41,9 +41,10 @@ class OwnAddresses:
         )
 
     def may_be_elsewhere(self, ctx: Context, value: str, domain: str) -> bool:
-        """Return whether an IP address or host name may lead to another cluster. *domain* is our own.
+        """Return whether an IP address or host name may lead to another cluster.
 
-        The resolved addresses of a host name are checked later, by `owner`.
+        *domain* is this cluster's DNS domain. The resolved addresses of a host name are checked later, by
+        `owner`.
         """
         address = parse_address(value)
         if address is not None:
@@ -54,7 +55,7 @@ class OwnAddresses:
         return _HOST.fullmatch(host) is not None and not is_local
 
     def owner(self, address: bytes) -> str:
-        """Return what *address* belongs to locally, or empty if a peer may use the address.
+        """Return the local owner of *address*, such as "a Pod"; empty if a peer may use the address.
 
         Do not call this method during derivation.
         """
@@ -68,7 +69,10 @@ def _unmapped(address: bytes) -> bytes:
 
 
 def _special(address: bytes) -> str:
-    """Return why no other machine can have *address*. "Link-local" covers the metadata services of clouds."""
+    """Return why *address* cannot belong to a remote machine; empty if it can.
+
+    The metadata services of clouds have link-local addresses, so they are refused too.
+    """
     ip = ip_address(address)
     kinds = {
         "this machine itself": ip.is_loopback or ip.is_unspecified,

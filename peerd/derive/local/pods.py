@@ -28,7 +28,7 @@ _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
 
 
 def node_locality(node: Node) -> Locality | None:
-    """Pods depend on nothing else of their Node, so the Node's heartbeats cause no derivation."""
+    """Pods depend only on the locality of their Node, so the Node's heartbeats cause no derivation."""
     node_labels = node.metadata.labels
     locality = Locality(
         *(node_labels.get(label, "") for label in (labels.REGION, labels.ZONE, labels.SUBZONE))
@@ -43,7 +43,7 @@ def node_ips(node: Node) -> tuple[bytes, ...]:
 
 
 def node_address(node: Node) -> str | None:
-    """Return where other clusters reach the node ports: the external address, else the internal one."""
+    """Return the address at which other clusters reach node ports. An external address is preferred."""
     for address_type in ("ExternalIP", "InternalIP"):
         for address in node.status.addresses:
             if address.type == address_type and address.address:
@@ -75,7 +75,7 @@ def pod_uid(cluster: str, namespace: str, name: str) -> str:
 def workload_name(pod: Pod) -> str:
     """Return the name of the controller that created the Pod, unless a label overrides it.
 
-    A ReplicaSet gives the name of its Deployment or Rollout, and a Job gives the name of its CronJob.
+    For a ReplicaSet, return the name of its Deployment or Rollout. For a Job, return the name of its CronJob.
     """
     meta = pod.metadata
     override = meta.labels.get(labels.WORKLOAD_NAME)
@@ -227,7 +227,7 @@ class Pods:
     def _with_slices(
         self, ctx: Context, pod: PodFacts, services: tuple[ServicePorts, ...]
     ) -> tuple[ServicePorts, ...]:
-        """Add services that list the Pod in an EndpointSlice but do not select it (wire-contract §4.3)."""
+        """Add services that do not select the Pod, but list it in an EndpointSlice (wire-contract §4.3)."""
         by_name = {entry.service: entry for entry in services}
         hosts = {key.partition("/")[2] for key in by_name}
         added: list[ServicePorts] = []

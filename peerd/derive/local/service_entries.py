@@ -74,7 +74,7 @@ def _usable_host(host: str) -> bool:
 
 
 def most_endpoints(entry: ServiceEntry) -> int:
-    """Return how many endpoints peerd serves at most. Each endpoint is sent with all ports of all hosts."""
+    """Return the limit on the endpoints of *entry*. Each endpoint is sent with all ports of all hosts."""
     spec = entry.spec
     return ENTRY_PORTS.value // max(1, len(spec.hosts) * len(spec.ports))
 
@@ -206,8 +206,8 @@ class ServiceEntries:
     def _limited(self, ctx: Context, _key: str, info: ServiceInfo) -> ServiceInfo:
         """Limit *info* to its own namespace, with a warning, if its host or address has another owner.
 
-        Several hosts may share an address. Callers in other namespaces then reach only the oldest host by
-        that address, but they can reach every host by its name.
+        Several hosts may share an address. For callers in other namespaces, that address leads only to the
+        oldest host. These callers can still reach every host by name.
         """
         service = info.service
         namespace = service.namespace
@@ -234,7 +234,7 @@ class ServiceEntries:
         return msgspec.structs.replace(info, contested=True) if contested else info
 
     def _owner(self, ctx: Context, service: Service, created: str) -> tuple[str, str]:
-        """Return who else owns the host or an address, and the affected field; both empty if nobody does."""
+        """Return the other owner of the host or of an address, and the affected field. Both may be empty."""
         owner = self._claims.owner_of_host(ctx, service.namespace, service.hostname)
         if owner:
             return owner, f"spec.hosts[{service.hostname}]"
@@ -303,9 +303,9 @@ def winners(infos: tuple[ServiceInfo, ...]) -> dict[str, ServiceInfo]:
     """Return the services of one host name, by namespace.
 
     In each namespace a Kubernetes Service wins, or else the oldest ServiceEntry. If a Kubernetes Service is
-    among the winners, it is canonical. Otherwise the oldest winner that other namespaces may see is
-    canonical. A contested service is never canonical, because it would receive requests that are meant for
-    the first owner of its address.
+    among the winners, it is canonical. Otherwise the canonical service is the oldest winner that is visible
+    to other namespaces. A contested service is never canonical, because it would receive requests that are
+    meant for the first owner of its address.
     """
     best: dict[str, ServiceInfo] = {}
     for info in sorted(infos, key=lambda info: (info.source != SERVICE, *age(info))):

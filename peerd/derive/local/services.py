@@ -28,8 +28,8 @@ SAME_ZONE = LoadBalancing((Scope.NETWORK, Scope.REGION, Scope.ZONE), Mode.FAILOV
 SAME_NODE = LoadBalancing((Scope.NETWORK, Scope.REGION, Scope.ZONE, Scope.SUBZONE, Scope.NODE), Mode.FAILOVER)
 LOCAL_NODE = LoadBalancing((Scope.NODE,), Mode.STRICT)
 
-# These tables have only the values that istiod knows. PreferNetwork, PreferRegion, Any and typing errors
-# count as unset (D26).
+# These tables have only the values that istiod knows. `PreferNetwork`, `PreferRegion`, `Any` and misspelt
+# values count as unset (D26).
 _ORDINARY = {"preferclose": SAME_ZONE, "prefersamezone": SAME_ZONE, "prefersamenode": SAME_NODE}
 _SPEC = {"PreferClose": SAME_ZONE, "PreferSameZone": SAME_ZONE, "PreferSameNode": SAME_NODE}
 
@@ -54,8 +54,8 @@ _NAMES = {
     "tls": AppProtocol.TLS,
     "tcp": AppProtocol.TCP,
 }
-# Istio knows these protocols, but peerd's messages have no value for them. If a port names one of them, its
-# protocol is not guessed from the port number.
+# Istio knows these protocols, but peerd's messages have no value for them. If one of them is declared for a
+# port, the protocol is not guessed from the port number.
 _OTHER_KNOWN = {"udp", "http_proxy", "mongo", "redis", "mysql"}
 _KUBERNETES = {
     "kubernetes.io/h2c": AppProtocol.HTTP2,
@@ -63,7 +63,7 @@ _KUBERNETES = {
     "kubernetes.io/wss": AppProtocol.TLS,
 }
 # The ports of SMTP, DNS, MySQL and MongoDB, where the server speaks first. Such a port counts as TCP unless
-# it names a known protocol.
+# the Service declares a known protocol for it.
 _WELL_KNOWN_TCP = {25, 53, 3306, 27017}
 
 

@@ -21,7 +21,7 @@ from peerd.model.record import Record
 class PodReference(Record, frozen=True):
     """A Pod that a slice names as an endpoint of `<namespace>/<service>`.
 
-    Without a `uid`, any Pod of that name is meant. If `ports` is None, the ports of the Service are used.
+    If `uid` is empty, any Pod with that name matches. If `ports` is None, the ports of the Service are used.
     """
 
     pod: str
@@ -67,7 +67,10 @@ def check(slice_: EndpointSlice) -> tuple[Diagnostic, ...]:
 
 
 class Slices:
-    """The endpoints that slices list: `wire` has those that are not Pods, `of_pod` the references to Pods."""
+    """The endpoints in EndpointSlices.
+
+    `wire` has the endpoints that are not Pods. `of_pod` has the references to Pods.
+    """
 
     def __init__(
         self,
@@ -131,7 +134,7 @@ class Slices:
         return keyed(problems)
 
     def _strays(self, ctx: Context, slice_: EndpointSlice) -> Iterator[tuple[str, str, str]]:
-        """Yield field, message and fix for each reference to a missing Service, port or Pod."""
+        """Yield `(field, message, fix)` for each reference to a missing Service, port or Pod."""
         info = self._service(ctx, slice_)
         if info is None:
             field = f"metadata.labels[{labels.SLICE_SERVICE}]"

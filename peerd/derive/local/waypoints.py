@@ -50,7 +50,7 @@ class Waypoint(Record, frozen=True):
 
 
 class Binding(Record, frozen=True):
-    """The waypoint that an object's labels select, or the reason why a named waypoint is not used."""
+    """The waypoint that is named in an object's labels, or the reason why that waypoint is not used."""
 
     waypoint: Waypoint | None = None
     problem: str = ""
@@ -73,7 +73,7 @@ def gateway_address(gateway: Gateway, network: str) -> GatewayAddress | None:
 
 
 def inbound_binding(gateway: Gateway, gateway_class: GatewayClass | None) -> ApplicationTunnel | None:
-    """Parse `PROTOCOL` or `PROTOCOL/port` of annotation `ambient.istio.io/waypoint-inbound-binding`."""
+    """Parse the annotation `ambient.istio.io/waypoint-inbound-binding`: `PROTOCOL` or `PROTOCOL/port`."""
     text = gateway.metadata.annotations.waypoint_inbound_binding
     if not text and gateway_class is not None:
         text = gateway_class.metadata.annotations.waypoint_inbound_binding
@@ -183,7 +183,7 @@ class Waypoints:
         return waypoint.namespace == namespace
 
     def _target(self, ctx: Context, namespace: str, object_labels: Mapping[str, str]) -> Binding:
-        """The object's own label wins over its namespace's label, even if it names a missing waypoint."""
+        """Prefer the object's own label to the namespace's, even if the object names a missing waypoint."""
         if object_labels.get(labels.USE_WAYPOINT) == "none":
             return _UNBOUND
         label_names = (labels.USE_WAYPOINT, labels.USE_WAYPOINT_NAMESPACE)
@@ -210,8 +210,8 @@ class Waypoints:
     ) -> Binding:
         """Return the waypoint of a Service or ServiceEntry.
 
-        If *private* is true, other namespaces must not see the service, so it cannot use a waypoint in
-        another namespace.
+        If *private* is true, other namespaces must not see the service. Such a service cannot use a waypoint
+        in another namespace.
         """
         if service_labels.get(labels.GATEWAY_MANAGED) in MANAGED_GATEWAYS:
             return _UNBOUND

@@ -60,7 +60,7 @@ def check(entry: WorkloadEntry) -> tuple[Diagnostic, ...]:
     if not 0 <= spec.weight < 1 << 32:
         problems.append(warning(where, "spec.weight", f"{spec.weight} is not a weight", "use 1 or more"))
     if not spec.address and not spec.network:
-        message = "is empty, and without a network no gateway leads to the workload"
+        message = "is empty, and no network is set, so no gateway leads to the workload"
         problems.append(warning(where, "spec.address", message, "name an address, or the network"))
     return tuple(problems)
 
@@ -85,7 +85,7 @@ class Inline(Record, frozen=True):
 
 
 class _OfEntry(Record, frozen=True):
-    """The data shared by all endpoints of a ServiceEntry that have the same ports."""
+    """The data that a ServiceEntry's endpoints share if they have the same ports."""
 
     services: tuple[ServicePorts, ...] = ()
     policies: tuple[str, ...] = ()
@@ -139,9 +139,9 @@ class WorkloadEntries:
         return keyed(problems)
 
     def _limited(self, ctx: Context, _uid: str, written: Written) -> Workload:
-        """Return the workload, marked as host network if its address has another owner.
+        """Return the workload. If its address has another owner, set its mode to HOST_NETWORK.
 
-        ztunnel never finds host-network workloads by address, only through their services.
+        ztunnel finds a workload with this mode only through its services, never by address.
         """
         workload = written.workload
         for place in written.places:
@@ -174,7 +174,10 @@ class WorkloadEntries:
         return {uid: Written(workload, meta.creation_timestamp)}
 
     def _inline(self, _ctx: Context, key: str, entry: ServiceEntry) -> dict[str, Inline]:
-        """Return endpoints by uid. A DNS entry without endpoints or selector gets one for each host."""
+        """Return endpoints by uid.
+
+        If a DNS entry has no endpoints and no selector, one endpoint is made for each host.
+        """
         meta, spec = entry.metadata, entry.spec
         most = most_endpoints(entry)
         if len(spec.endpoints) > most:

@@ -46,8 +46,9 @@ def convert_policy(
 ) -> tuple[Authorization | None, tuple[Diagnostic, ...]]:
     """Return *policy* as ztunnel gets it, and its problems. A policy that is not for ztunnel gives None.
 
-    Policies with targets (for waypoints) or with actions other than ALLOW and DENY are not sent. A policy
-    without a selector has scope GLOBAL if it is in *root_namespace*, and scope NAMESPACE otherwise.
+    A policy is not sent if it has targets (then it is for waypoints), or if its action is neither ALLOW nor
+    DENY. A policy without a selector has scope GLOBAL if it is in *root_namespace*, and scope NAMESPACE
+    otherwise.
     """
     spec = policy.spec
     if spec.target_refs or spec.target_ref is not None:
@@ -112,7 +113,7 @@ def _dry_run(policy: AuthorizationPolicy, name: str, problems: list[Diagnostic])
 
 
 def _rule(rule: PolicyRule, action: Action, namespace: str, place: _Place) -> Rule | None:
-    """Convert *rule*: `to`, `from` and each `when` become one clause each.
+    """Convert *rule*: one clause for `to`, one for `from`, and one for each condition in `when`.
 
     Return None for an ALLOW rule that has HTTP attributes.
     """
@@ -144,7 +145,7 @@ def _rule(rule: PolicyRule, action: Action, namespace: str, place: _Place) -> Ru
         if any(all(match == _NEVER for match in clause.matches) for clause in clauses):
             place.warn(f"ztunnel cannot see {words}, so this DENY rule never matches", _WAYPOINT)
         else:
-            place.warn(f"ztunnel cannot see {words} and denies by the other attributes alone", _WAYPOINT)
+            place.warn(f"ztunnel cannot see {words} and checks only the other attributes", _WAYPOINT)
     return Rule(tuple(clauses))
 
 
@@ -155,7 +156,7 @@ _NEVER = Match()
 def _without_doubtful_clauses(rule: Rule) -> Rule:
     """Drop each clause in which a match has no layer 4 attribute.
 
-    Such a match may have had its attribute in a field that could not be read.
+    The missing attribute may be in a field that could not be read.
     """
     return Rule(tuple([clause for clause in rule.clauses if _NEVER not in clause.matches]))
 
@@ -221,7 +222,10 @@ def _domain(value: str) -> StringMatch | None:
 
 
 def _trusted_principals(source: PolicySource) -> tuple[StringMatch, ...] | None:
-    """Return the principals of *source* that are in its trust domains; None if no match can express them."""
+    """Return matches for those `principals` of *source* that are in one of its `trust_domains`.
+
+    Return None if this set of principals cannot be written as matches.
+    """
     principals = _strings(source.principals)
     if not source.trust_domains:
         return principals
@@ -239,7 +243,7 @@ _NOTHING = StringMatch(MatchKind.EXACT, "")
 def _both(domain: StringMatch | None, principal: StringMatch) -> StringMatch | None:
     """Return the intersection of *domain* and *principal*, or None if no single match can express it.
 
-    *domain* matches either a prefix or any value.
+    *domain* is either a prefix match or `_ANY`.
     """
     if domain is None or (principal.kind is MatchKind.SUFFIX and domain != _ANY):
         return None

@@ -1,9 +1,9 @@
 """Convert PeerAuthentications to DENY policies for ztunnel (wire-contract §4.8).
 
 ztunnel knows no mTLS modes. STRICT becomes a policy that denies callers without a principal. All workloads in
-STRICT mode list the same static policy. A PeerAuthentication with different modes for ports gets a policy of
-its own, which its workloads list instead. A workload never lists both policies, because ztunnel would apply
-both and deny the exempt ports too.
+STRICT mode list the same static policy. If a PeerAuthentication sets a different mode for some ports, it is
+converted to a separate policy. The selected workloads then list that policy instead. A workload never lists
+both policies, because ztunnel would apply both and deny the exempt ports too.
 """
 
 from collections.abc import Iterable, Mapping
@@ -82,7 +82,7 @@ def convert_peer_authentication(
 
 
 def refuse_plaintext(policy: PeerAuthentication, root_namespace: str) -> Authorization:
-    """Replace a policy that cannot be read in full with STRICT, whatever other policies say."""
+    """Treat *policy* as STRICT, whatever other policies say, because a part of it cannot be read."""
     scope = PolicyScope.GLOBAL if policy.metadata.namespace == root_namespace else PolicyScope.NAMESPACE
     return Authorization(
         f"{CONVERTED_PREFIX}{policy.metadata.name}",
@@ -96,8 +96,8 @@ def refuse_plaintext(policy: PeerAuthentication, root_namespace: str) -> Authori
 def decisive(policies: tuple[PeerAuthentication, ...]) -> tuple[PeerAuthentication, ...]:
     """Return the *policies* that can be inherited. All *policies* are in one namespace and select no labels.
 
-    Within that namespace, the oldest policy applies. If it is the root namespace, other namespaces inherit
-    the oldest policy that has no selector at all.
+    Within that namespace, the oldest policy applies. From the root namespace, other namespaces inherit the
+    oldest policy that has no selector, not even an empty one.
     """
     unselecting = _oldest(policy for policy in policies if policy.spec.selector is None)
     return tuple(policy for policy in (_oldest(policies), unselecting) if policy is not None)
@@ -112,8 +112,8 @@ def policies_of(
     """Return the names of the mTLS policies that a workload lists.
 
     *policies* are the PeerAuthentications of the workload's namespace and of the root namespace. The result
-    has at most one name. It names either the static policy or the policy converted from the oldest
-    PeerAuthentication that selects the workload.
+    has at most one name. This is the name of the static policy or of a converted policy. If several
+    PeerAuthentications select the workload, only the oldest counts.
     """
     candidates = tuple(policies)
     inherited = _inherited_mode(namespace, candidates, root_namespace)
@@ -160,7 +160,7 @@ def _port_rules(policy: PeerAuthentication, inherited: MtlsMode) -> tuple[Rule, 
 
 
 def _inherited_mode(namespace: str, policies: Iterable[PeerAuthentication], root_namespace: str) -> MtlsMode:
-    """Return the mode of the namespace, else of the mesh.
+    """Return the mode of the namespace or, if that is unset, the mode of the mesh.
 
     In the root namespace, a policy with an empty selector applies to that namespace only.
     """

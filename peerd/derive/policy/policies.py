@@ -27,9 +27,10 @@ _ISTIOS_ROOT = "istio-system"
 
 
 class PolicyInfo(Record, frozen=True):
-    """A converted policy, the labels it selects workloads by, and its problems.
+    """A converted policy, its workload selector, and its problems.
 
-    With an empty `selector`, every workload in its scope lists the policy; with None, no workload does.
+    If `selector` is empty, every workload in the policy's scope lists the policy. If `selector` is None, no
+    workload lists the policy.
     """
 
     policy: Authorization | None
@@ -104,7 +105,7 @@ class Policies:
         return policy if ours and not policy.spec.doubtful else None
 
     def _doubtful(self, ctx: Context, _key: str, policy: PeerAuthentication) -> dict[str, PolicyInfo]:
-        """A PeerAuthentication that cannot be read in full refuses plaintext, whatever other policies say."""
+        """Refuse plaintext if a part of *policy* cannot be read, whatever other policies say."""
         if not policy.spec.doubtful or not self._is_ours(
             ctx, policy.metadata.namespace, policy.metadata.labels
         ):
@@ -115,7 +116,7 @@ class Policies:
         return {record.resource_name: PolicyInfo(record, wanted, ())}
 
     def _inherited(self, ctx: Context, namespace: str, root: str) -> tuple[PeerAuthentication, ...]:
-        """Return the PeerAuthentications that a workload in *namespace* inherits if none selects it."""
+        """Return the PeerAuthentications from which workloads in *namespace* may inherit their mode."""
         general = ctx.get(self._general, root) or ()
         return general if namespace == root else (*(ctx.get(self._general, namespace) or ()), *general)
 
@@ -134,7 +135,7 @@ class Policies:
         return {policy.resource_name: policy}
 
     def listed(self, ctx: Context, namespace: str, marks: labels.Labels) -> tuple[str, ...]:
-        """Return the policies that a workload lists: first those that select it, then its mTLS policy."""
+        """Return the policies that select a workload, followed by the workload's mTLS policy."""
         root = self._mesh.of(ctx).config.root_namespace
         all_labels = dict(marks)
         names = [
