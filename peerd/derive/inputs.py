@@ -1,6 +1,6 @@
 """The inputs of derivation, and how changes enter them.
 
-Parts of an object that derivation does not read are dropped here.
+If derivation does not read some parts of an object, those parts are dropped here.
 """
 
 from collections.abc import Iterable, Iterator
@@ -192,7 +192,7 @@ class Inputs:
             return known[0]
         shape = pod_shape(pod)
         if len(self._shapes) >= POD_SHAPES.value:
-            self._shapes.clear()  # existing Pods keep their shapes; only the cache starts again
+            self._shapes.clear()  # existing Pods keep their shapes; only the cache is emptied
         shape = self._shapes.setdefault(shape, shape)
         if len(self._by_parts) >= _RECENT_PODS:
             self._by_parts.clear()

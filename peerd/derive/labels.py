@@ -1,4 +1,4 @@
-"""Labels that derivation reads, and the search for objects by the labels they select."""
+"""Labels that derivation reads, and an index that finds the objects whose selector matches given labels."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
@@ -42,7 +42,7 @@ def freeze(labels: Mapping[str, str]) -> Labels:
 
 
 def labelled_name(labels: Mapping[str, str]) -> str | None:
-    """Return the canonical name that a label gives (it may be empty), or None without such a label."""
+    """Return the canonical name from the labels, or None if no label sets it. The name may be empty."""
     return _first(labels, _CANONICAL_NAME)
 
 
@@ -121,8 +121,8 @@ class SelectorIndex(Generic[V]):
         used = engine.derive(
             f"{name}: used keys", engine.aggregate(f"{name}: keys", sources, key_sets), _used_keys
         )
-        # The sets of keys are grouped by their last key, so `find` tries a set only if the workload has that
-        # label.
+        # The sets of keys are grouped by their last key, so `find` tries a set only if the workload has a
+        # label with that key.
         self._key_sets = engine.index(
             f"{name}: keys by the last", used, lambda key, keys: ((key[0], keys[-1] if keys else ""),)
         )

@@ -1,6 +1,7 @@
-"""The routes from our gateway to Pods with a sidecar, which use Istio's older mutual TLS.
+"""The routes from our gateway to Pods with a sidecar. These routes carry Istio's older mutual TLS.
 
-The gateway does not terminate this TLS. It routes by the SNI, where the caller's Envoy writes port and host.
+The gateway does not terminate this TLS. It routes by the SNI, which contains the port and the host. The
+caller's Envoy sets the SNI.
 """
 
 from collections.abc import Callable, Iterable
@@ -14,7 +15,7 @@ from peerd.model.gateway_config import SIDECAR_CLUSTERS, GatewayCluster, Gateway
 
 
 def cluster_name(host: str, port: int) -> str:
-    """Return the Envoy cluster for calls to a host. Its name contains their SNI, with an empty subset."""
+    """Return the Envoy cluster name for calls to a host. It contains the calls' SNI, with an empty subset."""
     return f"{SIDECAR_CLUSTERS}outbound_.{port}_._.{host}"
 
 

@@ -28,7 +28,7 @@ _AccountKey = tuple[str, str, str, bool]
 
 _NOWHERE = Locality()
 _NAMED_ENDPOINTS = 3
-"""How many unreachable endpoints a message names."""
+"""The maximum number of unreachable endpoints that a message lists by name."""
 
 
 class Account(Record, frozen=True):
@@ -69,7 +69,7 @@ def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, 
 
 
 def _unreachable_for(_uid: str, workload: Workload) -> Iterable[str]:
-    """Return the services in which other clusters can reach the workload only through a waypoint."""
+    """Return the workload's services for which other clusters need a waypoint to reach the workload."""
     return [entry.service for entry in workload.services if not takes_names(workload, entry)]
 
 
@@ -97,12 +97,12 @@ class Summaries:
         capacity = engine.derive(
             "capacity", engine.aggregate("capacity sums", workloads, _capacity_of), _capacity
         )
-        # By the resource name of the local Service, and whether the endpoints accept calls from a gateway.
+        # Key: the local Service's resource name, and whether the endpoints accept calls from a gateway.
         self._capacity = engine.index("capacity of services", capacity, lambda key, _capacity: (key[::3],))
         accounts = engine.derive(
             "accounts", engine.aggregate("account sums", workloads, _accounts_of), _account
         )
-        # By the resource name of the local Service, and whether the endpoints have only a sidecar.
+        # Key: the local Service's resource name, and whether the endpoints have only a sidecar.
         self._accounts = engine.index("accounts of services", accounts, lambda key, _account: (key[::3],))
         with_sidecar = engine.derive(
             "capacity with sidecars",
@@ -160,13 +160,13 @@ class Summaries:
         return tuple(sorted(Capacity(*place, healthy) for place, healthy in sums.items()))
 
     def count_endpoints(self, ctx: Context, service: str) -> int:
-        """Count the healthy endpoints of any kind of a local Service. *service* is its resource name."""
+        """Count all healthy endpoints of a local Service. *service* is the Service's resource name."""
         return sum(
             each.healthy for direct in (True, False) for each in ctx.find(self._capacity, (service, direct))
         )
 
     def sidecars(self, ctx: Context, scoped: ScopedService) -> tuple[Capacity, ...]:
-        """Return the healthy endpoints with a sidecar that sidecars of other clusters can reach.
+        """Return the healthy endpoints that have a sidecar and that sidecars of other clusters can reach.
 
         Callers must not bypass a waypoint, so the result is empty for a service that has a waypoint.
         """
@@ -248,7 +248,7 @@ class Summaries:
 
 
 def _waypoints(scoped: ScopedService) -> tuple[GatewayAddress, ...]:
-    """Return the waypoint of a service, or both of its waypoints during a canary."""
+    """Return the waypoint of a service, or both of its waypoints during a canary rollout."""
     service = scoped.info.service
     weighted = tuple(entry.destination for entry in service.weighted_waypoints)
     return weighted or (() if service.waypoint is None else (service.waypoint,))

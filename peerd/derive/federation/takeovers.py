@@ -28,7 +28,7 @@ class TakeoverPolicy(Record, frozen=True):
 
     requested: bool  # by our Service or Namespace
     by_rule: bool = False  # a mesh rule requested it
-    peers_may_request: bool = True  # if their Gateway allows it
+    peers_may_request: bool = True  # if our Gateway for the peer allows it too
 
 
 _NO_TAKEOVER = TakeoverPolicy(requested=False)
@@ -72,7 +72,7 @@ class Takeovers:
         return decided or _NO_TAKEOVER
 
     def to_record(self, engine: Engine, names: Collection[str, GlobalName]) -> Collection[str, Takeover]:
-        """*names* has a taken-over local name for as long as a peer serves that name."""
+        """Return the takeovers to record. A taken-over local name stays in *names* while a peer serves it."""
         return engine.derive_many("takeovers to record", names, self._to_record)
 
     def local_host(self, name: str, namespace: str) -> str:

@@ -19,9 +19,10 @@ from peerd.model.record import Record
 
 STALE_DIVISOR = 10
 FINER = 100
-"""While a cluster that serves a name is partly drained, all remote weights of the name get this factor.
+"""The factor for all remote weights of a name, while a peer that serves the name is partly drained.
 
-With this factor, even a quarter of one endpoint's weight is a whole number.
+With this factor, even a quarter of one endpoint's weight is a whole number. The factor is not used if the
+service has local endpoints.
 """
 
 
@@ -106,7 +107,7 @@ class Weights:
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 
     def of(self, ctx: Context, imported: Import, sidecars: RemoteCapacity | None = None) -> Weight:
-        """Return the weight of an import's endpoints; with *sidecars*, of those that have a sidecar."""
+        """Return the weight of an import's endpoints. With *sidecars*, only sidecar endpoints count."""
         remote = sidecars or self._remote
         stale, share = imported.origin.stale, imported.origin.share
         elsewhere = (stale or not share) and self._is_served_elsewhere(ctx, imported, remote)
@@ -133,7 +134,7 @@ class Weights:
         return service if share == 100 else msgspec.structs.replace(service, offered=share)
 
     def _is_served_elsewhere(self, ctx: Context, imported: Import, remote: RemoteCapacity) -> bool:
-        """Return whether this cluster, or a peer that is neither stale nor drained, serves the same name."""
+        """Return whether we, or a peer that is neither stale nor fully drained, serve the same name."""
         if self._is_fresh(ctx, imported.key, remote):
             return True
         return self._serves(ctx, imported.service.resource_name, imported.key, to_all=remote is self._remote)
@@ -143,7 +144,7 @@ class Weights:
         return fresh is not None and fresh.amount > 0
 
     def _serves(self, ctx: Context, service: str, key: str, *, to_all: bool = True) -> bool:
-        """Return whether we can serve a global name. Without *to_all*, only callers with a sidecar count."""
+        """Return whether we can serve a global name. If *to_all* is false, only sidecar callers count."""
         scoped = ctx.get(self._global_services.scoped, service)
         if scoped is None or scoped.definition is None or scoped.definition.key != key:
             return False
@@ -160,7 +161,7 @@ class Weights:
         return self._exports.count_endpoints(ctx, key)
 
     def _check(self, ctx: Context, place: tuple[str, str], total: Total) -> dict[str, Diagnostic]:
-        """Warn on our Service if draining has no effect because all clusters that serve it are drained."""
+        """Warn if draining has no effect because all clusters that serve one of our Services are drained."""
         service, key = place
         if not total.amount or self._is_fresh(ctx, key):
             return {}
@@ -181,8 +182,8 @@ def _of_all_requests(share: int, untouched: int, taken: int) -> int:
     """Return the endpoint weight that gives a cluster *share* of its usual requests.
 
     *untouched* is the number of endpoints in clusters that are not drained. *taken* is the capacity that
-    draining takes away, in parts of WHOLE. That traffic goes to the untouched endpoints, so they get more
-    requests than usual. Without untouched endpoints, the drained clusters share all requests.
+    draining takes away, where one endpoint counts as WHOLE. That traffic goes to the untouched endpoints, so
+    they get more requests than usual. Without untouched endpoints, the drained clusters share all requests.
     """
     return max(1, share * untouched * WHOLE // (untouched * WHOLE + taken)) if untouched else share
 

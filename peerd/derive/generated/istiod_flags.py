@@ -34,16 +34,16 @@ def istiod_flags(
     serves only Envoys, because the Envoys need it to learn host names and gateways. The flag must be false if
     istiod serves ztunnels, because otherwise the ztunnels would get no endpoints of other networks.
 
-    During a rollout, old Pods may have other flags. *before* is the previous result. If it was safe and the
-    new Pods have the correct flags, the result stays safe. If there is no istiod, the previous result is
-    kept, because no program reads the generated entries.
+    During a rollout, old Pods may have other flags. *before* is the previous result. If that result was safe
+    and the new Pods have the correct flags, the new result is safe too. If there is no istiod, the previous
+    result is kept, because no program reads the generated entries.
     """
     istiods = sorted(
         (deployment for deployment in deployments if _is_istiod(deployment, revision)),
         key=lambda deployment: deployment.metadata.name,
     )
     if not istiods:
-        problem = f"no Deployment with label {APP}={ISTIOD} is in {namespace}, so its flags are unknown"
+        problem = f"no Deployment in {namespace} has the label {APP}={ISTIOD}, so istiod's flags are unknown"
         return before if before is not None else IstiodFlags(False, problem, f"Namespace/{namespace}")
     rollout: IstiodFlags | None = None
     for deployment in istiods:
@@ -74,7 +74,7 @@ def _is_rolled_out(deployment: Deployment) -> bool:
 
 
 def _problem(deployment: Deployment, *, multi_network: bool) -> tuple[str, str]:
-    """Return the problem and the wrong flag, or two empty texts."""
+    """Return the problem and the wrong flag, or two empty strings."""
     containers = deployment.spec.template.spec.containers
     container = next((each for each in containers if each.name == _CONTAINER), None)
     if container is None:

@@ -1,4 +1,4 @@
-"""Warnings about global names that peerd could serve, but the istiod in our cluster cannot."""
+"""Warnings about global names that the istiod in our cluster cannot serve, although peerd could."""
 
 from collections.abc import Iterable
 
@@ -75,7 +75,7 @@ class PolicyTargets:
 
 
 class SidecarCallers:
-    """Reports namespaces with sidecars if there are imports: sidecars cannot call remote ambient Pods."""
+    """If there are imports, reports namespaces with sidecars. Sidecars cannot call remote ambient Pods."""
 
     def __init__(
         self,
@@ -98,7 +98,7 @@ class SidecarCallers:
             return {}
         text = "its Pods with a sidecar reach global names in this cluster only"
         if ctx.get(self._has_sidecars, ONLY):
-            text += "; as an exception, they reach Pods of other clusters that have a sidecar"
+            text += "; as an exception, they reach Pods with a sidecar in other clusters"
         fix = "move Pods that call other clusters to ambient, or let them use an ingress gateway"
         return keyed((warning(f"Namespace/{namespace}", "metadata.labels[istio-injection]", text, fix),))
 

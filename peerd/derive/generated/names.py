@@ -8,11 +8,11 @@ import hashlib
 import re
 
 LOCAL = "svc"
-"""The *role* of a separate ServiceEntry for a local host name that only some peers may serve (D23)."""
+"""If only some peers may serve a local host name, it gets a separate ServiceEntry with this *role* (D23)."""
 
 ENTRY_LABEL = "peering.peerd.io/entry"
 LOCAL_ENTRY_LABEL = "peering.peerd.io/entry-local"
-"""Private labels by which a ServiceEntry selects its WorkloadEntries, so that no other selector does."""
+"""A ServiceEntry selects its WorkloadEntries by these private labels, which no other selector matches."""
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LONGEST_NAME = 253
@@ -22,7 +22,7 @@ _LONGEST_VALUE = 63
 def service_entry_name(namespace: str, name: str, role: str = "") -> str:
     """Return `autogen.<ns>.<svc>`, or `autogen.<role>.<ns>.<svc>`.
 
-    *role* tells the entries of one service apart. It is LOCAL, an alias, or the domain of another segment.
+    *role* distinguishes the entries of one service. It is LOCAL, an alias, or the domain of another segment.
 
     After the prefix, a plain name has two or three parts and a name with a hash has four. So the two kinds of
     name never collide.
@@ -62,7 +62,7 @@ def label_value(name: str) -> str:
 
 
 def alias_label(alias: str) -> str:
-    """Each alias has its own label key: one endpoint may need those of several aliases, and ENTRY_LABEL."""
+    """Each alias has its own label key, because an endpoint may need ENTRY_LABEL and several alias labels."""
     return f"{ENTRY_LABEL}-{_digest(alias)}"
 
 

@@ -6,8 +6,8 @@ Service's selector is unsafe, or if there are no local endpoints to select, the 
 WorkloadEntries by a private label instead.
 
 Several Services may select the same Pods, such as a headless Service beside an ordinary one. If the same
-clusters serve both Services with the same service accounts, only one Service gets WorkloadEntries, and these
-are the endpoints of both.
+clusters serve both Services with the same service accounts, only one Service gets WorkloadEntries. These
+WorkloadEntries are then the endpoints of both Services.
 
 A user's global ServiceEntry gets no WorkloadEntries. They would also become endpoints of the user's own
 hosts, which do not list the peers' identities.
@@ -32,8 +32,8 @@ class Place(Record, frozen=True):
     """Where the objects of a global service are, and how they are connected."""
 
     namespace: str
-    selector: labels.Labels = ()  # of the ServiceEntry; empty: it uses a private label
-    # Why local endpoints are missing; if `has_workload_entries` is false, why remote ones are.
+    selector: labels.Labels = ()  # of the ServiceEntry; empty if the entry selects by a private label
+    # Why endpoints are missing: the local ones if `has_workload_entries` is true, otherwise the remote ones.
     problem: str = ""
     has_workload_entries: bool = True
 
@@ -85,7 +85,7 @@ class Placement:
         self._place = engine.memo("places of generated objects", self._find)
 
     def of(self, ctx: Context, service: str, *, own: bool) -> Place:
-        """*service* is `<namespace>/<name>`. *own* is true if our own Service is behind the global name."""
+        """*service* is `<namespace>/<name>`. *own* is true if our own Service serves the global name."""
         return ctx.ask(self._place, (service, own))
 
     def _istiod_flags(self, ctx: Context) -> IstiodFlags:
@@ -125,13 +125,11 @@ class Placement:
         if not scoped.info.selector:
             return Place(namespace, problem="it lists its endpoints instead of selecting them")
         name = ctx.get(self._global_services.names, scoped.definition.key)
-        problem = (
-            "they would also become endpoints of its own hosts" if name is not None and name.peers else ""
-        )
+        problem = "the ServiceEntry's own hosts would get them too" if name is not None and name.peers else ""
         return Place(namespace, scoped.info.selector, problem, has_workload_entries=False)
 
     def _user_entry(self, ctx: Context, own: _Selection) -> str:
-        """Name a user's ServiceEntry in the same namespace that would also select our WorkloadEntries."""
+        """Return the name of a user's ServiceEntry that would also select our WorkloadEntries, or empty."""
         infos = self._hostnames.selecting.find(ctx, own.namespace, dict(own.selector))
         return min(
             (f"ServiceEntry {info.object}" for info in infos if info.source == SERVICE_ENTRY), default=""

@@ -1,7 +1,7 @@
 """ServiceEntries of global names (decisions D25, D26, D28, D38; docs/beside-istiod.md).
 
-One ServiceEntry has all host names of a service that lead to the same endpoints. A local host name that only
-some peers may serve gets a separate ServiceEntry (D23). So does a name of another segment.
+If several host names of a service lead to the same endpoints, they share one ServiceEntry. If only some peers
+may serve a local host name, it gets a separate ServiceEntry (D23). A name of another segment gets one too.
 """
 
 import msgspec
@@ -71,8 +71,8 @@ class Target(Record, frozen=True):
 
 class _Host(Record, frozen=True):
     service: str  # `<namespace>/<name>`
-    # Tells the hosts of one service apart. It is empty for the global name in our own domain. Otherwise it is
-    # LOCAL, an alias, or the domain of another segment.
+    # Distinguishes the hosts of one service. It is empty for the global name in our own domain. Otherwise it
+    # is LOCAL, an alias, or the domain of another segment.
     role: str
     name: GlobalName
     is_alias: bool = False
@@ -224,7 +224,7 @@ class GeneratedServices:
         return labels.freeze(bound), {CANARY_WEIGHT: weight} if weight else {}
 
     def _diagnostics(self, ctx: Context, service: str, group: _Group) -> dict[str, Diagnostic]:
-        """Report where istiod behaves differently from peerd; on our own Service, if there is one."""
+        """Warn where istiod behaves differently from peerd. The warnings name our own Service, if any."""
         if not self._settings.generate.for_istiod:
             return {}
         entry = group.entries[0]
@@ -239,13 +239,11 @@ class GeneratedServices:
             fix = "remove this cause; the endpoints of other clusters are not affected"
             if not group.place.has_workload_entries:
                 text = f"its global name has no endpoints of other clusters: {group.place.problem}"
-                fix = (
-                    "select its endpoints by a global Service instead; those of this cluster are not affected"
-                )
+                fix = "select its endpoints with a global Service instead; local endpoints are not affected"
             problems.append(warning(where, "spec.selector", text, fix))
         if group.separate:
             hosts = ", ".join(group.separate)
-            text = f"{hosts} has no endpoints of this cluster: some clusters that serve it lack that name"
+            text = f"{hosts} has no endpoints of this cluster: some clusters with this service lack that name"
             fix = "use the same aliases in all clusters, or use the global name"
             problems.append(warning(where, "metadata.labels", text, fix))
         original = ctx.get(self._objects, service)
@@ -319,7 +317,7 @@ def entry_ports(name: GlobalName, own: ServiceInfo | None) -> tuple[GeneratedPor
         else:
             chosen = target_name
             target = 0 if target_name else target
-        if chosen in used:  # a ServiceEntry cannot have two ports of one name
+        if chosen in used:  # a ServiceEntry cannot have two ports with the same name
             chosen, target = "", target_port(port, own)
         used.add(chosen)
         generated.append(

@@ -19,7 +19,7 @@ from peerd.model.record import Record
 _NO_WAYPOINT = (labels.USE_WAYPOINT, "none")
 # An endpoint behind a gateway needs no address. But until istiod has resolved the gateway's host name, it
 # sends such endpoints to Envoys without the gateway's address. Envoy refuses all endpoints of a response if
-# one endpoint has no address. So we use this address, to which connections fail at once.
+# one endpoint has no address. So we use this address. Connections to it fail at once.
 _UNUSABLE_ADDRESS = "255.255.255.255"
 
 
@@ -53,7 +53,7 @@ class GeneratedWorkloads:
 
     def _entry(self, ctx: Context, uid: str, workload: Workload) -> dict[str, GeneratedWorkloadEntry]:
         if workload.status is not WorkloadStatus.HEALTHY:
-            # Write no WorkloadEntry: it has no field for health, so this endpoint would get requests.
+            # Write no WorkloadEntry. It has no health field, so the unhealthy endpoint would get requests.
             return {}
         targets = [
             (target, {port.service_port: port.target_port for port in entry.ports})
@@ -61,7 +61,7 @@ class GeneratedWorkloads:
             if (target := ctx.get(self._services.targets, entry.service)) is not None
         ]
         # A WorkloadEntry serves all ports of a ServiceEntry that selects it. So a ServiceEntry is skipped if
-        # the workload lacks one of its ports.
+        # it has a port that the workload lacks.
         targets = [(target, ports) for target, ports in targets if _has_all_ports(target, ports)]
         if not targets:
             return {}

@@ -17,8 +17,8 @@ function read.
     engine.commit()                                              # one revision
     out.take()                                                   # the changes, as (key, record or None)
 
-Each kind of collection has a method in `Engine` that makes it. If a new record equals the old one, its
-dependents are not derived again.
+`Engine` has one method to make each kind of collection. If a new record equals the old one, the records that
+depend on it are not derived again.
 
 Results do not depend on the order of changes. Dirty keys are kept in insertion order, so that the same
 sequence of changes always runs the same steps in the same order.
@@ -72,8 +72,8 @@ class Engine:
     """The graph and its scheduler.
 
     `runs` counts the calls of transformations and memos. `revision` counts the committed batches. `faults`
-    has the exceptions of transformations, by collection and key. A key with a fault has no record. Such a key
-    is derived again when one of its inputs changes. All other keys are served.
+    holds the exceptions that transformations raised, by collection and key. A key with a fault has no record.
+    Such a key is derived again when one of its inputs changes. All other keys are derived as usual.
     """
 
     def __init__(self) -> None:
@@ -108,10 +108,10 @@ class Engine:
         *,
         joined: Sequence[Collection[K, Any]] = (),
     ) -> Derived[K, V, V2]:
-        """Make a collection with one record or none for each source record: `function(context, key, record)`.
+        """Make a collection with at most one record for each source record: `function(context, key, record)`.
 
-        *joined* are collections with the same keys. The function reads them with `context.same(table)`. The
-        function runs again for a key when a joined collection changes its record under that key. So the
+        *joined* are collections with the same keys. The function reads them with `context.same(table)`. When
+        a record changes in a joined collection, the function always runs again for that record's key. So the
         engine does not need to store a dependency for each key.
         """
         return Derived(self, name, source, function, joined)
@@ -124,7 +124,7 @@ class Engine:
         *,
         joined: Sequence[Collection[K, Any]] = (),
     ) -> DerivedMany[K, V, K2, V2]:
-        """Make a collection with any number of records, under their own keys, for each record of *source*."""
+        """Make a collection with any number of records for each source record. *function* sets the keys."""
         return DerivedMany(self, name, source, function, joined)
 
     def index(
@@ -185,7 +185,7 @@ class Engine:
     def submit(self, puts: Iterable[tuple[Input[Any, Any], Any, Any]]) -> None:
         """Queue changes of inputs: (input, key, record or None). May be called at any time.
 
-        *puts* is consumed in slices, inside `work`. A batch takes all changes that are queued at its start.
+        `work` reads *puts* in slices. A batch takes all changes that are in the queue when the batch starts.
         Later changes wait for the next batch.
         """
         self._queue.append(iter(puts))
@@ -236,7 +236,7 @@ class Engine:
     def commit(self) -> int:
         """Close the batch and return its revision. After that, `Output.take` may be called.
 
-        Raises RuntimeError: `work` has not finished the batch.
+        Raises RuntimeError if `work` has not finished the batch.
         """
         if self._steps is None or not self._finished:
             raise RuntimeError("commit() was called before work() finished the batch")

@@ -142,7 +142,8 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         keys: Callable[[Any, V], Iterable[K2]],
     ) -> None:
         super().__init__(engine, name)
-        # A group with one member stores only its key, because `_join` puts the record into `values` at once.
+        # If a group has one member, only the member's key is stored here: `_join` puts its record into
+        # `values` at once.
         self._groups: dict[K2, Any] = {}
         # A changed member keeps its place, so only groups with a new member are sorted again.
         self._unsorted: set[K2] = set()
@@ -173,7 +174,7 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         members = self._groups.setdefault(group, key)
         if type(members) is not dict:
             if members == key:
-                # A shortcut: most groups have one member, as an address has one Pod.
+                # A shortcut: most groups have one member. For example, an address has one Pod.
                 self.set(group, (new,))
                 return
             members = self._groups[group] = {members: self.values[group][0]}
@@ -214,7 +215,7 @@ class Union(Collection[K, V]):
 
 
 class View(Collection[K, V]):
-    """The records of another collection, for functions that read only a part of each.
+    """The records of another collection, for functions that read only a part of each record.
 
     These functions run again only if `same_part(old, new)` is false. The records themselves are not copied.
     """
@@ -236,8 +237,8 @@ class Gradual(View[K, V]):
     """A view for records that may each have thousands of readers.
 
     If `same_part(old, new)` is true, the change can wait. Then only a few readers run in each batch, so that
-    other changes are not delayed. If `same_part` returns false, all readers run at once. `replaced` has the
-    old records of a key while some readers still use them.
+    other changes are not delayed. If `same_part` returns false, all readers run at once. `replaced` holds
+    the old records of a key while some readers still use them.
     """
 
     def __init__(
@@ -266,7 +267,7 @@ class Gradual(View[K, V]):
         self.replaced.set(key, None)
 
     def run(self, _key: Any) -> None:
-        """Mark some readers dirty, round-robin by key. Stay dirty while more readers are waiting."""
+        """Mark some readers dirty, round-robin by key. The view stays dirty while more readers wait."""
         room = GRADUAL_READERS.value
         while room and self._readers:
             key = next(iter(self._readers))
@@ -319,8 +320,8 @@ class Filter(Collection[K, V]):
 class Memo(Tracked[K, V]):
     """A function whose results are kept while something depends on them. Call it through `Context.ask`.
 
-    Results are never None. Many records (all Pods of a ReplicaSet) can share one result. The result is
-    computed once, and each record has one dependency instead of many.
+    Results are never None. Many records, such as all Pods of a ReplicaSet, can share one result. The result
+    is computed once, and each record has one dependency instead of many.
     """
 
     def __init__(self, engine: Engine, name: str, function: Callable[[Context, K], V]) -> None:
@@ -374,7 +375,7 @@ class Memo(Tracked[K, V]):
 
 
 class Aggregate(Collection[K2, Total], Generic[K2]):
-    """Sums over the records of some collections. A change updates only the groups that it contributes to."""
+    """Sums over the records of some collections. A changed record updates only the groups that it is in."""
 
     def __init__(
         self,

@@ -25,7 +25,8 @@ class FlowError(ValueError):
 class _Edge:
     """Maps each key of `table` to its watchers.
 
-    A watcher is a key of one dependent collection whose function read that record.
+    Each edge belongs to one dependent collection. If that collection's function reads a record of `table`
+    while it derives a key, the derived key becomes a watcher of the record.
 
     Most keys have one watcher, which is stored directly. A dictionary for each key would need a third of all
     memory. Several watchers are stored in a dictionary, in insertion order.
@@ -65,7 +66,7 @@ _Lookups = tuple[Any, ...]
 
 
 class Collection(Generic[K, V]):
-    """A keyed table of records. Read `values` between commits only; transformations use `Context`.
+    """A keyed table of records. Read `values` only between batches; transformations use `Context`.
 
     Set `common` if the table has one or two records and nearly all dependent keys read them. Then the table
     does not store its readers, and after a change all dependent keys are derived again. Set the flag before

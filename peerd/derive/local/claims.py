@@ -23,10 +23,10 @@ from peerd.model.mesh import Settings
 if TYPE_CHECKING:
     from peerd.derive.local.pods import PodFacts
 
-# Pods are counted by address prefix, to see whether a CIDR block contains any Pod. This table maps the length
-# of an address to the lengths of its counted prefixes, all in bytes.
+# Pods are counted by address prefix, to see whether a CIDR block contains any Pod. For each address length,
+# this table lists the prefix lengths that are counted. All lengths are in bytes.
 _PREFIXES = {4: (1, 2, 3), 16: (0, 2, 4, 6, 8)}
-_FEW = 128  # a block with up to this many addresses (or twice as many prefixes) is searched one by one
+_FEW = 128  # to search a block, we look up at most this many addresses, or twice as many prefixes
 
 
 class Claims:
@@ -62,7 +62,7 @@ class Claims:
         self._used = engine.derive("prefixes in use", used, _is_used)
 
     def is_operators(self, ctx: Context, namespace: str) -> bool:
-        """Whether only operators write into *namespace*, so that its entries may serve the whole mesh."""
+        """Whether only operators can write to *namespace*. If so, its entries may serve the whole mesh."""
         return namespace in {self._settings.system_namespace, self._mesh.of(ctx).config.root_namespace}
 
     def owner_of_host(self, ctx: Context, namespace: str, host: str) -> str:
@@ -77,21 +77,21 @@ class Claims:
             if not domain:
                 continue
             if f".{domain}".endswith(f".{name}"):
-                # The name is the domain or a parent of it. Only as a wildcard does it cover the names of
-                # other namespaces.
+                # The name is the domain or a parent of the domain. It covers the names of other namespaces
+                # only if it is a wildcard.
                 return "all namespaces" if wildcard else ""
             if name.endswith(f".{domain}"):
                 service, _, owner = name.removesuffix(f".{domain}").rpartition(".")
-                # If a Service has this name, it is canonical, so the entry cannot take its traffic.
+                # A Service with this name is canonical, so the entry cannot take the Service's traffic.
                 is_there = ctx.get(self._named, f"{owner}/{service}") is not None
                 return "" if owner == namespace or is_there else f"namespace {owner}"
         return ""
 
     def owner_of_place(self, ctx: Context, namespace: str, created: str, place: NetworkAddress) -> str:
-        """Return who else owns an entry's address, or an address in its block; empty if nobody does.
+        """Return who else owns an entry's address or any address in its CIDR block; empty if nobody does.
 
-        Pods and Nodes are owners, because Kubernetes assigns their addresses. Gateways of other networks and
-        WorkloadEntries older than *created* are owners too.
+        Pods and Nodes are owners, because Kubernetes assigns their addresses. WorkloadEntries older than
+        *created* are owners too, and so are gateways of other networks.
         """
         if place.length is None:
             return self._at(ctx, namespace, created, place.address)
@@ -140,7 +140,7 @@ class Claims:
         return bool(nodes or self._far_gateway(ctx, created, place.address))
 
     def owner_of_vip(self, ctx: Context, namespace: str, host: str, address: bytes) -> str:
-        """Return who else owns *address*: a Service outside *namespace*, another host, or empty."""
+        """Return who else owns *address* (another host, or a Service outside *namespace*), or empty."""
         for info in ctx.find(self._own.services, address):
             if info.service.namespace != namespace:
                 return f"Service {info.object}"
@@ -187,7 +187,7 @@ def _is_used(_ctx: Context, prefix: bytes, total: Total) -> bytes | None:
 
 
 def _covered(address: bytes, length: int) -> Iterable[bytes]:
-    """Return the counted prefixes in the block, or, if there are too many, one prefix around the block."""
+    """Return the counted prefixes in the block. If there are too many, return one that contains the block."""
     lengths = _PREFIXES[len(address)]
     inner = next((each for each in lengths if 8 * each >= length), lengths[-1])
     free = 8 * inner - length
