@@ -20,7 +20,7 @@ Tree = dict[str, Any]
 
 
 def restrict(kind: str, tree: Tree, faults: Iterable[Fault]) -> tuple[Tree, str]:
-    """Return the safe part of a policy, and a text that says what it does (empty if nothing changed)."""
+    """Return the safe part of a policy, and a text about its effect (empty if nothing was restricted)."""
     serious = [fault for fault in faults if fault.kind is not FaultKind.CORRECTED]
     for fault in reversed(serious):  # backwards, so that a removal does not shift other list indexes
         if fault.kind is FaultKind.INVALID and fault.path[0] != "spec":
@@ -43,10 +43,10 @@ def restrict(kind: str, tree: Tree, faults: Iterable[Fault]) -> tuple[Tree, str]
 
 
 def restriction(label: str, effect: str, where: str = "") -> Diagnostic:
-    """Return the diagnostic for a policy that `restrict` has changed. Its faults are reported separately.
+    """Return the diagnostic for a policy that `restrict` has changed. Each fault is reported separately.
 
-    If the policy comes from a file (*where*) and has a last good state, that state is used instead
-    (peerd/sources/directory.py).
+    If the policy comes from a file (*where*) and has a last good state, that state is used instead of the
+    restricted policy (peerd/sources/directory.py).
     """
     kept = "its last good state stays, or, if there is none, " if where else ""
     message = f"cannot be read in full: {kept}{effect}"
@@ -84,7 +84,7 @@ def _faulty_field(path: Path) -> str:
 
 
 def _widen(rule: Any, index: int, faults: list[Fault]) -> Tree:
-    """Return a rule of a DENY policy without its invalid conditions, so that it denies more callers."""
+    """Return a DENY rule without its invalid conditions, so that the rule denies more callers."""
     invalid = {
         fault.path[3:4] for fault in faults if fault.kind is FaultKind.INVALID and fault.path[2:3] == (index,)
     }
@@ -99,7 +99,7 @@ def _has_selector(spec: Tree) -> bool:
 
 def _affected(spec: Tree) -> str:
     if _has_selector(spec):
-        return "by the workloads that it selects"
+        return "by the workloads that the policy selects"
     return "in its whole namespace, or in the whole mesh if the policy is in the root namespace"
 
 
@@ -146,7 +146,7 @@ def check_policy(kind: str, tree: Tree) -> Iterator[Fault]:
 
 
 def _check_entry(path: Path, entry: Tree, part: str, *, denies: bool) -> Iterator[Fault]:
-    """Check an entry of `from`, `to` or `when`. Its conditions are under *part*, unless *part* is empty."""
+    """Check an entry of `from`, `to` or `when`. If *part* is set, the conditions are under that key."""
     conditions = entry.get(part, {}) if part else entry
     if not isinstance(conditions, dict):
         return

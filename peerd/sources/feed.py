@@ -16,13 +16,13 @@ from peerd.sources.base import Sink
 from peerd.sources.manifests import Manifest, collect, with_last_good_objects
 
 Feed = Callable[[], AsyncIterator[Sequence[Any]]]
-"""Starts reading an inventory. Each item that it yields is a list of all present manifests, as dicts."""
+"""Starts reading an inventory. Each item that it yields is a list of all current manifests, as dicts."""
 
 RETRY_SECONDS = 5.0
 
 
 class FeedSource:
-    """A source of the objects that *feed* yields. Diagnostics call the inventory *name*.
+    """A source of the objects that *feed* yields. *name* is the inventory's name in diagnostics.
 
     If the inventory cannot be read, or is suddenly empty, the last good objects stay.
     """
@@ -73,7 +73,10 @@ class FeedSource:
             sink.synced()
 
     def _compare(self, documents: Sequence[Any]) -> tuple[Manifest, Manifest, list[ObjectChange]]:
-        """Return the manifest of *documents*, a copy of it with the last good objects, and the changes."""
+        """Return the manifest of *documents*, a repaired copy, and the changes.
+
+        In the copy, each broken object is replaced by its last good state, if it has one.
+        """
         before = self._manifest
         collected = collect(self._name, documents, self._clock.time(), before.created)
         after = with_last_good_objects(collected, before)

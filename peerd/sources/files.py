@@ -14,7 +14,7 @@ SUFFIXES = (".yaml", ".yml", ".json")
 """The suffixes of manifests, in upper or lower case."""
 
 Fingerprint = tuple[int, int, int, int]
-"""A file's mtime (ns), ctime (ns), size and inode. Changes with its content or its permissions."""
+"""A file's mtime (ns), ctime (ns), size and inode. It changes when the content or the permissions change."""
 
 
 class Listing(Record, frozen=True):
@@ -113,7 +113,7 @@ class Reader:
 
 
 def find_truncation(raw: bytes, previous: bytes) -> str | None:
-    """Return why *raw* looks incompletely written, or None. *previous* is the file's earlier content.
+    """Return why *raw* looks incomplete, or None. *previous* is the file's earlier content.
 
     This check is needed because half a YAML file is often valid YAML. For example, a Pod whose status was cut
     off would disappear from the mesh.

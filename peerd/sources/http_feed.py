@@ -38,7 +38,7 @@ async def read_http(url: str) -> AsyncIterator[list[Any]]:
                     body = await _read(response)
             except TimeoutError as error:
                 raise HttpFeedError(f"there is no complete answer after {_SECONDS:.0f} s") from error
-            except aiohttp.TooManyRedirects as error:  # hide its text: the URL in it may be secret
+            except aiohttp.TooManyRedirects as error:  # hide the error's text: its URL may be secret
                 raise HttpFeedError("there are too many redirects") from error
             if response.status == 200:
                 tag = response.headers.get("ETag", "")

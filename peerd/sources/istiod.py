@@ -21,7 +21,7 @@ class _Event(msgspec.Struct, frozen=True, gc=False):
 
 
 class IstiodWatch:
-    """Calls *changed* with istiod's flags when all Deployments are known, and whenever the flags change.
+    """Calls *changed* with istiod's flags once all Deployments are known, and again when the flags change.
 
     This class is a `peerd.kube.reflector.Handler` for the Deployments of the system namespace. It ignores a
     Deployment that cannot be decoded.

@@ -18,7 +18,7 @@ class JoinedSource:
         self._sources = sources
 
     async def run(self, sink: Sink) -> None:
-        """Send objects to *sink* until cancelled. Raises SourceError if one of the sources does."""
+        """Send objects to *sink* until cancelled. Raises SourceError if one of the sources raises it."""
         joined = _Joined(sink, len(self._sources))
         tasks = [
             asyncio.ensure_future(source.run(_Part(joined, number)))
@@ -33,7 +33,7 @@ class JoinedSource:
 
 
 class _Joined:
-    """Keeps each source's version of every object, by the index of the source."""
+    """Maps every object to its versions. The key of a version is the index of its source."""
 
     def __init__(self, sink: Sink, sources: int) -> None:
         self.sink = sink
@@ -78,5 +78,5 @@ class _Part:
         self._joined.synced(self._number)
 
     def report(self, where: str, diagnostics: tuple[Diagnostic, ...]) -> None:
-        # The number keeps two sources with the same *where* from clearing each other's problems.
+        # Without the number, two sources with the same *where* would clear each other's problems.
         self._joined.sink.report(f"{self._number}/{where}", diagnostics)

@@ -1,8 +1,8 @@
 """Follow the objects of the cluster's API server.
 
-Each kind has a reflector of its own (peerd/kube/reflector.py). Pods are read from the start, but sent to the
-sink after all other kinds. By then derivation has every object that it looks up for a Pod, so it processes
-each of up to 50,000 Pods only once.
+Each kind has a reflector of its own (peerd/kube/reflector.py). The reflector for Pods starts first, but Pods
+are sent to the sink after all other kinds. By then derivation has every object that it needs for a Pod, so it
+processes each Pod only once. There may be up to 50,000 Pods.
 """
 
 import asyncio
@@ -36,7 +36,7 @@ class KubernetesSource:
 
     Args:
         system_namespace: the namespace with the mesh configuration. Its uid identifies the cluster.
-        revision: an Istio revision, whose ConfigMap is watched as well as the default one (decision D6).
+        revision: an Istio revision. Both its ConfigMap and the default ConfigMap are watched (decision D6).
         events: receives a counter of events for each kind.
         installed: receives the names of the kinds that the server has.
     """
@@ -152,7 +152,7 @@ class Batcher:
         self._pods = None
 
     def synced(self) -> None:
-        """Later batches are sent without delay."""
+        """After this call, batches are sent without delay."""
         self._synced = True
         self.flush()
         self._sink.synced()
@@ -328,5 +328,5 @@ def _diagnostic(problem: str) -> Diagnostic:
         "(API server)",
         "(list and watch)",
         f"{problem}; known objects stay",
-        "let peerd's account list and watch the resources in its ClusterRole, and check the API server",
+        "allow peerd's account to list and watch the resources in its ClusterRole, and check the API server",
     )

@@ -40,12 +40,12 @@ class Manifest(Record, frozen=True):
     """The content of one file."""
 
     objects: dict[FileKey, KubeObject]
-    # Objects that could not be read in full, so their last good state stays. A broken policy is also in
-    # `objects`, in a restricted form that is used if it has no last good state.
+    # Objects that could not be read in full. They keep their last good state. A broken policy is also in
+    # `objects`, in a restricted form. That form is used if the policy has no last good state.
     broken: tuple[FileKey, ...] = ()
     unknown: tuple[UnknownKind, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
-    # Creation times given to objects that have none in the file. The next parse reuses them.
+    # The creation times that peerd chose for objects without one in the file. The next parse reuses them.
     created: dict[FileKey, str] = {}
 
 
@@ -116,7 +116,7 @@ class _Parser:
             yield msgspec.structs.replace(first, message=first.message + more)
 
     def add(self, tree: object, place: str, item_type: tuple[str, str] | None = None) -> None:
-        """Add a document or a list's item. *item_type* is the apiVersion and kind of an item without them."""
+        """Add a document or a list's item. *item_type* is the default apiVersion and kind for an item."""
         if tree is None:
             return  # an empty document: a comment, or a trailing separator
         if not isinstance(tree, dict):
@@ -211,10 +211,10 @@ def _unknown_kind_fix(tree: dict[Any, Any], kind_name: str) -> str:
     if kind_name in KINDS_BY_NAME:
         kind = KINDS_BY_NAME[kind_name]
         version = f"{kind.group}/{kind.versions[0]}".lstrip("/")
-        return f"write apiVersion: {version}, if that {kind_name} is meant"
+        return f"write apiVersion: {version}, if you mean the {kind_name} of that API"
     spec = tree.get("spec")
     if isinstance(spec, dict) and ("template" in spec or "jobTemplate" in spec):
-        return "write its Pods, each with its status.podIP: no controller creates them from files"
+        return "write its Pods, each with a status.podIP, because no controller creates Pods from files"
     lower = {name.lower(): name for name in KINDS_BY_NAME}
     matches = difflib.get_close_matches(kind_name.lower(), lower, 1, 0.85)
     return f"write kind: {lower[matches[0]]}, if that is meant" if matches else ""

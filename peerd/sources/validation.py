@@ -72,7 +72,7 @@ def check_names(metadata: Mapping[str, Any]) -> Iterator[Fault]:
     labels = metadata.get("labels")
     for name, text in labels.items() if isinstance(labels, dict) else ():
         if type(text) is str and not _LABEL.fullmatch(text):
-            message = f"is {text!r}, which Kubernetes does not allow as a label"
+            message = f"is {text!r}, which Kubernetes does not allow as a label value"
             fix = "write up to 63 letters, digits, hyphens, underscores and dots"
             yield Fault(("metadata", "labels", f"[{name}]"), FaultKind.CORRECTED, message, fix)
 
@@ -82,7 +82,7 @@ def check_fields(kind: str, tree: dict[Any, Any]) -> tuple[dict[str, Any], list[
 
     *tree* is not modified. If there is nothing to correct, the result is *tree* itself.
     """
-    # Pods in files describe Pods that already run, so fields such as a container's image may be missing.
+    # A Pod in a file describes a running Pod, so it may omit required fields such as a container's image.
     checker = _Checker(kind, check_required=kind != POD.name)
     return checker.check_object(tree, object_type(kind), ()), checker.faults
 
@@ -275,7 +275,7 @@ def _parse_word(value: Any, words: tuple[str, ...]) -> _Parsed | None:
         return _Parsed(value)
     text = str(value).strip().lower() if type(value) in {str, bool} else None  # YAML parses True as a boolean
     match = next((word for word in words if word.lower() == text), None)
-    return None if match is None else _Parsed(match, f"is {value!r} and read as text", f'write "{match}"')
+    return None if match is None else _Parsed(match, f"is {value!r} and is read as text", f'write "{match}"')
 
 
 _PORT_NAME = re.compile(r"(?=.*[a-z])[a-z0-9]+(-[a-z0-9]+)*", re.ASCII)
@@ -298,7 +298,7 @@ def _parse_time(value: Any, _words: tuple[str, ...]) -> _Parsed | None:
     utc = utc.rjust(20, "0")  # years before 1000
     if _KUBERNETES_TIME.fullmatch(value):
         return _Parsed(utc)
-    return _Parsed(utc, f"is {value!r} and read as {utc}", f"write {utc}")
+    return _Parsed(utc, f"is {value!r} and is read as {utc}", f"write {utc}")
 
 
 _PARSERS: dict[str, Callable[[Any, tuple[str, ...]], _Parsed | None]] = {

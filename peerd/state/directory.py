@@ -62,8 +62,8 @@ def _stored_uuid(path: Path, make: Callable[[], uuid.UUID]) -> str:
 
 
 def _create(path: Path, value: uuid.UUID) -> None:
-    # Write a draft and hard-link it to *path*. The file then appears with its whole content, and cannot
-    # replace a file that another process created first.
+    # Write a temporary file and hard-link it to *path*. So *path* is complete as soon as it exists. The link
+    # cannot replace a file that another process created first.
     draft = path.with_name(f".{path.name}.{os.getpid()}.{value.hex}")
     descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
@@ -101,7 +101,7 @@ class StateLock:
             raise StateError(
                 directory,
                 f"is in use by another peerd (process {holder})",
-                "stop it, or give this one a --state-dir of its own",
+                "stop that process, or give this one a --state-dir of its own",
             ) from error
         except OSError as error:
             os.close(self._descriptor)

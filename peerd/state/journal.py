@@ -55,11 +55,11 @@ class Disk:
         os.ftruncate(descriptor, size)
 
     def sync(self, descriptor: int) -> None:
-        """Make written data durable; this may take long."""
+        """Wait until the written data is on disk; this may take a long time."""
         os.fsync(descriptor)
 
     def sync_names(self, directory: Path) -> None:
-        """Make the names of the files in *directory* durable."""
+        """Write the entries of *directory* to disk, so that new files survive a power loss."""
         descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
         try:
             os.fsync(descriptor)
@@ -83,8 +83,8 @@ _CHUNK = 1 << 20  # bytes read at once by `scan`
 class Journal:
     """One journal file. Only one process may use it (see `StateLock`).
 
-    After a failed write, the file is cut back to its last good record, at the latest before the next write.
-    So a full disk loses only the records that did not fit.
+    After a failed write, everything after the last good record is cut off. This happens at once, or else
+    before the next write. So when the disk is full, only the records of the failed write are lost.
 
     Raises StateError: the file cannot be opened, is not a journal, or is corrupt.
     """
@@ -162,7 +162,7 @@ class Journal:
             place += _HEADER.size + len(record)
 
     def adopt(self, descriptor: int, end: int) -> None:
-        """Switch to the new file after `Rewrite` has replaced the old file with it."""
+        """Switch to the new file. `Rewrite` calls this after it has replaced the old file."""
         self.disk.close(self._descriptor)
         self._descriptor, self._end, self._clean = descriptor, end, True
 
@@ -255,7 +255,7 @@ class Rewrite:
             self._disk.sync(self._descriptor)
 
     def finish(self) -> None:
-        """Replace the journal's file. The copied records are as durable as they were in the old file."""
+        """Copy the records that were appended meanwhile, without a sync. Then replace the journal's file."""
         with self._abandoning():
             late = self._journal.raw(self._start)
             self._disk.write(self._descriptor, late, self._end)
@@ -293,7 +293,7 @@ def _frame(record: bytes) -> bytes:
 
 
 def _record(data: bytes, position: int) -> bytes | str | None:
-    """Return the record at *position*, None for a torn tail, or an error string for a corrupt record."""
+    """Return the record at *position*. Return None for a torn tail, and a string for a corrupt record."""
     if len(data) - position < _HEADER.size:
         return None
     length, check, digest = _HEADER.unpack_from(data, position)

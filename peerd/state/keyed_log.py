@@ -19,7 +19,7 @@ _COMPACT_AT = 256 * 1024
 """A journal smaller than this is never compacted: rewriting it would cost more than reading it."""
 _RETRY_SECONDS = 5.0
 _SLICE = 200
-"""Compaction lets other tasks run after this many records, which take about a millisecond."""
+"""Compaction lets other tasks run after each slice of this many records. A slice takes about 1 ms."""
 
 # A record is (group, name, value). A value of None deletes the name; a name of None deletes the whole group.
 _Record = tuple[str, str | None, bytes | None]
@@ -64,7 +64,7 @@ class KeyedLog:
         return bool(self._pending)
 
     def load(self) -> dict[str, dict[str, bytes]]:
-        """Return the log's content as it was when opened, by group and name. Later calls return nothing."""
+        """Return the values read at startup, keyed by group and then by name. Later calls return nothing."""
         loaded, self._loaded = self._loaded, {}
         return loaded
 
@@ -135,7 +135,7 @@ class KeyedLog:
         return True
 
     def compacted(self, live: int, late: int) -> None:
-        """Note that a compaction kept *live* records, and that *late* more were written while it ran."""
+        """Update the counts. The compaction kept *live* records; *late* records were written while it ran."""
         self._records, self._superseded = live + late, min(late, self._superseded)
         self._compact_at = _COMPACT_AT
 
@@ -151,8 +151,8 @@ class KeyedLog:
         self._journal.close()
 
     def _change(self, group: str, name: str, value: bytes | None) -> None:
-        # If this name already has a pending change, move it to the end of the queue. The new change must be
-        # written after any pending deletion of the whole group.
+        # Put the change at the end of the queue, even if this name already has a pending change. The new
+        # change must be written after any pending deletion of the whole group.
         self._pending.pop((group, name), None)
         self._pending[group, name] = value
 
@@ -234,7 +234,7 @@ class Table:
     def __init__(self, path: Path, disk: Disk = DISK) -> None:
         self._log = KeyedLog(path, groups=False, disk=disk)
         self._disk = disk
-        # The file is new or was replaced, so its name in the directory may not be durable yet.
+        # The file is new or was replaced, so its directory entry may not be on disk yet.
         self._moved = True
 
     @property

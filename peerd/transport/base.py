@@ -13,8 +13,8 @@ Rules for an implementation (tests/conformance/test_transport.py checks them):
 2. `receive()` returns None once the far end has half-closed cleanly, or has ended the call with OK. If the
    stream or its connection ended in any other way, `receive()` raises `StreamClosed`. The exception has the
    far end's status if there is one, and otherwise UNAVAILABLE with the cause. Messages that arrived before
-   the end are returned first. On the server, a cancelled stream has the status CANCELLED or UNAVAILABLE. Once
-   the stream has ended, every call of `receive()` gives the same result.
+   the stream ended are returned first. On the server, a cancelled stream has the status CANCELLED or
+   UNAVAILABLE. Once the stream has ended, every call of `receive()` gives the same result.
 3. `send()` returns when flow control has let the whole message through. It waits while the far end does not
    read, so the sender holds at most one message per stream in memory. It raises `StreamClosed` once the
    stream has ended.
@@ -109,8 +109,8 @@ class Stream(Call, Protocol):
     async def receive(self, shortcut: Shortcut | None = None) -> bytes | None:
         """Return the next message, or None after a clean half-close. Raises StreamClosed.
 
-        While this call waits, the transport may offer messages to *shortcut*. Each message that *shortcut*
-        handles saves a task switch.
+        While this call waits, the transport may offer messages to *shortcut*. If *shortcut* handles a
+        message, no task switch is needed.
         """
 
     def try_send(self, message: bytes) -> bool:

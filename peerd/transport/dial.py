@@ -108,7 +108,7 @@ def _step(step: Step) -> Iterator[None]:
 
 
 def _text(error: Exception) -> str:
-    if isinstance(error, socket.gaierror):  # its error numbers are not errno values
+    if isinstance(error, socket.gaierror):  # the error numbers of gaierror are not errno values
         return f"cannot be resolved: {error.strerror}"
     number = error.errno if isinstance(error, OSError) else None
     return os.strerror(number) if number else str(error) or type(error).__name__

@@ -5,7 +5,7 @@ import os
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
-# gRPC reads this variable once, at import. peerd's threads never fork, so it needs no fork handlers.
+# gRPC reads this variable once, at import. peerd's threads never fork, so gRPC needs no fork handlers.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 
 import grpc
@@ -30,7 +30,7 @@ class GrpcChannel:
             ("grpc.keepalive_time_ms", 30_000),
             ("grpc.keepalive_timeout_ms", 10_000),
             ("grpc.keepalive_permit_without_calls", 1),
-            ("grpc.use_local_subchannel_pool", 1),  # else all channels to one address share a connection
+            ("grpc.use_local_subchannel_pool", 1),  # by default, channels to one address share a connection
         ]
         if server_name:
             arguments.append(("grpc.ssl_target_name_override", server_name))
@@ -41,7 +41,7 @@ class GrpcChannel:
         )
         self._target = target
         self._problem = "cannot be reached"
-        if roots is not None:  # gRPC reports an untrusted certificate like a failed connection
+        if roots is not None:  # gRPC reports an untrusted certificate as a failed connection
             self._problem += ", or its certificate is not trusted here"
 
     async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> "GrpcClientStream":

@@ -26,7 +26,8 @@ from peerd.transport.tls_protocol import TlsConnection, connect
 
 log = logging.getLogger(__name__)
 
-# Each turn of the event loop serves this share of the waiting handshakes. 2,000 of them need about 160 turns.
+# Each turn of the event loop serves this fraction of the waiting handshakes. So 2,000 handshakes need about
+# 160 turns.
 _HANDSHAKE_SHARE = 1 / 32
 _OPTIONS = Http2Options()
 FOR_ZTUNNELS = Http2Options(
@@ -44,9 +45,10 @@ FOR_ZTUNNELS = Http2Options(
 
 
 class Http2Server:
-    """Listens on `host:port` (port 0: the OS chooses) and runs `handlers[method path]` per stream.
+    """Listens on `host:port` and runs one handler per stream. *handlers* maps method paths to handlers.
 
-    With *tls*, each new connection uses the newest TLS material. Without *tls*, connections are plaintext.
+    If the port is 0, the OS chooses a port. With *tls*, each new connection uses the newest TLS material.
+    Without *tls*, connections are plaintext.
     """
 
     def __init__(
@@ -97,7 +99,7 @@ class Http2Server:
         for connection in list(self._connections):
             connection.end(StreamClosed(StatusCode.UNAVAILABLE, "the server has stopped"))
         await asyncio.gather(*map(_wait_closed, self._connections))
-        # Wait with a timeout, because an event loop may drop a connection without telling its protocol.
+        # Wait with a timeout, because an event loop may drop a connection and never call `connection_lost`.
         accepted = list(self._accepted)
         for tls in accepted:
             tls.abort()
@@ -250,7 +252,7 @@ async def _wait_closed(connection: Http2Connection) -> None:
 
 
 def identify(transport: asyncio.BaseTransport, tls: TlsSource | None) -> PeerCertificate | None:
-    """Return the far end's certificate. Raises TlsError if it is refused."""
+    """Return the far end's certificate. Raises TlsError if peerd refuses the far end."""
     if tls is None:
         return None
     connection = transport.get_extra_info("ssl_object")
