@@ -1,4 +1,4 @@
-"""The allowed forms of the values of settings, and the error for an invalid value."""
+"""The forms that a setting's value may have, and the error for an invalid value."""
 
 import re
 
@@ -30,7 +30,7 @@ NAMESPACE = Form(
     _LABEL, "is not the name of a namespace", "write the name of a Namespace, such as istio-system", 63
 )
 OBJECT = Form(
-    rf"{_LABEL}(\.{_LABEL})*", "is not the name of a Kubernetes object", "write it as the cluster has it"
+    rf"{_LABEL}(\.{_LABEL})*", "is not the name of a Kubernetes object", "write it as kubectl shows it"
 )
 ACCOUNT = Form(
     rf"{_LABEL}/{_LABEL}(\.{_LABEL})*",
@@ -88,7 +88,7 @@ WORD = Form(r"[!-+\--~]+", "is not one word", "write it without spaces and comma
 URL = Form(
     r"https?://[^\s/?#@]+(/[^\s?#@]*)?",
     "is not the address of an HTTP server",
-    "write http://HOST:PORT or https://HOST:PORT, without a user, a password and parameters",
+    "write http://HOST:PORT or https://HOST:PORT, with no user, password or parameters",
     2048,
 )
 PATH = Form(r"[^\0\r\n]+", "is not a path", "name a file or directory", 4096)

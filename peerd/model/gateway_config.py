@@ -55,20 +55,20 @@ def gateway_group(gateway: str, bind: str) -> str:
 
 
 SIDECAR_CLUSTERS = "sidecars/"
-"""Starts the name of each Envoy cluster that callers choose by SNI, so that no SNI matches other clusters."""
+"""The name prefix of Envoy clusters that callers choose by SNI. So an SNI cannot select other clusters."""
 
 
 class GatewayCluster(Record, frozen=True):
     """A name that workloads in other clusters can call."""
 
     authority: str  # `<host>:<port>`; for sidecars, SIDECAR_CLUSTERS followed by the SNI
-    # The name of its GatewayEndpoints. All host names of a service share one GatewayEndpoints. Ports that
+    # The name of a GatewayEndpoints record. All host names of a service share one such record. Ports that
     # have the same Pods also share one.
     endpoints: str
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):
-    """A Pod to which the gateway forwards: its HBONE port or, if the Pod has a sidecar, one of its ports."""
+    """A Pod's port to which the gateway forwards: the HBONE port or, with a sidecar, an application port."""
 
     address: bytes
     port: int
@@ -81,7 +81,7 @@ class GatewayPlace(Record, frozen=True, order=True):
     locality: Locality
     endpoints: tuple[GatewayEndpoint, ...]
     node: str = ""  # set only if the service prefers endpoints on the caller's node
-    priority: int = 0  # these endpoints are used when all places with a smaller number fail
+    priority: int = 0  # this place is used when all places with a smaller `priority` fail
 
 
 class GatewayEndpoints(Record, frozen=True):

@@ -1,7 +1,7 @@
-"""Records a peer's addresses in the status of a Gateway whose own addresses are outdated (decision D46).
+"""A record of a peer's addresses, kept in a Gateway whose own addresses are outdated (decision D46).
 
-A peerd that has lost its state directory reads them from there. The record consists of extra entries in
-`status.addresses`, with types that other programs ignore.
+If peerd has lost its state directory, it reads the peer's addresses from this record. The record consists of
+extra entries in `status.addresses`, with types that other programs ignore.
 """
 
 from collections.abc import Iterable
@@ -20,7 +20,7 @@ Entry = tuple[str, str]
 
 
 def write_record(record: GatewayRecord, others: int) -> tuple[Entry, ...]:
-    """Return as many entries of *record* as fit into `status.addresses` beside *others* ordinary entries."""
+    """Return the entries of *record* that fit into `status.addresses`. *others* counts ordinary entries."""
     space = max(0, _MOST - others)
     texts = (f"{host_port_text((each.value, each.port))},{each.control_port}" for each in record.current)
     current = [(_CURRENT, text) for text in texts if len(text) <= _LONGEST]

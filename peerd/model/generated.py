@@ -13,8 +13,8 @@ GENERATED_LABEL = "peerd.io/generated"
 GENERATED_VALUE = "true"
 
 FIELD_MANAGER = "peerd"
-"""The field manager of every generated object. A copy that a user applies has another field manager, so it is
-the user's object, whatever its labels say."""
+"""The field manager of every generated object. If a user applies a copy, the copy has another field manager.
+So it is the user's object, whatever its labels say."""
 
 GENERATED_PREFIX = "autogen"
 """The prefix of generated names (peerd/derive/generated/names.py)."""
@@ -30,8 +30,9 @@ ordinary Service of the cluster."""
 def is_generated(metadata: Mapping[str, Any]) -> bool:
     """Return whether peerd generated the object with this `metadata` (JSON).
 
-    True if peerd applied more than the object's status, even if a user removed the label. Also true if the
-    object has the label and a generated name: peerd then assumes that the object was restored from a backup.
+    True if peerd wrote the object itself and not only its status. This holds even if a user removed
+    GENERATED_LABEL. Also true if the object has that label and a generated name: peerd then assumes that the
+    object was restored from a backup.
     """
     if any(
         isinstance(entry, Mapping) and entry.get("manager") == FIELD_MANAGER and not entry.get("subresource")
@@ -48,7 +49,7 @@ class Generate(StrEnum):
 
     NOTHING = "nothing"  # there is no API server
     STANDALONE = "standalone"  # a record of each global name; peerd serves the ztunnels
-    BESIDE = "beside"  # `--mode=beside`: all that an istiod needs to serve global names
+    BESIDE = "beside"  # `--mode=beside`: everything that an istiod needs to serve global names
     BOTH = "both"  # `--mode=both`: STANDALONE and BESIDE together, during a migration
     SPLIT = "split"  # `--mode=split`: peerd serves ztunnels; istiod serves waypoints, ingress and sidecars
 
@@ -118,7 +119,7 @@ class GeneratedWorkloadEntry(Record, frozen=True):
     locality: str = ""  # `region/zone/subzone`
     service_account: str = ""
     sidecar: bool = False  # the endpoint accepts Istio's older mutual TLS, not HBONE
-    ports: tuple[tuple[str, int], ...] = ()  # name and number of ports that differ from the ServiceEntry's
+    ports: tuple[tuple[str, int], ...] = ()  # (name, number) of each port that differs from the ServiceEntry
 
 
 class GeneratedServiceImport(Record, frozen=True):

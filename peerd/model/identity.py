@@ -31,7 +31,7 @@ def parse_spiffe_id(uri: str) -> SpiffeId:
 
 
 class CallerKind(StrEnum):
-    """How a caller authenticated. This decides what it may request (identity/authorisation.py)."""
+    """How a caller authenticated. This decides what the caller may request (identity/authorisation.py)."""
 
     WORKLOAD = "workload"  # has the token of a service account; ztunnels are recognised by their account
     GATEWAY = "gateway"  # an east-west gateway of our own trust domain, with a client certificate
@@ -64,7 +64,7 @@ class PeerRefusedError(Exception):
 
     def __init__(self, shown: str, accepted: str = "") -> None:
         super().__init__(f"{shown}{accepted}")
-        self.shown = shown  # the part of the message that the other end may see: only its own identity
+        self.shown = shown  # the other end may see this part, which contains only that end's identity
 
 
 def check_peer(

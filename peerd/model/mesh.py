@@ -26,7 +26,7 @@ class Settings(Record, frozen=True):
 
 
 class ScopeRule(KubeRecord, frozen=True):
-    """An entry of `serviceScopeConfigs`: the scope of services that both selectors match."""
+    """An entry of `serviceScopeConfigs`. It sets the scope of a service if both selectors match."""
 
     namespace_selector: LabelSelector = LabelSelector()
     services_selector: LabelSelector = LabelSelector()

@@ -28,9 +28,9 @@ class _Share(Protocol):
 
 
 shared: _Share = _recent
-"""Returns an earlier argument that equals the new one. If there is none, it returns the new argument.
+"""Returns an equal value from an earlier call. If there is none, it returns its argument.
 
 Sharing one object saves memory and makes comparisons fast. Only the values of recent calls are kept, so a
-peer that always sends new values cannot fill the memory. Use `shared` only for values that never equal a
-value of another type, such as records.
+peer that always sends new values cannot fill the memory. Use `shared` only for records and other values that
+never equal a value of another type.
 """

@@ -68,8 +68,8 @@ class Resource(Record, frozen=True):
     # `service/<namespace>/<hostname>`).
     aliases: tuple[Alias, ...] = ()
     groups: tuple[str, ...] = ()
-    # When this field is set or changes, clients receive this resource and then all members of the named group
-    # again. The reason is that a client may have dropped those members earlier (wire-contract §3.2).
+    # When this field is set to a new group, clients first receive this resource. Then they receive all
+    # members of that group again, because a client may have dropped them earlier (wire-contract §3.2).
     resend_group: str = ""
 
     def alias_keys(self) -> tuple[str, ...]:
@@ -97,12 +97,12 @@ class Frame(Record, frozen=True):
 
 
 def digest(versions: Iterable[tuple[str, str]]) -> str:
-    """Return the XXH3-128 digest of (name, version) pairs in any order (api/peering/v1/README.md §3)."""
+    """Hash (name, version) pairs with XXH3-128. Their order has no effect (api/peering/v1/README.md §3)."""
     return digest_of_lines(digest_lines(versions))
 
 
 def digest_lines(versions: Iterable[tuple[str, str]]) -> list[str]:
-    """Return the lines that `digest` hashes. A caller with many versions can make these lines in steps."""
+    """Return the lines that `digest` hashes. If there are many pairs, a caller can convert them in parts."""
     return [f"{name}\0{version}\0" for name, version in versions]
 
 

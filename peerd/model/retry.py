@@ -1,4 +1,4 @@
-"""Waits between retries, and rate limits. The caller supplies the random numbers and the current time."""
+"""Retry delays and rate limits. The caller supplies the random numbers and the current time."""
 
 from typing import Protocol
 
@@ -22,7 +22,7 @@ def retry_wait(
 
 
 class Backoff:
-    """Counts failures and returns growing waits (`retry_wait`) until `reset` is called."""
+    """Counts failures and returns longer and longer delays (`retry_wait`) until `reset` is called."""
 
     __slots__ = ("_first", "_least", "_longest", "_random", "failures")
 
@@ -46,7 +46,7 @@ class Backoff:
 
 
 class TokenBucket:
-    """Holds up to *burst* tokens and gains *rate* tokens a second. Times are monotonic seconds."""
+    """Holds up to *burst* tokens and gains *rate* tokens per second. Times are monotonic seconds."""
 
     __slots__ = ("_burst", "_level", "_rate", "_updated")
 
@@ -62,7 +62,7 @@ class TokenBucket:
         return missing / self._rate if missing > _ROUNDING else 0.0
 
     def take(self, now: float, tokens: float = 1.0) -> None:
-        """The level may go below 0. `wait(now, 0)` then returns the time until it is 0 again."""
+        """The number of tokens may go below 0. `wait(now, 0)` then says how long it takes to reach 0."""
         self._level = self._filled(now) - tokens
         self._updated = now
 
@@ -73,5 +73,5 @@ class TokenBucket:
         return min(self._burst, self._level + (now - self._updated) * self._rate)
 
 
-# A deficit of fewer tokens than this is a rounding error. A wait for such a deficit would never end.
+# If fewer tokens than this are missing, it is a rounding error. Waiting for them would never end.
 _ROUNDING = 1e-6

@@ -17,13 +17,13 @@ class Advice(NamedTuple):
 
 ADVICE: dict[str, Advice] = {
     "ready": Advice(
-        "Wait a minute. Then look at the problems on this page: a right may be missing, or a file may not be"
-        " readable.",
+        "Wait a minute. Then look at the problems on this page: a permission may be missing, or a file may"
+        " not be readable.",
         "rights",
     ),
     "writer": Advice("Give peerd's account the same rights that the Helm chart grants.", "writer"),
     "withheld": Advice(
-        "Wait until these peers have connected. If a cluster is gone for good, delete its Gateway."
+        "Wait until these peers have connected. If a cluster no longer exists, delete its Gateway."
     ),
     "certs": Advice("Make a new CA: `peerd certs rotate`.", "certs"),
     "roots": Advice("Add a new root to every cluster, then change the CAs: `peerd certs rotate`.", "roots"),
@@ -33,7 +33,7 @@ ADVICE: dict[str, Advice] = {
     "peers": Advice("Run `peerd multicluster check`. It says which step of a connection fails.", "control"),
     "peers-refused": Advice("Fix the certificate or the Gateway, as the reason says.", "control"),
     "peers-expired": Advice(
-        "The peer's services return when it reconnects. If the peer is gone for good, delete its Gateway."
+        "The services return when the peer reconnects. If the peer no longer exists, delete its Gateway."
     ),
     "data": Advice("Look at the gateway's Service, its load balancer and the firewalls.", "data"),
     "traffic": Advice(

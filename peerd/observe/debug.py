@@ -64,8 +64,8 @@ class CertificatesView(Record, frozen=True):
     """The CA chain of this cluster, and all roots that the cluster trusts.
 
     `chain` begins with the issuing CA. `root` is the `key_sha256` of the root above the chain. `outdated`
-    lists the programs that have certificates that this replica issued before the last change of roots or
-    issuer.
+    lists the programs that still hold old certificates from this replica. A certificate is old if it was
+    issued before the last change of roots or issuer.
     """
 
     chain: tuple[CertificateView, ...] = ()
@@ -78,9 +78,9 @@ class WorkView(Record, frozen=True):
     """Counters of peerd's work since the start, for metrics.
 
     `push_sizes` (bytes) and `push_times` (seconds) are histograms of the sent responses, by type URL.
-    `triggers` counts changes of resources by reason. `internal_errors` counts streams that ended because of
-    an error in peerd. `events` counts changed objects of the API server by kind, and then by `add`, `update`
-    and `delete`.
+    `triggers` counts changes of resources, grouped by reason. `internal_errors` counts streams that ended
+    because of an error in peerd. `events` counts changes of objects in the API server, grouped by kind and
+    then by `add`, `update` and `delete`.
     """
 
     push_sizes: Mapping[str, HistogramView] = {}
@@ -94,7 +94,8 @@ class PublishingView(Record, frozen=True):
     """The state of this replica's writes into its own cluster.
 
     `writes` is true if this replica holds the Lease; `holder` names the holder. `pending` counts objects that
-    wait for a write. `requests` and `events` are counts by outcome. `leftovers` names old remote Secrets.
+    wait to be written. `requests` and `events` have a count for each outcome. `leftovers` names old remote
+    Secrets.
     """
 
     writes: bool
@@ -106,7 +107,7 @@ class PublishingView(Record, frozen=True):
 
 
 class Snapshot(Record, frozen=True):
-    """The state of peerd at one moment. `not_ready` says why `/ready` returns 503; it is empty otherwise.
+    """The state of peerd at one moment. `not_ready` is empty, or says why `/ready` returns 503.
 
     `resources` counts served resources by type URL. `pushes` counts sent responses, and `rejects` counts
     rejected responses. `withheld` counts the names that are withheld from ztunnels until some peers have

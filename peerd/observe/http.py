@@ -1,8 +1,7 @@
 """The HTTP listener: `/ready` and `/metrics` for everybody, `/` and `/debug/…` for authorised callers (D42).
 
 It uses no framework, because importing one would triple the time until peerd is ready. It answers one GET or
-HEAD request per connection, and limits the size of a request, the time that it may take, and the number of
-connections.
+HEAD request per connection. The size and duration of a request are limited, as is the number of connections.
 """
 
 import asyncio

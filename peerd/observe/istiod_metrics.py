@@ -88,7 +88,7 @@ def _work(work: WorkView) -> Iterator[Metric]:
         "pilot_total_xds_internal_errors", "Streams ended by an error in peerd.", work.internal_errors
     )
     triggers = [([reason], count) for reason, count in work.triggers.items()]
-    yield from _counters("pilot_push_triggers", "Changes of resources by reason.", ["type"], triggers)
+    yield from _counters("pilot_push_triggers", "Changes of resources, by reason.", ["type"], triggers)
     registry, config = [], []
     for kind, counts in work.events.items():
         for event, count in counts.items():

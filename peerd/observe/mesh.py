@@ -1,6 +1,6 @@
 """The whole mesh, as this cluster sees it and as other clusters describe themselves (decision D49).
 
-The state of a cluster that is not connected is unknown, never good.
+If a cluster is not connected, its state is shown as unknown, never as good.
 """
 
 from typing import Any
@@ -20,7 +20,10 @@ _NOT_KNOWN = "an unknown cluster"  # if a link has never worked, the name of its
 
 
 class MeshCluster(Member, frozen=True):
-    """One cluster, as it describes itself. `unknown_since` is its last heartbeat, or None while connected."""
+    """One cluster, as it describes itself.
+
+    `unknown_since` is the time of the cluster's last heartbeat, or None while the cluster is connected.
+    """
 
     state: str = ""
     """The state of our link to this cluster; empty if there is no such link."""
@@ -47,7 +50,8 @@ class MeshCluster(Member, frozen=True):
 def linked_clusters(snapshot: Snapshot, *, views: bool = False) -> tuple[MeshCluster, ...]:
     """Return our cluster and the clusters that we have links to. Only these announce their roots to us.
 
-    *views* also decodes the views that they share. For 2,000 clusters this takes a fraction of a second.
+    If *views* is true, also decode the views that the clusters share. For 2,000 clusters this takes a
+    fraction of a second.
     """
     own = MeshCluster(
         snapshot.cluster,

@@ -16,7 +16,7 @@ from peerd.publish.gateway_conditions import Path
 
 
 class Metrics(Collector):
-    """The metrics of one peerd. Each scrape takes one snapshot, so that its metrics are consistent."""
+    """The metrics of one peerd. Each scrape uses one snapshot, so that the metrics are consistent."""
 
     def __init__(self, take: Callable[[], Snapshot]) -> None:
         self._take = take
@@ -99,7 +99,7 @@ def _peers(snapshot: Snapshot) -> Iterator[Metric]:
     yield from (state, phase, since, heartbeat, services, received, drift, data_plane)
     yield GaugeMetricFamily("peerd_withheld_names", "Names withheld from ztunnels.", snapshot.withheld)
     waits = GaugeMetricFamily(
-        "peerd_withheld_for_peer", "1 while names are withheld until this peer answers.", labels=["gateway"]
+        "peerd_withheld_for_peer", "1 while withheld names wait for this peer's answer.", labels=["gateway"]
     )
     for gateway in snapshot.withheld_for:
         waits.add_metric([gateway], 1)

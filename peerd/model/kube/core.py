@@ -36,7 +36,7 @@ class Node(KubeObject, frozen=True):
 
 
 class ConfigMap(KubeObject, frozen=True):
-    """A ConfigMap. peerd reads only those with the mesh configuration (decision D6) or revocation lists."""
+    """peerd reads only the ConfigMaps that hold the mesh configuration (decision D6) or revocation lists."""
 
     data: dict[str, str] = {}
 
@@ -181,7 +181,7 @@ class Endpoint(KubeRecord, frozen=True):
 
 
 class EndpointPort(KubeRecord, frozen=True):
-    """A port of all endpoints of a slice."""
+    """A port that every endpoint of a slice has."""
 
     name: str = ""
     port: int = 0

@@ -108,7 +108,7 @@ KINDS_BY_NAME: dict[str, Kind] = {kind.name: kind for kind in KINDS}
 
 
 def kind_of(api_version: str, name: str) -> Kind | None:
-    """Return the kind for an object's `apiVersion` and `kind`, or None if peerd does not read it."""
+    """Return the kind for an object's `apiVersion` and `kind`, or None if peerd does not read that kind."""
     group, _, version = api_version.rpartition("/")
     kind = KINDS_BY_NAME.get(name)
     return kind if kind is not None and kind.group == group and version in kind.versions else None

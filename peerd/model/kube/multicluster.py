@@ -11,11 +11,11 @@ class ServiceExportSpec(KubeRecord, frozen=True):
 
 
 class ServiceExport(KubeObject, frozen=True):
-    """Turns the Service with the same name and namespace into a global service."""
+    """Makes a Service global. The ServiceExport has the same name and namespace as the Service."""
 
     spec: ServiceExportSpec = ServiceExportSpec()
     status: ConditionsStatus = ConditionsStatus()
 
 
 class ServiceImport(KubeObject, frozen=True):
-    """A global service in a cluster that can call it. peerd writes ServiceImports but reads no field."""
+    """A global service as a calling cluster sees it. peerd writes ServiceImports but reads no field."""
