@@ -60,7 +60,7 @@ class Targets:
 
 
 def resolver_of_announced(resolve: Resolve, owner: Callable[[bytes], str]) -> Resolve:
-    """Return a resolver for announced addresses. It refuses addresses that *owner* finds in our cluster."""
+    """Return a resolver for announced addresses. It refuses an address if *owner* returns a local owner."""
 
     async def resolve_announced(host: str) -> list[str]:
         addresses = await resolve(host)

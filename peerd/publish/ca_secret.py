@@ -38,8 +38,8 @@ _Tree = dict[str, Any]
 class CaSecret:
     """The CA that is stored in one Secret.
 
-    `bundle` is the CA that signs now. `problem` says why newer content of the Secret is not used. This class
-    is also the `peerd.kube.reflector.Handler` of that Secret.
+    `bundle` is the CA that signs now. If the Secret has newer content that is not used, `problem` says why.
+    This class is also the `peerd.kube.reflector.Handler` of that Secret.
 
     Args:
         name: `cacerts` or `istio-ca-secret`.
@@ -93,7 +93,7 @@ class CaSecret:
             self._changed(bundle)
 
     def delete(self, _key: ObjectKey) -> None:
-        self._report(f"{self._label}: is gone; peerd signs with its last content until it restarts")
+        self._report(f"{self._label}: is gone; until peerd restarts, it signs with the last good CA")
 
     def listed(self) -> None:
         """Do nothing; `Handler` requires this method."""

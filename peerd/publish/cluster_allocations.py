@@ -26,7 +26,7 @@ KIND = "ServiceEntry"
 
 Addresses = dict[str, tuple[str, ...]]
 Recorder = Callable[[str, Addresses | None], None]
-"""Called with `ServiceEntry/<namespace>/<name>` and its addresses by host, or None if the entry is gone."""
+"""Takes `ServiceEntry/<namespace>/<name>` and the addresses of each host (None if the entry is gone)."""
 
 
 class _Entry(Record, frozen=True):
@@ -63,7 +63,7 @@ class ClusterAllocations:
         self._clock = clock
         self._generated: dict[str, _Entry] = {}
         self._users: dict[str, _Entry] = {}
-        self._recorded: dict[str, dict[str, Allocation]] = {}  # by host, then by generated entry
+        self._recorded: dict[str, dict[str, Allocation]] = {}  # keys: host, then generated entry
         self._served: dict[str, Allocation] = {}  # read back from generated entries
         self._chosen: dict[str, Allocation] = {}  # not read back yet
         self._wanted: dict[str, str] = {}  # hosts and their pools
@@ -92,7 +92,7 @@ class ClusterAllocations:
         self._serve(hosts)
 
     def apply_users(self, changes: Iterable[ObjectChange]) -> None:
-        """Receive ServiceEntries of users. Derivation reads their addresses from the objects themselves."""
+        """Receive the ServiceEntries of users. Derivation reads addresses directly from these entries."""
         for change in changes:
             if change.kind != KIND:
                 continue
@@ -113,7 +113,7 @@ class ClusterAllocations:
         return set() if entry is None else set(entry.recorded)
 
     def _serve(self, hosts: Set[str]) -> None:
-        """If two hosts record the same address, the host whose name sorts first gets it."""
+        """If the same address is recorded for two hosts, the host whose name sorts first gets it."""
         changes: list[AllocationChange] = []
         owners = {address: host for host, each in self._served.items() for address in addresses_of(each)}
         for host in sorted(hosts):
@@ -149,7 +149,7 @@ class ClusterAllocations:
     # -- wanted addresses --------------------------------------------------------------------------------
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note the pool from which each host needs an address. None means that it no longer needs one."""
+        """Note the pool from which each host needs an address. None means that the host needs no address."""
         changes: list[AllocationChange] = []
         for host, pool in hosts:
             if pool is not None:

@@ -53,7 +53,7 @@ def shorten(message: str) -> str:
 
 
 def conditions_tree(conditions: Iterable[Condition], generation: int) -> list[dict[str, Any]]:
-    """Return `status.conditions` to write, sorted by type. The writer adds `lastTransitionTime`.
+    """Return the new `status.conditions`, sorted by type. The writer adds `lastTransitionTime`.
 
     *generation* is 0 if objects of this kind have no `metadata.generation`.
     """

@@ -1,6 +1,6 @@
 """Addresses of host names, recorded in the state directory (decision D28).
 
-A pure function of derivation chooses each address, and only this module records the choice. An address that
+A pure function in derivation chooses each address, and only this module records the choice. An address that
 is already recorded always wins. A new address is written to disk before derivation receives it. A released
 address is not used again for an hour.
 """
@@ -22,7 +22,7 @@ REST_SECONDS = 3600.0
 """How long a released address stays unused. This is longer than any client caches a DNS answer."""
 
 Choose = Callable[[str, str, Set[bytes]], Allocation | None]
-"""Called with host, pool and the used addresses; returns None if the pool has no free address."""
+"""Takes a host, a pool and the addresses in use; returns None if the pool has no free address."""
 
 
 def exhausted(hosts: Mapping[str, str]) -> tuple[Diagnostic, ...]:
@@ -49,7 +49,10 @@ Until it is rebuilt, names that other clusters use may have no address.
 
 
 class _Entry(Record, frozen=True, omit_defaults=True):
-    """The pool and the addresses of one host. `freed` is the Unix time of their release, or 0 if in use."""
+    """The pool and the addresses of one host.
+
+    `freed` is the Unix time when the addresses were released. It is 0 while they are in use.
+    """
 
     pool: str
     ipv4: bytes
@@ -66,7 +69,7 @@ class DiskAllocations:
         self._clock = clock
         self._entries: dict[str, _Entry] = {}
         self._waiting: dict[str, str] = {}  # wanted hosts without an address, and their pools
-        # Changes to pass to derivation after they are written.
+        # Derivation receives these changes after they are written to disk.
         self._unreported: dict[str, Allocation | None] = {}
         try:
             for host, raw in table.load().items():
@@ -99,7 +102,7 @@ class DiskAllocations:
         return exhausted(self._waiting)
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note the pool from which each host needs an address. None means that it no longer needs one."""
+        """Note the pool from which each host needs an address. None means that the host needs no address."""
         for host, pool in hosts:
             if pool is None:
                 self._waiting.pop(host, None)

@@ -23,7 +23,7 @@ class DiskTakeovers:
     def __init__(self, table: Table) -> None:
         self._table = table
         self._takeovers: dict[str, Takeover] = {}
-        # Changes to pass to derivation after they are written.
+        # Derivation receives these changes after they are written to disk.
         self._unreported: dict[str, Takeover | None] = {}
         try:
             for service, raw in table.load().items():
@@ -49,7 +49,7 @@ class DiskTakeovers:
             self._unreported[service] = takeover
 
     def retain(self, services: Collection[str]) -> None:
-        """Forget the takeovers of all other services. Call this when every source and peer is synced."""
+        """Keep only the takeovers of *services*. Call this when every source and peer is synced."""
         self.want([(service, None) for service in self._takeovers.keys() - services])
 
     def record(self) -> list[TakeoverChange]:

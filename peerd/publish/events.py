@@ -31,7 +31,7 @@ from peerd.publish.conditions import shorten
 log = structlog.get_logger("peerd.events")
 
 NORMAL, WARNING = "Normal", "Warning"
-# After a burst of EVENTS_PER_OBJECT Events, an object gets at most one Event in this time.
+# After a burst of EVENTS_PER_OBJECT Events, an object gets at most one Event per interval of this length.
 _OBJECT_SECONDS = 60.0
 _REPEAT_SECONDS = 600.0  # the same Event is not sent again within this time
 _ATTEMPTS = 5
@@ -68,7 +68,7 @@ class Event(Record, frozen=True):
 
     @property
     def name(self) -> str:
-        """Includes a hash of the content, so equal Events get the same name."""
+        """The name includes a hash of the content, so equal Events get the same name."""
         involved = self.involved
         content = "\0".join((involved.resource.kind, involved.uid, self.type, self.reason, self.message))
         return f"{involved.name[:200]}.{sha256(content.encode()).hexdigest()[:16]}"
@@ -127,7 +127,7 @@ class Events:
         await keep_working(self.work, self._wake)
 
     async def work(self) -> float | None:
-        """Send Events up to the rate limit. Return the seconds to wait, or None if the queue is empty."""
+        """Send Events within the rate limit. Return the seconds to wait, or None if the queue is empty."""
         while self._queue:
             if self._permit.remaining() <= 0:
                 self._queue.clear()  # the replica that holds the Lease sends its own Events

@@ -31,7 +31,7 @@ from peerd.publish.conditions import (
 REMOTE_CONTROLLER = "istio.io/unmanaged-gateway"
 EAST_WEST_CONTROLLER = "peerd.io/eastwest-controller"
 PENDING = "Pending"
-"""The reason of the condition Accepted on a new Gateway that no controller has read yet."""
+"""The condition `Accepted` has this reason on a new Gateway that no controller has read yet."""
 
 
 # -- links: istio-remote Gateways ------------------------------------------------------------------------
@@ -87,7 +87,7 @@ SYNC: dict[PeerState, tuple[str, str]] = {
     PeerState.EXPIRED: ("", "Expired"),
     PeerState.REFUSED: ("Kept", "Refused"),
 }
-"""The reason of PeeringSucceeded if the import is complete (status True), and if it is not (False)."""
+"""Two reasons of PeeringSucceeded: for a complete import (status True), and for an incomplete one (False)."""
 
 _IMPORTS_STAY = "imported services stay"
 
@@ -100,7 +100,7 @@ def remote_conditions(
     *,
     peering: bool = True,
 ) -> tuple[Condition, ...]:
-    """*peer* is None if peerd does not dial this Gateway, and *diagnostics* then say why."""
+    """*peer* is None if peerd does not dial this Gateway. In that case, *diagnostics* say why."""
     errors = [each for each in diagnostics if each.severity is Severity.ERROR]
     conditions = [_accepted(peer, errors, peering=peering), _programmed(gateway), *problem(diagnostics)]
     if peer is not None and peer.state is not PeerState.SELF:
@@ -213,7 +213,7 @@ Address = tuple[str, str]
 
 
 class GatewayFacts(Record, frozen=True):
-    """The state of a gateway that peerd runs: its Service's addresses, and any problem with its spec."""
+    """A gateway that peerd runs: the addresses of its Service, and any problem with the Gateway's spec."""
 
     addresses: tuple[Address, ...] = ()
     problem: str = ""

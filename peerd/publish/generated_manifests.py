@@ -39,7 +39,7 @@ _APP_PROTOCOLS = {
 }
 
 _TLS_MODE = "security.istio.io/tlsMode"
-"""A label on WorkloadEntries that says whether istiod's Envoys use Istio's older mutual TLS.
+"""On a WorkloadEntry, this label says whether istiod's Envoys use Istio's older mutual TLS.
 
 Without this label, istiod assumes that every WorkloadEntry with a service account has a sidecar.
 """
@@ -59,7 +59,7 @@ def order_of(ref: Ref) -> int:
 def manifest(generated: Generated, takeover: Takeover | None = None, clusters: str = "") -> dict[str, Any]:
     """A ServiceEntry records *takeover* (decision D23), and the *clusters* that serve its global name.
 
-    *clusters* is empty if a local Service already lists them (D33).
+    *clusters* is empty if a local Service already lists these clusters (D33).
     """
     if isinstance(generated, GeneratedServiceEntry):
         return _service_entry(generated, takeover, clusters)
@@ -77,7 +77,7 @@ def import_status(generated: GeneratedServiceImport) -> dict[str, Any]:
 
 
 def recorded_takeover(tree: Mapping[str, Any]) -> tuple[str, Takeover | None]:
-    """Return the service of a generated ServiceEntry, and the takeover that it records."""
+    """Return the service and the takeover that a generated ServiceEntry records."""
     annotations = tree["metadata"].get("annotations") or {}
     value = annotations.get(TAKEOVER, "")
     return annotations.get(SERVICE, ""), Takeover(by_rule=value == _BY_RULE) if value else None

@@ -8,7 +8,7 @@ after a restart with an empty state directory:
   that may have come from a silent peer. It keeps the peer's WorkloadEntries. It also keeps the hosts, ports
   and identities in ServiceEntries, because several peers can contribute to one ServiceEntry.
 - While a peer is *unsynced*, its stored imports may be outdated, and another replica may have written newer
-  objects. So peerd keeps an object of that peer if this process has never derived the object itself.
+  objects. So peerd keeps those objects of the peer that this process has never derived.
 
 ServiceImports are written only while the API server has that kind.
 """
@@ -40,7 +40,7 @@ from peerd.publish.service_conditions import serving_clusters
 
 
 class _LiveEntry(Record, frozen=True):
-    gateway: str  # the link to the peer that the object comes from; empty if there are several peers
+    gateway: str  # the link to the object's peer; empty if the object comes from several peers
     hosts: tuple[str, ...]
     ports: tuple[dict[str, Any], ...]
     identities: tuple[str, ...]
@@ -103,7 +103,7 @@ class GeneratedObjects:
                 self._request_service(either.service)
 
     def set_addresses(self, key: str, addresses: Mapping[str, Sequence[str]] | None) -> None:
-        """Record addresses by host in the status of a ServiceEntry (decision D28). None removes them."""
+        """Record each host's addresses in the status of a ServiceEntry (decision D28). None removes them."""
         ref = _status(ref_of(key))
         if addresses is None:
             if key in self._with_status:
@@ -190,7 +190,7 @@ class GeneratedObjects:
             Diagnostic(
                 key,
                 "spec",
-                f"would have {size} bytes, and the API server accepts {GENERATED_BYTES.value}",
+                f"would have {size} bytes, but the API server accepts at most {GENERATED_BYTES.value}",
                 "give the service fewer accounts, or export it from fewer clusters; the object is unchanged",
             )
             for key, size in sorted(self._too_large.items())

@@ -58,8 +58,8 @@ def link(
     """
     first = peer.addresses[0]
     annotations = {
-        # ACCOUNT names a service account in the Gateway's namespace. Without it, peerd uses the account and
-        # the namespace that the peer announces.
+        # ACCOUNT names a service account in the Gateway's namespace. Without this annotation, peerd uses the
+        # account and the namespace that the peer announces.
         ACCOUNT: peer.gateway_service_account if where == peer.gateway_namespace else "",
         TRUST_DOMAIN: peer.trust_domain,
         CONTROL_NAMESPACE: "" if peer.namespace == own.namespace else peer.namespace,
@@ -76,7 +76,7 @@ def link(
         "addresses": [
             {"type": each.type, "value": each.value}
             for each in peer.addresses
-            # All addresses of a Gateway share its ports, so skip addresses that have other ports.
+            # A Gateway has the same ports for all its addresses, so skip addresses with other ports.
             if (each.port, each.control_port) == (first.port, first.control_port)
         ],
         "listeners": listeners(first.port, first.control_port or XDS_PORT),

@@ -69,7 +69,7 @@ class RemoteSecrets:
                 InvolvedObject(SECRET, self._namespace, secret.name, secret.uid),
                 WARNING,
                 "RemoteSecretLeftover",
-                "holds credentials of another cluster, which peering does not need; delete it once"
+                "holds credentials of another cluster; peering does not need them, so delete this Secret once"
                 " all clusters are linked (docs/operations.md)",
             )
         return INTERVAL * self._random.uniform(0.9, 1.1)

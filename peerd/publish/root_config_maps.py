@@ -1,4 +1,4 @@
-"""The roots that every workload trusts, as ConfigMap `istio-ca-root-cert` in every namespace.
+"""Writes the roots that every workload trusts into ConfigMap `istio-ca-root-cert` in every namespace.
 
 Only a standalone peerd writes these ConfigMaps. In mode beside, istiod writes them (decision D33). If the CA
 has a revocation list, ConfigMap `istio-ca-crl` holds it. That ConfigMap stays when the list is removed,
@@ -40,7 +40,7 @@ log = structlog.get_logger("peerd.roots")
 _IGNORED_NAMESPACES = frozenset({"kube-system", "kube-public", "kube-node-lease", "local-path-storage"})
 _LABELS = {GENERATED_LABEL: GENERATED_VALUE, "istio.io/config": "true"}
 _PARALLEL_WRITES = {False: 32, True: 8}  # key False: first attempts; key True: retries
-_PERMIT_SECONDS = 1.0  # between two checks of the permit
+_PERMIT_SECONDS = 1.0  # the pause between two checks of the permit
 
 _Data = dict[str, str]
 
@@ -133,7 +133,7 @@ class RootConfigMaps:
         self._compare(key)
 
     def listed(self, name: str) -> None:
-        """Note that all ConfigMaps called *name* were listed. A namespace not in that list has none."""
+        """Note that all ConfigMaps called *name* were listed, so other namespaces have no such ConfigMap."""
         if name not in self._listed:
             self._listed.add(name)
             self._compare_all()
@@ -225,13 +225,13 @@ class RootConfigMaps:
 
 
 def _namespace_ends(error: Exception) -> bool:
-    """Whether the namespace is gone or terminating. If so, the source will soon report its deletion."""
+    """Whether the namespace is gone or terminating. If so, the source will soon report it as deleted."""
     gone = isinstance(error, ApiError) and error.status == NOT_FOUND
     return gone or "being terminated" in str(error)
 
 
 class _ConfigMapHandler:
-    """The `peerd.kube.reflector.Handler` of all ConfigMaps of one name."""
+    """The `peerd.kube.reflector.Handler` for all ConfigMaps with a given name."""
 
     def __init__(self, name: str, config_maps: RootConfigMaps) -> None:
         self._name = name

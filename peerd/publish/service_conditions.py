@@ -39,7 +39,7 @@ def service_conditions(
     external: bool = False,
     waypoints_help: bool = True,
 ) -> tuple[Condition, ...]:
-    """Return all conditions of one Service. A Service with neither global names nor problems has none.
+    """Return all conditions of one Service. There are none if it has no global names and no problems.
 
     Args:
         cluster: the id of this cluster.

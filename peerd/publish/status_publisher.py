@@ -1,4 +1,4 @@
-"""Keep the statuses of Gateways, GatewayClasses, Services and ServiceExports current.
+"""Update the statuses of Gateways, GatewayClasses, Services and ServiceExports.
 
 The publisher stores the known state of each object. After a change, it marks the affected objects, and
 `flush` asks the writer to write their new statuses. The conditions in a status are computed in
@@ -39,9 +39,9 @@ PEERD_CONDITIONS = frozenset(
 )
 """Condition types that only peerd writes. After a restart, they show which statuses peerd wrote."""
 
-# If only the message of a condition changes, as after each failed dial, it is written at most this often.
+# The shortest time between two writes of a condition when only the message changes, as after a failed dial.
 _MESSAGE_SECONDS = 60.0
-# For this long after `start`, a link keeps its old conditions until peerd has a result for its peer.
+# After `start`, a link keeps its old conditions until peerd has a result for the peer, but at most this long.
 _START_SECONDS = 15.0
 
 
@@ -164,7 +164,7 @@ class StatusPublisher:
     # -- what is published -------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Allow `flush` to write. Call this once all objects that existed at the start are known."""
+        """Allow `flush` to write. Call this when all objects that existed at the start are known."""
         self._started = self._clock.monotonic()
 
     def flush(self) -> None:
@@ -233,14 +233,15 @@ class StatusPublisher:
         )
         steady = (self._steady(gateway, condition, now) for condition in conditions)
         present = [condition for condition in steady if condition is not None]
-        # Just after its start, peerd may write this status before it dials the peer. It then keeps the
+        # Just after its start, peerd may write this status before it dials the peer. In that case, keep the
         # gateway addresses that the status already records, because other replicas still need them.
         record = recorded_entrances(gateway) if peer is None else peer.record
         return gateways.remote_status(gateway, present, beside=self._beside, record=record)
 
     def _steady(self, gateway: Gateway, condition: Condition, now: float) -> Condition | None:
-        """Return *condition*, or the old condition if the new one is premature or has only a new message.
+        """Return the condition to publish.
 
+        Return the old condition if *condition* is premature, or if only the message has changed.
         Return None if the Gateway should not get this condition yet.
         """
         key = gateway.key

@@ -3,13 +3,13 @@
 A source sends the objects of the local cluster to a sink, as frozen records. Rules:
 
 1. `apply` receives a batch of changes that took effect together. No object appears twice in a batch.
-2. All objects that existed when the source started are applied first. Then `synced` is called, and only once.
+2. All objects that existed when the source started are applied first. Then `synced` is called exactly once.
 3. A deletion (`ObjectChange.object` None) is sent only if the source knows that the object is gone, never
    because it could not read the object.
 4. `report` replaces the problems that were reported earlier with the same `where`; an empty tuple removes
    them.
-5. If derivation reads the kind of a generated object, that object goes to `apply_generated` instead of
-   `apply`. This also holds before `synced` (decision D5).
+5. A generated object goes to `apply_generated` instead of `apply`, if derivation reads objects of that kind.
+   This rule also applies before `synced` (decision D5).
 6. `run` continues until it is cancelled. If the source cannot work at all, `run` raises `SourceError`.
 """
 

@@ -17,7 +17,7 @@ from peerd.sources.joined import JoinedSource
 _NEXT = re.compile(",(?=(?:dir|https?|plugin):)")
 
 PLUGINS = "peerd.sources"
-"""The entry point group of plug-ins. A plug-in is a function that takes the text after `plugin:NAME:`."""
+"""The entry point group for plug-ins. A plug-in is a function that takes the text after `plugin:NAME:`."""
 
 
 def choose(text: str) -> Source:
@@ -54,11 +54,11 @@ def _choose(text: str) -> Source:
 
 
 def _check_url(text: str) -> str:
-    """Return a URL as diagnostics show it: without its password and query, because they may be secret."""
+    """Return the URL for use in diagnostics. The password and query may be secret, so they are removed."""
     shown = re.sub("//[^/?#]*@", "//", text).partition("?")[0]
     try:
         url = urlsplit(text)
-        valid = url.hostname and url.port != 0  # `url.port` raises ValueError if it is not a number
+        valid = url.hostname and url.port != 0  # `url.port` raises ValueError for a non-numeric port
     except ValueError:
         valid = False
     if not valid:

@@ -49,8 +49,9 @@ def decode_checked(
     """Decode one object that no API server has checked.
 
     Returns:
-        The object, the faults of its fields, and a problem if the object is a policy that could not be read
-        in full. Such a policy never allows a caller that its author meant to refuse.
+        The object, the faults of its fields, and its problems. There is a problem only if the object is a
+        policy that could not be read in full. Such a policy never allows a caller that the policy's author
+        meant to refuse.
 
     Raises:
         DecodeError: a field that peerd reads has the wrong type. A policy never causes this error.

@@ -1,4 +1,4 @@
-"""Complete hand-written manifests with fields that an API server or a controller would set (decision D7)."""
+"""Add to hand-written manifests the fields that an API server or a controller would set (decision D7)."""
 
 import ipaddress
 from collections.abc import Callable
@@ -16,7 +16,7 @@ Warn = Callable[[str, str, str], None]
 
 
 def complete(kind: Kind, value: KubeObject, where: str) -> tuple[KubeObject, tuple[Diagnostic, ...]]:
-    """Apply an API server's defaults, and warn about a missing IP address, which nothing will assign."""
+    """Apply an API server's defaults. Warn if an IP address is missing, because nothing will assign one."""
     warnings: list[Diagnostic] = []
 
     def warn(field: str, message: str, fix: str) -> None:

@@ -30,11 +30,11 @@ from peerd.sources.files import (
 from peerd.sources.manifests import FileKey, Manifest, UnknownKind, parse, with_last_good_objects
 
 SETTLE_SECONDS = 0.2
-"""A file is read, or a missing file counts as deleted, when it has not changed for this long (D7)."""
+"""A file is read when it has not changed for this long. A file missing this long counts as deleted (D7)."""
 MAX_SETTLE_SECONDS = 1.0
 """A file that keeps changing is read this long after its first change (D7)."""
 WRITER_SECONDS = 30.0
-"""A file that a program has open for writing is read this long after its last change."""
+"""If a program keeps a file open for writing, the file is read this long after the last change."""
 _REPORT_WRITER_SECONDS = 5.0
 SCAN_SECONDS = 0.1
 _MAX_SCAN_SECONDS = 0.5
@@ -77,7 +77,7 @@ class _File:
 
 
 class DirectorySource:
-    """The objects of all `.yaml`, `.yml` and `.json` files below a directory, except hidden ones."""
+    """The objects of all `.yaml`, `.yml` and `.json` files below a directory. Hidden files are skipped."""
 
     def __init__(
         self,
