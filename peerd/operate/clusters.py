@@ -1,4 +1,4 @@
-"""The clusters that a command works on. The operator names them by their kubeconfig contexts."""
+"""The clusters that a command works on. The operator selects each cluster by its kubeconfig context."""
 
 import asyncio
 import os
@@ -30,7 +30,7 @@ class Cluster:
 async def open_clusters(kubeconfig: str, contexts: Sequence[str]) -> AsyncIterator[tuple[Cluster, ...]]:
     """Yield a cluster for each context. If *contexts* is empty, use the current context.
 
-    An empty *kubeconfig* means the files of the variable KUBECONFIG, or else `~/.kube/config`, as in kubectl.
+    If *kubeconfig* is empty, read the files listed in $KUBECONFIG, or else `~/.kube/config`, as kubectl does.
     Raises CredentialsError. If a context is unknown, the error lists the existing contexts.
     """
     files = _files(kubeconfig)
@@ -54,7 +54,10 @@ def _files(kubeconfig: str) -> str:
 
 
 def _read_contexts(files: str) -> tuple[list[str], str]:
-    """Return all contexts and the current one. As in kubectl, files may be missing and the first one wins."""
+    """Return the names of all contexts, and the name of the current context.
+
+    As in kubectl, missing files are skipped. The first file that sets a current context wins.
+    """
     known: dict[str, None] = {}
     current = ""
     paths = [Path(each).expanduser() for each in files.split(os.pathsep) if each]

@@ -44,7 +44,7 @@ async def forward_page(
 
 
 async def _check(forward: PortForward, address: str, replica: Replica) -> None:
-    """Ask for the page once, to report why it fails. A browser would only say that the connection ended."""
+    """Request the page once. If that fails, report why: a browser would only show a closed connection."""
     where = f"Pod {replica.namespace}/{replica.name}"
     try:
         async with (

@@ -21,7 +21,7 @@ async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -
     side = next((each for each in sides if where in {each.name, each.cluster.context}), None)
     if side is None:
         names = ", ".join(f'"{each.name}"' for each in sides) or "no cluster"
-        raise NotDoneError(f'the contexts lead to {names}, not to "{where}"; name its context with --context')
+        raise NotDoneError(f'the contexts lead to {names}, not to "{where}"; add --context for "{where}"')
     if source:
         links = [link.tree for link in side.links_to(cluster)]
         if not links:
@@ -42,7 +42,7 @@ async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -
 async def set_weight(side: Side, tree: Tree, weight: int) -> str:
     """Set the draining weight of a Gateway, and return a message for the operator.
 
-    This uses a merge patch, because a server-side apply would remove all other fields that the commands
+    This uses a merge patch. A server-side apply would remove all other fields that earlier peerd commands
     wrote.
 
     Raises NotDoneError if a deployment tool owns the Gateway, or if the API server refuses the change.

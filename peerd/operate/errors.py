@@ -7,7 +7,7 @@ from peerd.kube.base import ApiError
 from peerd.kube.rights import refused_right
 
 Attempt = Callable[[], AbstractContextManager[None]]
-"""Returns a context manager that catches and reports an error, so the command goes on with other clusters."""
+"""Returns a context manager that catches and reports an error. The command continues with other clusters."""
 
 
 class NotDoneError(Exception):

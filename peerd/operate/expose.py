@@ -88,7 +88,7 @@ def choose_namespace(overview: Overview, wanted: str, context: str) -> str:
 
 
 def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
-    """Return the region and the zone that all *nodes* share; each is empty if the nodes differ."""
+    """Return the region and the zone that all *nodes* share. A value that they do not share is empty."""
     marks = [node["metadata"].get("labels") or {} for node in nodes]
     regions, zones = ({each.get(name, "") for each in marks} for name in (labels.REGION, labels.ZONE))
     region = regions.pop() if len(regions) == 1 else ""
@@ -96,7 +96,7 @@ def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
 
 
 async def _nodes(cluster: Cluster) -> Sequence[Tree]:
-    """A refusal is not an error, because the Nodes are needed only for the optional region and zone."""
+    """Return no Nodes if listing them is forbidden. They only provide the optional region and zone."""
     try:
         return await cluster.client.list(NODE)
     except ApiError as error:

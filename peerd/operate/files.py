@@ -67,7 +67,7 @@ def _values(side: Side, links: Sequence[PlannedLink]) -> File:
 
 
 def item(tree: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the entry of `remote.items` from which the chart renders the Gateway *tree*."""
+    """Convert *tree*, a Gateway, to an entry of `remote.items`. The chart renders the Gateway from it."""
     metadata, spec = tree["metadata"], tree["spec"]
     marks = metadata.get("labels") or {}
     notes = {

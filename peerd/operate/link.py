@@ -22,9 +22,10 @@ _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
 
 
 class Wanted(Record, frozen=True):
-    """The links to make: one for each pair of contexts, and one from each cluster to each card's cluster.
+    """The links to make.
 
-    If `namespace` is empty, a namespace is chosen for each link.
+    Each of `pairs` is a source context and a target context, and gets one link. Every cluster also gets a
+    link to each cluster in `cards`. If `namespace` is empty, a namespace is chosen for each link.
     """
 
     pairs: tuple[tuple[str, str], ...] = ()
@@ -34,7 +35,10 @@ class Wanted(Record, frozen=True):
 
 
 class PlannedLink(Record, frozen=True):
-    """A link from `side` to `card`. `manifests` has the Namespace, if it is missing, then the Gateway."""
+    """A link from `side` to `card`.
+
+    `manifests` ends with the Gateway. If the Namespace does not exist yet, its manifest comes first.
+    """
 
     side: Side
     card: Card
@@ -155,7 +159,7 @@ async def wait(links: Sequence[PlannedLink], patience: float, say: Callable[[str
 
 
 def problem_of(tree: Tree) -> str:
-    """Return why a link does not work yet, as its conditions say; empty if it works."""
+    """Return why a link does not work yet, according to its conditions. Return "" if the link works."""
     by_type = conditions(tree)
     generation = (tree.get("metadata") or {}).get("generation", 0)
     for name in ("Accepted", *_CONDITIONS):

@@ -17,9 +17,9 @@ from peerd.operate.trees import Tree, key_of, label
 class Link(Record, frozen=True):
     """One Gateway.
 
-    `cluster` is the id of the cluster that it leads to; empty if that is not known yet. `rows` maps the name
-    of each peerd Pod to this link's row in that Pod's `/debug/peers`. `rows` is empty if these pages were not
-    read.
+    `cluster` is the id of the cluster that the link leads to, or empty if the id is not known yet. `rows`
+    maps the name of each peerd Pod to this link's row in that Pod's `/debug/peers`. `rows` is empty if these
+    pages were not read.
     """
 
     tree: Tree

@@ -28,7 +28,7 @@ class Certificates(_Part, frozen=True):
 
 
 class Entrance(_Part, frozen=True):
-    """An address of a gateway, its HBONE port, and its port for control planes (0 if there is none)."""
+    """One address of a gateway. `port` is for HBONE. `control_port` is for control planes, or 0 if absent."""
 
     type: str
     value: str
@@ -37,7 +37,7 @@ class Entrance(_Part, frozen=True):
 
 
 class GatewayPart(_Part, frozen=True):
-    """The gateway through which peers reach this cluster, as announced to them."""
+    """The gateway that this cluster announces to its peers. They reach the cluster through it."""
 
     namespace: str = ""
     service_account: str = ""

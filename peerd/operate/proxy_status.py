@@ -1,4 +1,4 @@
-"""The clients of control planes (ztunnels, gateways and peers), and whether they are up to date."""
+"""Shows whether the clients of a control plane are up to date. Clients are ztunnels, gateways and peers."""
 
 import asyncio
 import time
@@ -18,7 +18,7 @@ _CORE = ("CDS", "LDS", "EDS", "RDS")
 """These come first, in istioctl's order."""
 
 _LATE_SECONDS = 10.0
-"""Before this time, a client that has not answered is only busy."""
+"""A client counts as late if it has not answered a push after this many seconds."""
 
 _SERVES_ZTUNNELS = {"standalone", "split"}
 """Modes of peerd in which every ztunnel should be connected."""
@@ -28,7 +28,10 @@ _REDIRECTION = "ambient.istio.io/redirection"
 
 
 class TypeState(Record, frozen=True):
-    """One resource type of a client. `status` is in istiod's terms; `seconds` count from the last push."""
+    """The state of one resource type in a client.
+
+    `status` has the same values as in istiod. `seconds` is the time since the last push.
+    """
 
     name: str
     status: str

@@ -24,7 +24,7 @@ async def obstacles(
 
     *step* checks one step of a root rotation: signing under *root*, or removing *root*.
 
-    *changed* are the ids of the clusters that take the step. If all of these clusters are known, only their
+    *changed* has the ids of the clusters that take the step. If all of these clusters answer, only their
     trust domains are checked.
     Raises ApiError, ApiUnreachableError: a cluster cannot be reached.
     """

@@ -1,4 +1,4 @@
-"""Objects as the API server returns them, and how to read them."""
+"""Helpers that read Kubernetes objects in the form in which the API server returns them."""
 
 from typing import Any
 

@@ -55,7 +55,7 @@ def links_between(
 ) -> list[tuple[Side, list[Link]]]:
     """Return the links to delete in each cluster. Links that a deployment tool owns are reported and skipped.
 
-    Each of *pairs* is a source context, and a target context or cluster id.
+    Each of *pairs* is a source and a target. The source is a context. The target is a context or cluster id.
     """
     by_context = {side.cluster.context: side for side in sides}
     links_by_context: dict[str, list[Link]] = {}

@@ -16,12 +16,12 @@ class PeerAuthorizer:
 
     An identity is accepted if it has the namespace and service account of our own control plane, and its
     trust domain is ours or one of *trust_domains*. A peer with such an identity can link to us even if we
-    have no Gateway for that peer. The identity that one of our Gateways names is accepted too.
+    have no Gateway for that peer. An identity is also accepted if one of our Gateways names it.
 
     *own* returns our present identity, which may change: the mesh can move to another trust domain.
 
-    The identity in an automatic link was only announced by other members. So it is accepted only after the
-    peer has proved this identity on that link. *answered* says whether the peer has done so.
+    An automatic link names an identity that other members announced without proof. So that identity is
+    accepted only after the peer has proved it on that link. *answered* says whether the peer has done so.
     """
 
     def __init__(
@@ -88,7 +88,7 @@ class PeerAuthorizer:
     def _check(self, hello: Hello, certificate: PeerCertificate, *issuers: str) -> None:
         accepted = self._like_ours()
         if not {str(each) for each in accepted}.issuperset(certificate.uris):
-            # Read all Gateways only when needed, because that takes milliseconds with 2,000 peers.
+            # Reading all Gateways takes milliseconds with 2,000 peers, so do it only when needed.
             accepted = self.identities
         try:
             check_peer(certificate.uris, certificate.issuer_key_sha256, accepted, issuers)
@@ -113,7 +113,7 @@ class PeerLocations:
         self._changed: Callable[[str], None] = lambda _cluster: None
 
     def on_change(self, changed: Callable[[str], None]) -> None:
-        """Call *changed* with a cluster's id when its location changes. There is only one listener."""
+        """Call *changed* with the id of each cluster whose location changes. Only one listener is kept."""
         self._changed = changed
 
     def put(self, gateway: ObjectKey, info: PeerInfo | None) -> None:

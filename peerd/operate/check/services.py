@@ -1,4 +1,4 @@
-"""Checks that other clusters can reach global services, and that policies admit callers from there."""
+"""Checks that other clusters can reach global services, and that policies admit those clusters' callers."""
 
 from collections.abc import Iterator
 
@@ -15,7 +15,7 @@ from peerd.publish.service_conditions import CONFLICT, FEDERATED, REACHABLE, TAK
 from peerd.sources.validation import without_nulls
 
 _PROBLEMS = {
-    CONFLICT: ("True", "clusters disagree about {}", "it works with the values of the oldest Service"),
+    CONFLICT: ("True", "clusters disagree about {}", "the service, with the oldest Service's values"),
     REACHABLE: ("False", "other clusters do not reach all Pods of {}", "calls inside this cluster"),
     TAKEOVER: ("False", "the ordinary name of {} stays local", "its global name"),
     PROBLEM: ("True", "{} has a field that does not work as written", "the Service without that field"),

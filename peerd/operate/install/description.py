@@ -35,7 +35,7 @@ class Description(Record, frozen=True):
     """The platform's name in Istio's charts, such as gke."""
     scaling: str = "Default"
     hub: str = ""
-    """Where Istio's images are; empty for upstream's registry."""
+    """The registry of Istio's images. If it is empty, the upstream registry is used."""
     pull_secrets: tuple[str, ...] = ()
     istio_charts: str = "https://istio-release.storage.googleapis.com/charts"
     """Where Istio's charts are: a Helm repository, an OCI registry or a directory."""
@@ -235,7 +235,7 @@ class _Reader:
                 return
 
     def _doubts(self, wanted: Description, given: dict[str, Any]) -> Iterator[str]:
-        """Yield warnings about values that are valid but do not fit the other fields or peerd."""
+        """Yield warnings about valid values that conflict with other fields or work badly with peerd."""
         numbers = tuple(int(each) for each in wanted.version.partition("-")[0].split("."))
         if numbers[:2] < _OLDEST:
             self.problems.append(f"version {wanted.version}: cannot call other clusters; use 1.26 or later")
@@ -243,7 +243,7 @@ class _Reader:
             yield f"version {wanted.version}: waypoints can confuse two global names; use 1.29.2 or later"
         refused = "ztunnels refuse calls from another trust domain"
         if "trustDomain" not in given and self._is_theirs:
-            meaning = f"which meant {wanted.cluster}; here it means {wanted.trust_domain}"
+            meaning = f"so a {KIND} would use {wanted.cluster}; peerd uses {wanted.trust_domain}"
             yield f"trustDomain: is not set, {meaning}, because {refused}"
         if wanted.trust_domain == wanted.cluster:
             yield f"trustDomain {wanted.trust_domain}: {refused}; give all clusters the same one"

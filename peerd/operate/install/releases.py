@@ -23,7 +23,7 @@ class Release(Record, frozen=True):
 
 
 class _Scale(Record, frozen=True):
-    """A scaling profile. istiod gets the same values as with this profile in a ServiceMeshController."""
+    """A scaling profile. The values for istiod match the ServiceMeshController profile of the same name."""
 
     replicas: int
     size: str
@@ -85,7 +85,7 @@ class _Plan:
         return self._upstream("istio-base", "base", "Istio's CustomResourceDefinitions", values)
 
     def istiod(self) -> Release:
-        """The flags are those of docs/beside-istiod.md."""
+        """docs/beside-istiod.md describes the flags that are set here."""
         wanted = self._wanted
         is_split = wanted.mode == "split"
         shared: Values = {
@@ -163,7 +163,7 @@ class _Plan:
             "clusterId": wanted.cluster,
             "mode": wanted.mode,
             "network": wanted.network,
-            # Take it from the mesh configuration, which this chart or istiod's chart writes.
+            # Empty, so peerd reads it from the mesh configuration, which this chart or istiod's chart writes.
             "trustDomain": "",
             "revision": wanted.revision,
         }
@@ -171,7 +171,7 @@ class _Plan:
             values["meshConfig"] = {"trustDomain": wanted.trust_domain}
         if wanted.image:
             name, _, tag = wanted.image.rpartition(":")
-            has_tag = bool(name) and "/" not in tag  # otherwise the colon starts the registry's port
+            has_tag = bool(name) and "/" not in tag  # otherwise a colon comes before the registry's port
             values["image"] = (
                 {"repository": name, "tag": tag} if has_tag else {"repository": wanted.image, "tag": ""}
             )
@@ -183,7 +183,7 @@ class _Plan:
         return self._ours("peerd", "The control plane", values, scale)
 
     def peering(self) -> Release:
-        """An upgrade keeps the links in the installed release's values."""
+        """The values list no links, so an upgrade keeps the links of the installed release."""
         values = {"cluster": self._wanted.cluster, "network": self._wanted.network}
         scale = {"create": True, "deployment": {"replicas": self._scale.gateways}}
         return self._ours(

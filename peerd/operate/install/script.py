@@ -14,7 +14,7 @@ GATEWAY_API = "https://github.com/kubernetes-sigs/gateway-api/releases/download/
 
 
 def script(wanted: Description, kubeconfig: str = "", context: str = "") -> str:
-    """Raises InvalidDescriptionError. An empty *kubeconfig* or *context* means the tools' default."""
+    """Raises InvalidDescriptionError. If *kubeconfig* or *context* is empty, the tools use their default."""
     return "\n".join(_Script(wanted, kubeconfig, context).parts())
 
 
@@ -119,5 +119,5 @@ def _chart(release: Release) -> str:
 
 
 def _inline(tree: Mapping[str, Any]) -> str:
-    """Return a here-document. Multi-line strings are indented, so none of their lines can end it early."""
+    """Return a here-document. Multi-line strings are indented, so no line in them is read as `END`."""
     return f"<<'END'\n{write_yaml([tree], marked=False)}END\n"

@@ -1,4 +1,4 @@
-"""The folder that sets up a machine. The user copies it to `/etc/ztunnel` there (docs/machines.md)."""
+"""The folder that sets up a machine. Users copy it to the machine's `/etc/ztunnel` (docs/machines.md)."""
 
 from collections.abc import Mapping
 from pathlib import Path

@@ -63,7 +63,10 @@ def read_machine(entry: Tree) -> Machine:
 
 
 def objects_of(machine: Machine, domain: str, peerd: tuple[str, str]) -> Iterator[tuple[Resource, Tree]]:
-    """Yield the objects in the order of writing. *peerd* is the namespace and name of peerd's account."""
+    """Yield the objects in the order in which they are written.
+
+    *peerd* is the namespace and name of peerd's ServiceAccount.
+    """
     yield NAMESPACE, {"metadata": {"name": machine.namespace, "labels": {labels.MACHINES: "true"}}}
     yield resources.SERVICE_ACCOUNT, {"metadata": _metadata(machine, machine.account)}
     role = f"peerd-machine-{machine.name}"

@@ -1,4 +1,4 @@
-"""Add machines outside Kubernetes to the mesh, list them, renew their folders, and remove them."""
+"""Add, list and remove machines outside Kubernetes, and renew the machines' folders."""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -160,7 +160,7 @@ async def remove(cluster: Cluster, namespace: str, name: str, say: Callable[[str
 
 
 async def find_entrance(cluster: Cluster, overview: Overview) -> str:
-    """Return `HOST:PORT` of the load balancer in front of peerd's port for ztunnels; raises NotDoneError."""
+    """Return `HOST:PORT` of the load balancer through which ztunnels reach peerd; raises NotDoneError."""
     system = overview.system_namespace
     pods = [replica.tree["metadata"].get("labels") or {} for replica in await find_replicas(cluster)]
     inside = "istiod"
@@ -202,8 +202,9 @@ async def _write(cluster: Cluster, resource: Resource, tree: Tree) -> str:
     if outcome.owner is not None and (outcome.changes or resource is not NAMESPACE):
         changes = f" ({', '.join(outcome.changes)})" if outcome.changes else ""
         raise NotDoneError(
-            f"{resource.kind} {key_of(tree)} belongs to {outcome.owner}, which would undo a change; make it"
-            f" there{changes}: `peerd machine add --generate` prints it. Then run `peerd machine renew`"
+            f"{resource.kind} {key_of(tree)} belongs to {outcome.owner}, which would undo a change; make the"
+            f" change there{changes}. `peerd machine add --generate` prints the objects. Then run"
+            " `peerd machine renew`"
         )
     return str(outcome)
 
@@ -232,7 +233,7 @@ async def _write_folder(
 
 
 async def check_names(cluster: Cluster, machine: Machine, objects: Iterable[tuple[Resource, Tree]]) -> None:
-    """Raise NotDoneError if an object that is not this machine's has a name in *objects*.
+    """Raise NotDoneError if a name in *objects* is taken by an object that does not belong to this machine.
 
     A Service with the machine's name is refused too, because it would get the machine's calls.
     """

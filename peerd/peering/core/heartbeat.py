@@ -6,7 +6,7 @@ from peerd.peering.core.messages import PeerProtocolError, decode_heartbeat, enc
 
 
 class HeartbeatRules(Record, frozen=True):
-    """The heartbeat interval, and the silence after which a peer is stale. Both are in seconds."""
+    """The heartbeat interval, and how long a peer may be silent before it is stale. Both are in seconds."""
 
     interval: float = 15.0
     stale_after: float = 45.0
@@ -31,7 +31,8 @@ class HeartbeatClient:
         if now < self._next:
             return None
         # A late heartbeat does not delay the next heartbeat. Otherwise each pause of the process would put
-        # more links on the same schedule, until thousands of heartbeats at once delay all other work.
+        # more links on the same schedule. In the end, thousands of heartbeats would be due at the same time
+        # and would delay all other work.
         self._next = now + self._rules.interval - (now - self._next) % self._rules.interval
         self._sequence += 1
         self._sent_at[self._sequence] = now
@@ -42,7 +43,7 @@ class HeartbeatClient:
         return max(0.0, min(self._next, self._last_answer + self._rules.stale_after) - now)
 
     def receive(self, message: bytes, now: float) -> float:
-        """Return how many seconds ago the answered heartbeat was sent; raises PeerProtocolError."""
+        """Return the round-trip time of the heartbeat that *message* answers; raises PeerProtocolError."""
         sequence = decode_heartbeat(message)
         sent = self._sent_at.pop(sequence, None)
         if sent is None:

@@ -45,12 +45,12 @@ class GatewayHistories:
         self._set(key, remember(self._held[key], before, now) if is_same else _NOTHING)
 
     def answered_data(self, key: ObjectKey, answers: Answers) -> None:
-        """Note where the peer's gateway answers probes."""
+        """Record the addresses at which the peer's gateway answers probes."""
         if key in self._held:
             self._set(key, msgspec.structs.replace(self._held[key], data=answers))
 
     def answered_control(self, remote: RemotePeer, answers: Answers) -> None:
-        """Note the address at which the peer's control plane answered, if its Gateway lacks that address."""
+        """Record the address at which the peer's control plane answered, unless the Gateway lists it."""
         history = self._held[remote.key]
         self._set(remote.key, msgspec.structs.replace(history, control=answers, link=remote.addresses))
 

@@ -1,6 +1,6 @@
-"""Keeps the imports of every peer, and passes their changes on to derivation.
+"""Keeps the imports of every peer, and passes each change on to derivation.
 
-Each import belongs to the Gateway of the link that received it. Imports are never exported again, so no
+Each import arrives on one link, and belongs to that link's Gateway. Imports are never exported again, so no
 resource can travel in a loop.
 """
 
@@ -59,7 +59,7 @@ class _Peer:
     reported: Freshness | None = None  # the freshness that was last passed to derivation
     connections: int = 0
     synced: bool = False  # the peer has synced since this process started
-    complete: bool = False  # a full sync ended, and its imports were not withdrawn since
+    complete: bool = False  # a full sync ended, and the imports were not withdrawn after that
     given_up: bool = False  # the peer expired without ever answering (see `unsynced`)
     unlinking: bool = False  # its Gateway is being deleted
     withdrawing: bool = False  # the peer has expired, but counts as stale until all imports are withdrawn
@@ -77,7 +77,7 @@ class ImportCounts(Record, frozen=True):
     freshness: Freshness = Freshness.STALE
     info: PeerInfo | None = None
     view: EncodedView | None = None
-    """What the peer shared, as of its last heartbeat. `decode_view` reads it."""
+    """The state that the peer reported, valid at the time of its last heartbeat. `decode_view` reads it."""
 
 
 class Importer:
@@ -102,7 +102,7 @@ class Importer:
         self._restored: dict[ObjectKey, StoredPeer] = {}
         self._domains: frozenset[str] | None = None
         self.members_changed: Callable[[], None] = lambda: None
-        """Called when the clusters that a peer announces have changed."""
+        """Called when a peer's list of announced clusters changes."""
         self.histories = GatewayHistories(self._send, self._storage)
 
     def set_network(self, network: str) -> None:
@@ -111,7 +111,7 @@ class Importer:
             self._local = msgspec.structs.replace(self._local, network=network)
 
     def restore(self, stored: Iterable[StoredPeer]) -> None:
-        """Set the imports that the last process stored. `configure` loads those of each peer."""
+        """Set the imports that the previous process stored. `configure` later loads each peer's imports."""
         self._restored = {peer.peer: peer for peer in stored}
 
     def restored_changes(self, now: float) -> list[Change]:
@@ -130,7 +130,7 @@ class Importer:
         return changes
 
     def withdraw_unlinked(self) -> None:
-        """Withdraw the restored imports of peers without a Gateway. Configure all Gateways first."""
+        """Withdraw the restored imports of peers that have no Gateway. Configure all Gateways first."""
         changes: list[Change] = []
         for key, stored in self._restored.items():
             self._storage.forget(key, len(stored.resources))
@@ -141,7 +141,7 @@ class Importer:
         self._send(changes)
 
     def configure(self, key: ObjectKey, remote: RemotePeer | None, now: float) -> None:
-        """Add or edit a Gateway, or delete it (None) with its imports."""
+        """Add or edit a Gateway. If *remote* is None, delete the Gateway and its imports."""
         if remote is None:
             self._unlink(key)
             return
@@ -253,7 +253,7 @@ class Importer:
             self.members_changed()
 
     def check_peer(self, key: ObjectKey) -> None:
-        """Check the peer's PeerInfo, whether newly received or kept, against its current Gateway.
+        """Check the peer's PeerInfo against the current Gateway. The PeerInfo may be new or from earlier.
 
         Raises:
             PeerRefusedError, PeerIsSelfError: `check_info` fails, or the peer sent no valid PeerInfo.
@@ -284,7 +284,10 @@ class Importer:
         )
 
     def domains(self) -> frozenset[str]:
-        """Return the segment domains of known peers. Cached, because a resuming ztunnel causes many calls."""
+        """Return the segment domains of known peers.
+
+        The result is cached, because this method is called many times when a ztunnel reconnects.
+        """
         if self._domains is None:
             infos = (peer.info for peer in self._peers.values())
             self._domains = frozenset(info.segment_domain for info in infos if info is not None)
