@@ -24,7 +24,7 @@ from peerd.peering.tellers import Tellers
 log = structlog.get_logger(__name__)
 
 _AGEING = frozenset({PeerState.CONNECTING, PeerState.STALE, PeerState.REFUSED})
-"""States without a connection, in which imports can become stale or expire."""
+"""In these states there is no connection, and imports can become stale or expire."""
 
 
 class Dialer:
@@ -33,7 +33,7 @@ class Dialer:
     *owner* returns the object in our cluster that owns a given IP address. Such addresses are refused, so
     that no peer can make us dial our own cluster. *derived* waits until derivation has processed the changes
     that the importer emitted. *publish* waits in the same way, and then sends the result to clients. If
-    *automatic* is true, we ask some peers for the clusters that they know.
+    *automatic* is true, we ask some peers which clusters they know.
     """
 
     def __init__(
@@ -121,7 +121,7 @@ class Dialer:
         await self._withdraw(key)
 
     def update_hello(self, segment: str, network: str, member: Member | None = None) -> None:
-        """Set this cluster's description for peers. If anything changed, every link connects again."""
+        """Set how this cluster describes itself to peers. If anything changed, every link reconnects."""
         hello = msgspec.structs.replace(self._hello, segment=segment, network=network, member=member)
         if hello == self._hello:
             return
@@ -217,7 +217,7 @@ class Dialer:
 
 
 def _link_settings(remote: RemotePeer) -> tuple[object, ...]:
-    """Return the settings of a Gateway that a running link depends on."""
+    """Return the Gateway settings on which a running link depends."""
     return (
         remote.cluster,
         remote.network,

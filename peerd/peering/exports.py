@@ -39,7 +39,7 @@ _ENCODE_BATCH = 100  # workloads per batch; a batch takes about 3 ms, and other 
 
 
 class PeerResume:
-    """Lets peers resume their subscriptions by sending a digest. Implements `Resume` (xds/core/rules.py)."""
+    """Lets a peer send a digest to resume its subscription. Implements `Resume` (xds/core/rules.py)."""
 
     def __init__(self, store: ResourceStore, lineage: str) -> None:
         self._store = store
@@ -97,7 +97,7 @@ class PeerExports:
         return self._views[same_segment, same_network]
 
     def commit(self, changes: Iterable[ExportChange]) -> None:
-        """Publish services by name, or remove them (None)."""
+        """Publish services. Each change is a name and a service; None removes the service."""
         own_segment: list[ResourceChange] = []
         other_segments: list[ResourceChange] = []
         for name, service in changes:
@@ -122,7 +122,7 @@ class PeerExports:
         self._level()
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
-        """Publish the clusters that we know by name, or remove them (None)."""
+        """Publish the known clusters. Each change is a cluster id and a Member; None removes the cluster."""
         encoded = [
             ResourceChange(MEMBER, name, None if member is None else encode_member(member))
             for name, member in changes
@@ -138,7 +138,7 @@ class PeerExports:
         self._level()
 
     def commit_workloads(self, changes: Iterable[tuple[str, Workload | None]], *, same_segment: bool) -> None:
-        """Publish workloads by uid, or remove them (None), for peers on our network."""
+        """Publish workloads to peers on our network. Each change is a uid and a workload (None: remove)."""
         workloads = self._workloads[same_segment]
         changed: list[str] = []
         for uid, workload in changes:
@@ -172,7 +172,10 @@ class PeerExports:
             self._level()
 
     def _level(self) -> None:
-        """Give all views one revision, so that a peer never sees a revision twice in two views (D24)."""
+        """Advance all views to the newest revision, so that no revision repeats if a peer changes views.
+
+        See decision D24.
+        """
         newest = max(view.store.head for view in self._views.values())
         for view in self._views.values():
             view.store.advance(newest)

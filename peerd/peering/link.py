@@ -31,13 +31,13 @@ from peerd.transport.tasks import first_of, run_in_turns
 # The first and the longest delay between connection attempts, in seconds (exponential backoff with jitter).
 RETRY_FIRST = 1.0
 RETRY_LONGEST = 60.0
-_RETURN_SECONDS = 600.0  # how often a link that uses an announced address tries the Gateway's addresses again
+_RETURN_SECONDS = 600.0  # while on an announced address, retry the Gateway's addresses at this interval
 _LARGE_MESSAGE = 8 << 10  # bytes; about 30 services
 
 log = structlog.get_logger(__name__)
 
 Connect = Callable[[str, int], Channel]
-"""Returns a channel to an IP address (in tests, any name) and port."""
+"""Returns a channel to an IP address and port. In tests, the address can be any name."""
 
 _REFUSALS = frozenset(
     {
@@ -60,9 +60,9 @@ class PeerLink:
 
     *dials* limits how many links connect at the same time. *syncs* limits how many links import a large
     message at the same time. After the first sync, each small message waits for the next round of *rounds*.
-    *derived* waits until derivation has processed the changes that the importer emitted. *tellers* chooses
-    the peers that we ask for the clusters that they know. *tellers* is None if this cluster does not link
-    automatically.
+    *derived* waits until derivation has processed the changes that the importer emitted. We ask some peers
+    which clusters they know, and *tellers* chooses those peers. *tellers* is None if this cluster does not
+    link automatically.
     """
 
     def __init__(
@@ -319,10 +319,10 @@ class PeerLink:
         return Answers((self._announced,), tuple(silent))
 
     async def _return_to_gateway(self) -> None:
-        """Return when an address of the Gateway answers again. This ends the present connection."""
+        """Wait until an address of the Gateway answers again. Returning ends the present connection."""
         while True:
             await asyncio.sleep(_RETURN_SECONDS)
-            with suppress(OSError):  # raised if no host name of the peer can be resolved
+            with suppress(OSError):  # raised if none of the peer's host names can be resolved
                 for target in await self.targets.find():
                     if target.announced is None and await self._answers_at(target):
                         return

@@ -57,7 +57,7 @@ class _Row:
 
 
 class PeerEntry:
-    """Lets one link write to its row. Its writes are ignored once another link owns the row."""
+    """Lets one link write to its row. Once another link owns the row, the first link's writes are ignored."""
 
     def __init__(self, row: _Row, fire: Callable[[PeerEvent, str], None]) -> None:
         self._row = row
@@ -92,7 +92,7 @@ class PeerTable:
         self._changed = changed or (lambda _key: None)
         self._rows: dict[ObjectKey, _Row] = {}
         self.changes = 0
-        """How often a Gateway, a status or a peer's announcements have changed."""
+        """Counts the changes to Gateways, to statuses and to the announcements of peers."""
 
     def put(self, remote: RemotePeer) -> None:
         row = self._rows.get(remote.key)

@@ -31,8 +31,8 @@ _WRITE_BATCH = 1_000
 # Names of entries in the log. A resource's entry is named `<type>\0<name>`.
 _HEARTBEAT = "heartbeat"
 _COMPLETE = "complete"
-# This name has the same form as the name of a resource's entry. So a peerd that keeps no gateway history
-# skips the entry as a resource of an unknown type, and still reads all other entries.
+# This name has the same form as the name of a resource's entry. So a version of peerd without gateway history
+# treats the entry as a resource of an unknown type. It skips the entry, and still reads all others.
 _HISTORY = "gateway\0history"
 
 
@@ -52,7 +52,7 @@ class ImportJournal(ImportStorage):
         self._dirty = asyncio.Event()
 
     def load(self) -> list[StoredPeer]:
-        """Return the imports that the last process stored. Call it once."""
+        """Return the imports that the previous run of peerd stored. Call it once."""
         peers: list[StoredPeer] = []
         for group, entries in sorted(self._log.load().items()):
             namespace, _, gateway = group.partition("/")
@@ -156,7 +156,7 @@ class ImportJournal(ImportStorage):
         self._log.close()
 
     async def _compact(self) -> None:
-        """Work in small steps and wait for the disk in a thread: 200,000 records take a second."""
+        """Compacting 200,000 records takes a second. So work in steps, and wait for the disk in a thread."""
         try:
             compaction = await run_in_turns(self._log.compacting())
             try:
@@ -183,7 +183,7 @@ def _log_name(type_url: str, name: str) -> str:
 
 
 def _decode_history(value: bytes) -> GatewayHistory:
-    """Return a stored history, or an empty one if a newer version wrote it in another form."""
+    """Return a stored history. The result is empty if a newer peerd stored the history in another format."""
     _, payload = msgspec.msgpack.decode(value, type=tuple[str, bytes])
     try:
         return msgspec.msgpack.decode(payload, type=GatewayHistory)

@@ -18,10 +18,10 @@ class Rounds:
         self._open = asyncio.Event()
 
     async def wait(self, previous: float) -> float:
-        """Wait for a round, and return the time to pass as *previous* in the link's next call.
+        """Wait for a round, and return the current time. The link passes it as *previous* in its next call.
 
-        A link does not wait if its last message arrived less than one round ago. Its peer already holds
-        changes back until it gets our ACK, so a round would delay them a second time.
+        A link does not wait if its last message arrived less than one round ago. The peer already delays
+        its changes until it gets our ACK, so a round would delay them a second time.
         """
         now = asyncio.get_running_loop().time
         if now() - previous >= PEER_ROUND_MS.value / 1000:

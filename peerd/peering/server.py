@@ -99,7 +99,7 @@ class _Session(DeltaStream):
         self.connection.node = node_of(self.hello, self.machine.node)
 
     def wake(self) -> None:
-        """Send the changes at the end of this event loop iteration, after its requests and commits."""
+        """Send the changes later, after the requests and commits of this event loop iteration."""
         self._loop.call_soon(super().wake)
 
     def next_response(self) -> Outgoing | None:
@@ -167,21 +167,21 @@ class PeerService:
         return {DELTA_METHOD: self.data, HEARTBEAT_METHOD: self.heartbeats}
 
     def commit(self, exports: Iterable[tuple[str, FederatedService | None]]) -> None:
-        """Publish exported services by name, or remove them (None)."""
+        """Publish exported services. Each change is a name and a service; None removes the service."""
         self._exports.commit(exports)
         self._wake()
 
     def commit_workloads(self, changes: Iterable[tuple[str, Workload | None]], *, same_segment: bool) -> None:
-        """Publish our endpoints by uid at once (decision D20), or remove them (None).
+        """Publish our endpoints at once (decision D20). Each change is a uid and a workload (None: remove).
 
-        Only peers on our network receive them. Peers inside and outside our segment see separate sets of
+        Only peers on our network receive endpoints. Peers inside and outside our segment see separate sets of
         endpoints, and *same_segment* says which set to change.
         """
         self._exports.commit_workloads(changes, same_segment=same_segment)
         self._wake()
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
-        """Publish the clusters that we know by name, or remove them (None)."""
+        """Publish the known clusters. Each change is a cluster id and a Member; None removes the cluster."""
         self._exports.commit_members(changes)
         self._wake()
 
@@ -192,7 +192,7 @@ class PeerService:
     def introduced(self) -> tuple[Member, ...]:
         """Return the connected diallers that link automatically, the earliest first.
 
-        The address of each dialler comes from its own announcement, and its identity from its certificate.
+        A dialler's address comes from its own announcement. Its identity comes from its certificate.
         """
         sessions = sorted(self._sessions.values(), key=lambda session: (session.since, session.key))
         return tuple(session.introduction for session in sessions if session.introduction is not None)
@@ -201,7 +201,7 @@ class PeerService:
         """Publish the description of this cluster.
 
         If our segment or trust domain has changed, all streams end, because peers may now be allowed to see
-        different exports. If only our network has changed, only the streams of the affected peers end.
+        different exports. A change of our network ends only the streams of the affected peers.
         """
         before, self._info = self._info, info
         self._exports.commit_info(before, info)
@@ -365,7 +365,7 @@ class PeerService:
 
 
 def _proven(member: Member, hello: Hello, certificate: PeerCertificate) -> Member | None:
-    """Return a dialler's description with the identity that its certificate proves; None if it is invalid."""
+    """Put the certificate's identity into a dialler's description. Return None if the result is invalid."""
     identity = parse_spiffe_id(certificate.uris[0])
     member = msgspec.structs.replace(
         member,

@@ -44,7 +44,7 @@ class ImportedResource(Record, frozen=True):
 
 
 class _Versions(Mapping[str, str]):
-    """The versions of resources, by name. Building a dict of 50,000 versions at once would take 20 ms."""
+    """The versions of resources, by name. Not a dict, because a dict of 50,000 takes 20 ms to build."""
 
     def __init__(self, resources: Mapping[str, ImportedResource]) -> None:
         self._resources = resources
@@ -64,7 +64,7 @@ class PeerImports:
 
     def __init__(self) -> None:
         self.bytes = 0
-        """The bytes of all payloads and versions."""
+        """The total size of all payloads and versions."""
         self._parts = 0
         self._resources: dict[str, dict[str, ImportedResource]] = {}  # by type and name
         self._refused: dict[tuple[str, str], str] = {}  # type and name: reason

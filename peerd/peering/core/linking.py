@@ -12,7 +12,7 @@ from peerd.model.federation import Member, RemotePeer
 from peerd.model.record import Record
 
 FIRST_ANSWER = 60.0
-"""Seconds after which a link that never connected is dropped, if no peer still announces its cluster."""
+"""A link that never connected is dropped after this many seconds, unless the cluster is still announced."""
 
 SHORT_BREAK = 60.0
 """How many seconds a cluster stays the owner of its CA after it stops answering (see `_owners`)."""
@@ -61,7 +61,7 @@ class Announced(Record, frozen=True):
 
 
 class Choice(Record, frozen=True):
-    """The automatic links that should exist, by cluster, and why other clusters are refused."""
+    """The automatic links that should exist (by cluster), and the reasons for refusing other clusters."""
 
     links: Mapping[str, Member | None]
     """A value of None means that the existing link stays as it is."""
@@ -101,7 +101,7 @@ def choose_links(
     refused: dict[str, str] = {}
     for member, keep in _candidates(links, announced, expire_after):
         cluster = member.cluster
-        # Once a link that a user wrote is working, it replaces the automatic link to the same cluster.
+        # A link created by a user replaces the automatic link to that cluster, once the user's link works.
         replaced = cluster in working or (cluster in written and cluster not in present)
         if cluster in chosen or cluster in excluded or replaced:
             continue
@@ -157,8 +157,8 @@ def _is_renamed(link: Link, member: Member) -> bool:
 def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
     """Return a message for each id that two connected clusters share. Only one of the two is linked.
 
-    If only the CA or only the address differs, peerd assumes that there is one cluster and that it has
-    changed.
+    They count as two clusters only if both their CAs and their addresses differ. Otherwise peerd assumes that
+    a single cluster has changed.
     """
     known = {link.cluster: link.member for link in links if link.member is not None}
     problems: dict[str, str] = {}
@@ -176,7 +176,7 @@ def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
 def _candidates(
     links: Iterable[Link], announced: Announced, expire_after: int
 ) -> Iterator[tuple[Member, bool]]:
-    """Yield each candidate, from the most reliable source first, and whether its link stays unchanged."""
+    """Yield pairs: a candidate, and whether its link stays unchanged. The most reliable come first."""
     present = {link.cluster: link for link in links if link.remote.automatic}
     alone = not announced.introduced and not any(
         link.member is not None and link.takes_part for link in links

@@ -1,4 +1,4 @@
-"""Hello, `@sync`, offers and heartbeats: all messages except resources (api/peering/v1/README.md)."""
+"""All messages except resources: Hello, `@sync`, offers and heartbeats (api/peering/v1/README.md)."""
 
 from collections.abc import Mapping
 from enum import Enum
@@ -142,12 +142,12 @@ def decode_sync(payload: bytes) -> Sync:
 
 
 def offer(lineage: str, digest: str) -> dict[str, str]:
-    """Return the `initial_resource_versions` that offers to resume."""
+    """Return an offer to resume a subscription, as a value for `initial_resource_versions`."""
     return {DIGEST_NAME: f"{lineage}/{digest}"}
 
 
 def parse_offer(value: str) -> tuple[str, str]:
-    """Return the lineage and the digest in an offer. If the offer is malformed, they will not match ours."""
+    """Split an offer into lineage and digest. A malformed offer gives values that do not match ours."""
     lineage, _, digest = value.rpartition("/")
     return lineage, digest
 

@@ -42,7 +42,7 @@ _SCOPES_BY_VALUE = {wire: scope for scope, wire in _SCOPES.items()}
 _APP_PROTOCOLS = frozenset(AppProtocol)
 _SUMMARY_TAG = pb.FederatedService.SUMMARY_FIELD_NUMBER << 3 | 2
 _SHARED_BYTES = 512
-"""Only payloads up to this size (nearly all) use the cache of `shared`. Large ones would fill the memory."""
+"""Larger payloads are rare. They do not use the cache of `shared`, because they would fill the memory."""
 
 
 def encode_federated_service(service: FederatedService) -> Resource:
@@ -126,14 +126,14 @@ def split_summary(payload: bytes) -> tuple[bytes, bytes]:
 
 
 def has_summary(rest: bytes) -> bool:
-    """Return whether *rest* has more of the summary. Protobuf may split a message field into parts."""
+    """Return whether *rest* contains another part of the summary. Protobuf allows a field to be split."""
     return _parse_service(rest).HasField("summary")
 
 
 def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | None:
-    """Return *known* with the capacity in *rest* (from `split_summary`), or None if `has_summary(rest)`.
+    """Return a copy of *known* whose capacity is read from *rest*, or None if `has_summary(rest)`.
 
-    Raises DecodeError.
+    *rest* comes from `split_summary`. Raises DecodeError.
     """
     message = _parse_service(rest)
     if message.HasField("summary"):

@@ -1,4 +1,4 @@
-"""Checks the stored imports of a peer again after a restart."""
+"""After peerd restarts, checks the stored imports of a peer again."""
 
 from peerd.model.federation import PeerInfo, RemotePeer
 from peerd.model.identity import PeerRefusedError
@@ -20,8 +20,8 @@ def restore_imports(
 ) -> tuple[PeerInfo | None, PeerImports]:
     """Return a peer's stored imports that are still valid for its current Gateway, *remote*.
 
-    *remote* is None if the Gateway is not known yet. A resource that cannot be read is left out; this happens
-    when a newer version of peerd wrote it. Once we connect, the peer sends every missing resource again.
+    *remote* is None if the Gateway is not known yet. Unreadable resources are left out. (A newer version of
+    peerd may have written them.) Once we connect, the peer sends every missing resource again.
     """
     imports = PeerImports()
     info = _restore_info(stored, local, remote)

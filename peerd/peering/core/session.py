@@ -1,4 +1,4 @@
-"""One connection to a peer, seen from the dialling side, and the states of a dialled peer."""
+"""The states of a dialled peer, and the dialling side of one connection to that peer."""
 
 from collections.abc import Generator, Iterable, Mapping
 from enum import StrEnum
@@ -28,7 +28,7 @@ _OPTIONAL = {SEGMENT, ADDRESS}  # older servers do not know these types
 
 
 class ResumeState(Record, frozen=True):
-    """What a new connection can resume from: the peer's lineage and the versions of our imports."""
+    """What a new connection needs in order to resume: the peer's lineage and the versions of our imports."""
 
     lineage: str = ""
     versions: Mapping[str, Mapping[str, str]] = {}
@@ -203,7 +203,7 @@ CONNECTED = frozenset({PeerState.SYNCING, PeerState.LIVE})
 
 
 class PeerStatus(Record, frozen=True):
-    """A peer's state, when it began (wall-clock seconds), and the last error since the last sync."""
+    """A peer's state, and the last error since the last sync. The state began at `since` (wall clock)."""
 
     state: PeerState = PeerState.CONNECTING
     since: float = 0.0

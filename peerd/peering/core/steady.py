@@ -4,8 +4,8 @@ A service is compared with its last announcement. A change is sent at once if th
 or if a field other than the capacity has changed. It is also sent at once if the capacity rises from 0 or
 falls by a quarter or more.
 
-Any other change waits until the capacity has been stable for 5 s, but at most 30 s after the first delayed
-change.
+Any other change waits until the capacity has been stable for 5 s. The wait ends at the latest 30 s after the
+first delayed change.
 """
 
 import heapq
@@ -15,7 +15,7 @@ from peerd.model.federation import Capacity, FederatedService
 from peerd.model.record import Record
 
 ExportChange = tuple[str, FederatedService | None]
-"""The name of an exported service with its new summary, or None when it is removed."""
+"""The name of an exported service and its new summary. The summary is None if the service is removed."""
 
 
 class SteadyRules(Record, frozen=True):

@@ -1,4 +1,4 @@
-"""The interface to the storage that keeps imports over restarts (peering/persistence.py implements it)."""
+"""The interface for storing imports so that they survive restarts. peering/persistence.py implements it."""
 
 from peerd.model.federation import GatewayHistory
 from peerd.model.kube.meta import ObjectKey
@@ -16,7 +16,7 @@ class StoredResource(Record, frozen=True):
 
 
 class StoredPeer(Record, frozen=True):
-    """All stored data of one peer. `complete` is true once a whole full sync has been stored."""
+    """All stored data of one peer. `complete` is true once a full sync has been stored to its end."""
 
     peer: ObjectKey
     last_heartbeat: float
@@ -38,7 +38,7 @@ class ImportStorage:
         """Store the time of the last heartbeat, in wall-clock seconds."""
 
     def set_complete(self, peer: ObjectKey, *, complete: bool) -> None:
-        """Record whether the storage holds a complete copy of the peer's exports, as of some moment."""
+        """Record whether the stored copy of the peer's exports is complete. It need not be up to date."""
 
     def set_history(self, peer: ObjectKey, history: GatewayHistory) -> None:
         """Store the address history of the peer's gateway."""

@@ -4,7 +4,7 @@
 |---|---|---|
 | OFFERED | the digest of our imports | nothing has changed |
 | FULL | nothing | imports that the peer did not send are removed |
-| DIFFERENCE | the version of each import | the peer has named what to remove |
+| DIFFERENCE | the version of each import | the peer has listed the imports to remove |
 | SYNCED | | updates follow |
 
 OFFERED becomes DIFFERENCE if the peer asks for the version of each import. If the digest is wrong after
@@ -90,11 +90,11 @@ class PeerSubscription:
         self.versions: dict[str, str] = dict(versions)  # empty once in sync
         self.phase = Phase.OFFERED if self.versions and lineage else Phase.FULL
         self._lineage = lineage
-        self._known_digest = known_digest  # empty once the versions change
+        self._known_digest = known_digest  # cleared when the versions change
         # The versions of refused resources, by name. They are kept because the peer's digest includes them.
         self._refused: dict[str, str] = {}
         self._refused_bytes = 0
-        self._confirmed: set[str] = set()  # names that the present full sync contained
+        self._confirmed: set[str] = set()  # the names received so far in the current full sync
 
     def open(self, node: Node | None = None) -> bytes:
         """Return the first request for this type. Pass *node* if no request was sent on the stream yet."""

@@ -60,7 +60,7 @@ def expected_identity(peer: RemotePeer) -> SpiffeId:
 
 
 def check_certificate(peer: RemotePeer, certificate: PeerCertificate | None) -> None:
-    """Raises PeerRefusedError unless the identity and the pinned issuer are those of the Gateway."""
+    """Raises PeerRefusedError unless the certificate matches the Gateway's identity and pinned issuer."""
     expected = expected_identity(peer)
     if certificate is None:
         raise PeerRefusedError(f"expected {expected}: the peer showed no certificate")
@@ -80,28 +80,28 @@ def check_info(peer: RemotePeer, info: PeerInfo, local: LocalCluster) -> None:
 
     Raises:
         PeerIsSelfError: the PeerInfo has our own cluster id and lineage.
-        PeerRefusedError: the PeerInfo contradicts the Gateway or the trust domain of the peer's certificate,
-            or it conflicts with our cluster id or cluster domain.
+        PeerRefusedError: the PeerInfo conflicts with the Gateway, with the trust domain of the peer's
+            certificate, with our cluster id, or with our cluster domain.
     """
     if info.cluster == local.cluster:
         if info.lineage == local.lineage:
             raise PeerIsSelfError
         raise PeerRefusedError(
-            f"the peer's cluster id is {info.cluster!r}, like ours; cluster ids must be unique"
+            f"the peer's cluster id is {info.cluster!r}, the same as ours; cluster ids must be unique"
         )
     if peer.cluster and info.cluster != peer.cluster:
         raise PeerRefusedError(
-            f"the peer is cluster {info.cluster!r}, the Gateway's label topology.istio.io/cluster says"
+            f"the peer is cluster {info.cluster!r}, but the Gateway's label topology.istio.io/cluster says"
             f" {peer.cluster!r}"
         )
     if peer.network and info.network != peer.network:
         raise PeerRefusedError(
-            f"the peer is on network {info.network!r}, the Gateway's label topology.istio.io/network says"
+            f"the peer is on network {info.network!r}, but the Gateway's label topology.istio.io/network says"
             f" {peer.network!r}"
         )
     if info.trust_domain != peer.trust_domain:
         raise PeerRefusedError(
-            f"the peer says its trust domain is {info.trust_domain!r}, its certificate says"
+            f"the peer says its trust domain is {info.trust_domain!r}, but its certificate says"
             f" {peer.trust_domain!r}"
         )
     segment = info.segment_domain
@@ -149,7 +149,7 @@ def check_resource(  # noqa: PLR0911 (a return for each type)
     *,
     known: ImportedResource | None = None,
 ) -> CheckedResource:
-    """Decode and check a resource of the peer that *info* describes. For PeerInfo itself, use `check_info`.
+    """Decode and check a peer's resource. *info* describes the peer. For PeerInfo, use `check_info`.
 
     *known* is the previous version of the resource, if that version was accepted from the same peer.
     """
@@ -343,7 +343,7 @@ def _membership_error(entry: ServicePorts, info: PeerInfo, local: LocalCluster) 
     namespace, _, host = entry.service.partition("/")
     name = host.removesuffix(f".{namespace}.{info.segment_domain}")
     if name == host or not _LABEL.fullmatch(name) or not _LABEL.fullmatch(namespace):
-        return f"{entry.service!r:.400} is not a global service of the peer, below {info.segment_domain}"
+        return f"{entry.service!r:.400} is not a global service of the peer (domain {info.segment_domain})"
     if namespace == local.system_namespace:
         return f"services of the system namespace {local.system_namespace} are never imported"
     for port in entry.ports:
