@@ -32,7 +32,7 @@ class ConfigStatus(IntEnum):
 
 
 class TypeConfig(Record, frozen=True):
-    """One subscription in syncz; times are seconds since 1970, 0 = never."""
+    """One subscription in syncz. Times are seconds since 1970; 0 means never."""
 
     type_url: str
     status: ConfigStatus
@@ -71,7 +71,7 @@ def parse_debug_request(message: bytes) -> DebugRequest:
 
 
 def syncz_response(type_url: str, nonce: str, identifier: str, clients: Iterable[ClientStatus]) -> bytes:
-    """Encode the answer to `istio.io/debug/syncz`. *identifier* describes this control plane in JSON."""
+    """Encode the answer to `istio.io/debug/syncz`. *identifier* is JSON that describes this control plane."""
     response = discovery.DiscoveryResponse(type_url=type_url, nonce=nonce, version_info=nonce)
     response.control_plane.identifier = identifier
     for client in clients:
@@ -163,7 +163,7 @@ class DebugTypes:
         return body_response(type_url, nonce, self._identifier, body)
 
     def _identified(self) -> list[Connection]:
-        """Return the streams that have sent a first request, which names the client."""
+        """Return the streams whose client has identified itself in a first request."""
         return [connection for connection in self._registry if connection.node.id]
 
     def _syncz_body(self) -> bytes:

@@ -20,10 +20,10 @@ _LARGE_REQUEST = 64 * 1024  # bytes
 
 
 class DeltaStream:
-    """Runs one stream. Each service has a subclass that checks requests and counts responses.
+    """Runs one stream. Each gRPC service has a subclass, which checks requests and counts responses.
 
-    All streams of a service share the lock *large_requests*. A stream holds it while it processes a large
-    request, so that many large requests at once do not delay other streams.
+    All streams of a service share the lock *large_requests*. A stream holds this lock while processing a
+    large request, so that a burst of large requests does not delay other streams.
     """
 
     __slots__ = (
@@ -59,13 +59,13 @@ class DeltaStream:
         """Check a request before the state machine receives it; raise StreamClosed to refuse it."""
 
     def rejected(self, request: DeltaRequest) -> None:
-        """Record that the client rejected resources with this request (a NACK)."""
+        """Record that the client rejected resources. *request* is its NACK."""
 
     async def send(self, outgoing: Outgoing) -> None:
         await self.transport.send(outgoing.frame.message)
 
     def try_send(self, outgoing: Outgoing) -> bool:  # noqa: ARG002
-        """Send the response if that needs no waiting. Return whether the response was sent."""
+        """Send the response if this is possible without waiting. Return whether the response was sent."""
         return False
 
     def next_response(self) -> Outgoing | None:
@@ -160,7 +160,7 @@ class DeltaStream:
                 if self.machine.comparing:
                     async with self._large_requests:
                         await self._compare()
-            del message  # free it now, because it may be megabytes, and the next message may come much later
+            del message  # free it now: it may take up megabytes, and the next one may come much later
             self.wake()
 
     async def _compare(self) -> None:

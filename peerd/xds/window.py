@@ -12,7 +12,7 @@ from peerd.xds.core.store import ResourceStore
 
 _BATCH = 200  # wake this many streams, then let other tasks run
 _REMEMBERED = 256  # keep the opening times of this many windows, to measure how long changes take
-_AT_ONCE = 2_000  # publish up to this many names in one step (5 ms), and larger windows in slices
+_AT_ONCE = 2_000  # publish at most this many names in one step (5 ms); use slices for larger windows
 
 
 class Wakeable(Protocol):

@@ -14,7 +14,7 @@ from peerd.xds.core.protobuf import map_entry, numbered_field
 
 
 class ProtocolError(Exception):
-    """The stream must end with the gRPC status `code` and this message."""
+    """An error that must end the stream. The client gets the gRPC status `code` and the error's text."""
 
     code = 13  # INTERNAL
 
@@ -32,7 +32,7 @@ class UnexpectedRequestError(ProtocolError):
 
 
 class LimitExceededError(ProtocolError):
-    """The client's requests exceed a limit for a single stream."""
+    """The client's requests exceed a per-stream limit."""
 
     code = 8  # RESOURCE_EXHAUSTED
 

@@ -91,7 +91,7 @@ class Names:
                 self._interest.follow(subscription.type_url, token, self._stream)
 
     def ask(self, subscription: Subscription, name: str) -> None:
-        """Note that the client subscribes to *name*. It gets an answer, then every change to *name*."""
+        """Note that the client subscribes to *name*. The client gets an answer, then every change."""
         subscription.subscribed.add(name)
         subscription.keys[name] = None
         self.follow(subscription, (name,))
@@ -112,7 +112,7 @@ class Names:
         self.follow(subscription, (name, *member_groups(subscription, name)))
 
     def first(self, subscription: Subscription, node: Node) -> tuple[Frame, ...]:
-        """Return the first answer. There is always one, even if it has no resources.
+        """Return the first answer. It is always sent, even if it has no resources.
 
         The answer has the node's own resources, the requested resources, and the resources that the client
         has in another version.
@@ -171,7 +171,10 @@ class Names:
                     puts[name] = None
 
     def _with_members(self, subscription: Subscription, puts: dict[str, None]) -> None:
-        """Note that the client gets *puts*, and add the group members of each name that is new to it."""
+        """Record that the client gets *puts*.
+
+        For each name that is new to the client, add the members of its `member_groups` to *puts*.
+        """
         source, held = subscription.source, subscription.held
         waiting = list(puts)
         while waiting:
@@ -191,6 +194,6 @@ class Names:
 
 
 def member_groups(subscription: Subscription, name: str) -> tuple[str, ...]:
-    """Return the groups whose members a client gets with *name*."""
+    """Return the groups that belong to *name*. A client that gets *name* also gets their members."""
     groups = subscription.rules.member_groups
     return groups(name) if groups is not None else ()

@@ -15,7 +15,7 @@ class Order:
         self.wake_at: float | None = None  # end of the wait for a type that the client has not requested
 
     def predecessor_sent(self, subscription: Subscription, now: float) -> bool:
-        """Return whether the type that must go first has been sent up to the present revision."""
+        """Return whether the type in `puts_after` has been sent up to the present revision."""
         rules = subscription.rules
         if not rules.puts_after:
             return True

@@ -93,7 +93,7 @@ class DecodedFrame(Record, frozen=True):
 
 
 def enum_number(value: IntEnum) -> Any:
-    """Cast for the generated type stubs, which refuse our enums although their numbers are the same."""
+    """Cast *value* for mypy. The generated type stubs refuse our enums, although the numbers match."""
     return value
 
 
@@ -120,7 +120,10 @@ def frame(name: str, version: str, header: bytes, payload: bytes) -> bytes:
 
 @lru_cache(maxsize=1 << 12)
 def _between(header: bytes, version: int, payload: int, name: int) -> tuple[bytes, bytes, bytes]:
-    """Return the pieces of a frame before its version, payload and name. The numbers are their lengths."""
+    """Return the bytes that precede each of three fields in a frame: version, payload and name.
+
+    *version*, *payload* and *name* are the lengths of these fields.
+    """
     value = header + _VALUE + varint(payload)
     first = _VERSION + varint(version)
     second = _RESOURCE + varint(len(value) + payload) + value

@@ -14,7 +14,7 @@ _OFFERS = {Offer.NONE: Event.VERSIONS, Offer.EQUAL: Event.EQUAL, Offer.WANTED: E
 
 
 class Resuming:
-    """Starts the subscriptions of one stream. A long list of versions waits until `compare` is run."""
+    """Starts the subscriptions of one stream. Long lists of versions are compared later, by `compare`."""
 
     __slots__ = ("_names", "_waiting")
 
@@ -78,8 +78,8 @@ class Resuming:
     def _compare_named(self, subscription: Subscription, versions: Sequence[bytes]) -> Iterator[None]:
         """Compare an on-demand subscription. The client follows every name that it has.
 
-        *versions* also contains names that the client requested on its last stream without getting an answer.
-        These names have no version.
+        *versions* also contains names without a version. The client requested them on its previous stream
+        but got no answer.
         """
         removals: list[str] = []
         unversioned: list[str] = []
@@ -106,7 +106,7 @@ class Resuming:
         subscription.compared = subscription.source.revision
 
     def _holds(self, subscription: Subscription, name: str, version: str) -> bool:
-        """Follow *name*, which the client has in *version*. Return False if the client must remove it."""
+        """Follow *name*; the client has this *version* of it. Return False if the client must remove it."""
         present = subscription.get(name)
         equal = present is not None and version == present.version
         kept = not equal and bool(withhold(subscription, (name,)))
@@ -115,7 +115,7 @@ class Resuming:
         self._names.hold(subscription, name, version)
         subscription.dirty.update(member_groups(subscription, name))  # these groups may have new members
         if equal or kept:
-            subscription.keys.pop(name, None)  # the client has this name, so a request needs no answer
+            subscription.keys.pop(name, None)  # the client has this name, so requests for it need no answer
         if not kept:
             subscription.dirty.add(name)
         return True

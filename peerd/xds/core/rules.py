@@ -28,13 +28,13 @@ class Resume(Protocol):
 
 
 class Withheld(Protocol):
-    """Decides which changes clients do not receive for now. A resource is given by type URL and name."""
+    """Decides which changes are withheld from clients for now. Type URL and name identify a resource."""
 
     def active(self) -> bool:
         """Return whether anything is withheld now. Most of the time nothing is."""
 
     def __call__(self, type_url: str, name: str, /) -> bool:
-        """Return whether a change or removal is withheld from a resuming client that has the resource."""
+        """Return whether to withhold a change or removal from a resuming client that has the resource."""
 
     def definition(self, type_url: str, name: str, /) -> object:
         """Return how this cluster itself defines the resource, or None. A new definition is sent at once."""
@@ -72,9 +72,9 @@ class TypeRules(Record, frozen=True, gc=True):
     """
 
     waits_for_ack: bool = True
-    """Send the next wildcard response after the ACK of the last one. Changes are merged until then."""
+    """Whether a wildcard response waits for the ACK of the previous one. Changes are merged until then."""
     puts_after: str = ""
-    """A type whose resources of the same revision are sent first (decision D8)."""
+    """Another type. In each revision, its resources are sent before those of this type (decision D8)."""
     removals_after: str = ""
     """The type whose changes cause removals of this type (decision D8).
 
@@ -89,11 +89,11 @@ class TypeRules(Record, frozen=True, gc=True):
     member_groups: Callable[[str], tuple[str, ...]] | None = None
     """Returns the groups that a client also follows when it follows the given name."""
     withheld: Withheld = NOTHING_WITHHELD
-    """Changes that clients do not receive for now (decision D13)."""
+    """Decides which changes are withheld from clients for now (decision D13)."""
     resume: Resume | None = None
     """How clients resume by digest. Only peers resume in this way."""
     view: Callable[[Node], View | None] | None = None
-    """Returns a client's `View` of requested resources, or None if the client gets them unchanged.
+    """Returns the `View` to apply to the resources that a client requests, or None to send them unchanged.
 
     `DeltaServer.review` notices when the view changes.
     """

@@ -33,7 +33,10 @@ WILDCARD = "*"
 
 
 class Outgoing(Record, frozen=True):
-    """A response to write. `first` marks a first answer, whose bytes in flight are limited (decision D9)."""
+    """A response to write.
+
+    `first` marks a first answer. The total size of the first answers in flight is limited (decision D9).
+    """
 
     type_url: str
     frame: Frame
@@ -45,7 +48,7 @@ class DeltaServer:
 
     Args:
         rules: how each type is served. Types are sent in this order.
-        interest: the names that on-demand subscriptions of all streams follow.
+        interest: shared by all streams; records which names their on-demand subscriptions follow.
         write_deadline: how long the client may take to read a response.
         stale: called for an ACK or NACK with an unknown nonce.
     """
@@ -96,7 +99,8 @@ class DeltaServer:
         self._writing: tuple[Subscription | None, str] | None = None
         self.writing_since = 0.0  # when the write of the last response began
         self._started = False
-        # The revision at which there is nothing to send, even if more ACKs arrive; usually the present one.
+        # While the source is at this revision, there is nothing to send, even if more ACKs arrive.
+        # This is usually the case.
         self._idle_at = -1
 
     # -- requests -----------------------------------------------------------------------------------------
@@ -201,7 +205,7 @@ class DeltaServer:
 
     @property
     def is_idle(self) -> bool:
-        """Whether `next` has nothing to do, as after most responses and ACKs."""
+        """Whether `next` has nothing to do. This is true after most responses and ACKs."""
         return self._idle_at == self._source.revision
 
     def writing(self, now: float) -> None:
@@ -310,7 +314,7 @@ class DeltaServer:
             self._by_name.follow(subscription, subscription.subscribed)
         versions = request.versions
         if subscription.wildcard and not had and (subscription.held or subscription.removals):
-            # The client got resources on demand before. The wildcard subscription resumes from them.
+            # The client already has resources that it got on demand. Resume with their versions.
             held = (map_entry(name, version) for name, version in subscription.held.items())
             versions = (*versions, *held, *(map_entry(name, "") for name in subscription.removals))
             self._by_name.forget(subscription)
@@ -339,7 +343,7 @@ class DeltaServer:
         return Outgoing(subscription.type_url, frame, first)
 
     def _next_unserved(self, now: float) -> Outgoing | None:
-        """Send one empty answer for each type that we do not serve, because a newer client may wait."""
+        """Send one empty answer for each type that we do not serve. A newer client may be waiting for it."""
         for type_url, due in self._unserved.items():
             if due:
                 self._unserved[type_url] = False

@@ -72,7 +72,7 @@ class TypeSource(Protocol):
         """Return the changes after *since*; empty if there are none. Raises BehindHorizonError."""
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return a response that removes the names that `gone` returns. Raises BehindHorizonError."""
+        """Return a response that removes the names listed by `gone`. Raises BehindHorizonError."""
 
     def answer(
         self,
@@ -86,13 +86,13 @@ class TypeSource(Protocol):
         """Return a response for one stream. If *view* is given, each resource is passed through it."""
 
     def notice(self, span: str, frames: Iterable[bytes]) -> tuple[Frame, ...]:
-        """Return a response for one stream that carries *frames*, which are not in the store."""
+        """Return a response with *frames*, for a single stream. The frames do not come from the store."""
 
     def net(self, since: int) -> Change:
         """Return the names that changed after *since*. Raises BehindHorizonError."""
 
     def gone(self, since: int, until: int) -> tuple[str, ...]:
-        """Return the names removed in (since, until] and not changed later. Raises BehindHorizonError."""
+        """Return the names whose last change is a removal in (since, until]. Raises BehindHorizonError."""
 
     @property
     def indexed(self) -> bool:

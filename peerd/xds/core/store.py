@@ -98,7 +98,7 @@ class ResourceStore:
         return self._head
 
     def advance(self, revision: int) -> None:
-        """Keep stores at the same revision, so that it never decreases for a client that changes stores."""
+        """Move `head` up to *revision*, so that a client from another store never sees a lower revision."""
         self._head = max(self._head, revision)
 
     def close_window(self) -> Mapping[str, tuple[Published, ...]]:

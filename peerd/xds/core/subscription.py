@@ -1,4 +1,4 @@
-"""The state of one subscription: what the client has, what was sent, and what it accepted or rejected."""
+"""The state of one subscription: what the client has, what was sent, and which ACKs and NACKs came back."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
@@ -50,7 +50,7 @@ TRANSITIONS: dict[tuple[State, Event], State] = {
 }
 
 
-# Shortcuts, because every response needs these states and a look-up on the class is as slow as a call.
+# Shortcuts for speed. Every response needs these states, and `State.DUE` is as slow as a function call.
 DUE, LIVE = State.DUE, State.LIVE
 
 
@@ -146,7 +146,7 @@ class Subscription:
         self.cursor = 0  # the revision that the client has after it applies everything that was sent
         self.removed = 0  # like `cursor`, but for removals that are sent separately
         self.answers = 0  # counts the responses built only for this stream, to make their nonces unique
-        self.queue: tuple[Frame, ...] = ()  # the rest of an answer with several messages
+        self.queue: tuple[Frame, ...] = ()  # the messages of an answer that are not sent yet
         self.outstanding: dict[str, Outstanding] = {}
         self._again: tuple[str, ...] = ()
         self.rejections: dict[str, Rejection] = {}
@@ -160,7 +160,7 @@ class Subscription:
         self.resumed = False  # the client started with versions or a digest
         self.compared = 0  # the revision with which the client's versions were compared
         self.offer = Offer.NONE
-        self.late: tuple[str, ...] = ()  # removals of a resume that wait for another type's ACK
+        self.late: tuple[str, ...] = ()  # removals found during a resume; they wait for another type's ACK
         self.withheld: dict[str, object] = {}  # name -> our cluster's definition when withholding began
         # For an on-demand subscription.
         self.keys: dict[str, None] = {}  # requested names without an answer yet, in order
@@ -213,7 +213,7 @@ class Subscription:
         return True
 
     def settled(self) -> int:
-        """Return up to which revision the client has accepted everything."""
+        """Return the revision up to which the client has accepted everything."""
         if not self.rejections:
             if self.outstanding:
                 self._accepted = next(iter(self.outstanding.values())).base
@@ -301,7 +301,7 @@ class Subscription:
                 del self.rejections[name]
 
     def _reasons(self, error: str) -> Iterator[tuple[str, str]]:
-        """Split `name: reason; name: reason`. A part without a known name belongs to the reason before it."""
+        """Split `name: reason; name: reason`. A part with no known name continues the previous reason."""
         name = ""
         reason: list[str] = []
         for part in error.split("; "):

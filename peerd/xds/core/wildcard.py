@@ -6,11 +6,11 @@ from peerd.model.resource import Frame
 from peerd.xds.core.subscription import Subscription
 
 _REDEFINED = object()
-"""Marks a name whose newest definition the client has. For such a name, only a removal is withheld."""
+"""Means that the client has the newest definition of a name. For such a name, only a removal is withheld."""
 
 
 def withhold(subscription: Subscription, names: Iterable[str]) -> frozenset[str]:
-    """Withhold changes to those of *names* that the rules select, and return the selected names.
+    """Let the rules select from *names*. Withhold changes to the selected names, and return these names.
 
     The client already has these resources, in other versions.
     """
@@ -76,9 +76,9 @@ SLICE = 2_000  # compare this many map entries (2 ms), then let other tasks run
 
 
 def compare(subscription: Subscription, versions: Sequence[bytes]) -> Iterator[None]:
-    """Find the resources that a client with *versions* lacks, in slices. Bad entries raise ValueError."""
+    """Compare *versions* in slices to find what the client lacks. Bad entries raise ValueError."""
     source = subscription.source
-    # The change log has everything that is published from here on.
+    # Later changes will be read from the change log.
     subscription.compared = source.revision
     difference = yield from source.compare(versions)
     kept = withhold(subscription, (*difference.removals, *difference.differing))
@@ -94,7 +94,7 @@ def compare(subscription: Subscription, versions: Sequence[bytes]) -> Iterator[N
 
 
 def _revived(subscription: Subscription, puts: tuple[str, ...]) -> Generator[None, None, tuple[str, ...]]:
-    """Return unchanged names to send again with *puts*, because the client may have dropped them."""
+    """Return unchanged names that the client may have dropped. They are sent again with *puts*."""
     source = subscription.source
     groups: list[str] = []
     for start in range(0, len(puts), SLICE):
@@ -111,9 +111,9 @@ def first(subscription: Subscription) -> tuple[Frame, ...]:
     subscription.repeat(list(subscription.rejections))
     if not subscription.resumed:
         return source.snapshot()
-    # Send the result of the comparison, and the changes since the comparison began. Also send removals of
-    # names that were created and removed meanwhile, because such a name may have existed when the client's
-    # version of it was compared.
+    # Send the result of the comparison, and the changes since the comparison began. If a name was created
+    # and removed in that time, send its removal too. The name may have existed at the moment when the
+    # client's version was compared.
     net, gone = source.net(since), source.gone(since, source.revision)
     kept = keep_back(subscription, net.puts, gone)
     removals = tuple(

@@ -11,7 +11,7 @@ class Differs(Record, frozen=True):
     """The expected differences of a scenario, and their reason.
 
     `parts` names what differs in the result of `shape` (tests/support/beside.py). Each part is either
-    `<host>: <field>` or the word `ways`. `asks` are the calls of the scenario that get a different answer.
+    `<host>: <field>` or the word `ways`. `asks` lists the scenario's calls whose answers differ.
     """
 
     reason: str

@@ -1,6 +1,6 @@
-"""Compares istiod's output for peerd's generated objects with the output of a standalone peerd.
+"""Gives peerd's generated objects to istiod, and compares istiod's output with that of a standalone peerd.
 
-The scenarios are those of tests/conformance/scenarios; istiod is the model of tests/support/istiod_model.
+The scenarios are in tests/conformance/scenarios. istiod is simulated by tests/support/istiod_model.
 """
 
 from pathlib import Path
@@ -46,7 +46,7 @@ def _differences(standalone, beside):
 
 
 def _exports(cluster):
-    """Return the cluster's exports, without the capacity of services that have a waypoint.
+    """Return the cluster's exports. If a service has a waypoint, its capacity is left out.
 
     Beside istiod, a waypoint accepts no calls from other clusters.
     """
@@ -86,7 +86,7 @@ def test_objects_are_as_reviewed(name, request):
 
 @pytest.mark.parametrize("name", ["failover-and-back", "takeover-without-service"])
 def test_objects_without_the_flags_are_as_reviewed(name, request):
-    """The objects are in the system namespace with a private label. Each Service reports the problem."""
+    """The objects are in the system namespace and have a private label. Each Service reports the problem."""
     written = _written(Beside(name, UNSAFE))
     assert written == _reviewed(f"{name}-unsafe", written, request)
 
@@ -135,7 +135,7 @@ def test_no_ordinary_service_gains_an_endpoint(name, read):
 
 
 def test_wrong_flags_would_be_noticed():
-    """Objects that are generated for the right flags do change a Service if istiod has default flags."""
+    """If peerd assumes the right flags but istiod has the defaults, generated objects change a Service."""
     beside = Beside("failover-and-back")
     next(beside.play())
     objects = beside.objects("east")

@@ -1,6 +1,6 @@
 """Derivation returns the same as a real istiod, for every recorded case.
 
-`derive/<case>/input.yaml` has the objects as an API server returned them, `expected.json` has istiod's
+`derive/<case>/input.yaml` has the objects as an API server returned them. `expected.json` has istiod's
 answer. The tests compare all fields, and also the version of each address.
 """
 

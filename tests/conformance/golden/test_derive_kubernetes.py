@@ -1,7 +1,8 @@
 """Runs every recorded case through a real API server and the Kubernetes source.
 
-The objects are created in their original order (tests/support/golden_cluster.py). The result must equal the
-directory source's, with one difference: a Gateway's address is read only from its status, not from its spec.
+The objects are created in their original order (tests/support/golden_cluster.py). The result must be the same
+as with the directory source. There is one difference: the Kubernetes source reads a Gateway's address only
+from `status`, not from `spec`.
 """
 
 import asyncio

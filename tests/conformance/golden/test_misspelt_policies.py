@@ -1,4 +1,4 @@
-"""A policy with a mistake in one field never admits a caller that the correct one refuses.
+"""A policy with a mistake in one field never admits a caller that the correct policy refuses.
 
 Each field in the `spec` of every recorded policy is renamed, moved to another level, or written twice. A
 model of ztunnel decides who is admitted. Each policy is tried alone, and together with policies that admit
@@ -20,7 +20,7 @@ from tests.support.ztunnel_admission import Caller, lets_in
 
 POLICIES = (AUTHORIZATION_POLICY.name, PEER_AUTHENTICATION.name)
 FREE = ("matchLabels",)
-"""Users choose the field names inside these fields, so any name may be correct."""
+"""These fields are maps whose keys users choose, so any key may be correct."""
 
 OPEN = """
 apiVersion: security.istio.io/v1
@@ -70,7 +70,7 @@ def written(value):
 
 
 def mappings(value, path=()):
-    """Yield each mapping whose field names are fixed by the API, together with its path."""
+    """Yield (path, mapping) for each mapping whose field names are fixed by the API."""
     if isinstance(value, dict):
         if path[-1:] != ("portLevelMtls",):
             yield path, value
@@ -125,7 +125,7 @@ def recorded(case):
 
 
 def admitted(objects):
-    """Return which workload admits which caller."""
+    """Return all pairs (workload name, caller) in which the workload admits the caller."""
     commit = golden.derived(list(objects))
     policies = {name: record for name, record in commit.policies if record is not None}
     return frozenset(

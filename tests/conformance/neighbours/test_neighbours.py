@@ -1,12 +1,12 @@
-"""Recordings of the configuration that a real istiod sent to its proxies for peerd's objects.
+"""Recordings of the configuration that a real istiod built from peerd's objects and sent to its proxies.
 
-Each mode of peerd has a folder. `east.yaml` and `west.yaml` are the objects of two clusters that peerd reads.
-`entries.yaml` has the objects that peerd wrote into east. `endpoints.json` has istiod's answers to east's
-Envoys. In the folder `beside`, it also has the answers to east's ztunnel. `waypoint.json` has listeners and
-clusters of west's waypoint, with inline endpoints and certificates.
+Each mode of peerd has a folder. `east.yaml` and `west.yaml` have the objects that peerd reads in two
+clusters. `entries.yaml` has the objects that peerd wrote into east. `endpoints.json` has istiod's answers to
+east's Envoys. In the folder `beside`, this file also has the answers to east's ztunnel. `waypoint.json` has
+listeners and clusters of west's waypoint, with inline endpoints and certificates.
 
 The folder `sidecars` has another pair of clusters in mode `split`. There, west's gateway has the port for
-sidecars. Its `endpoints.json` also has the TLS settings with which east's Envoys call each endpoint.
+sidecars. In this folder, `endpoints.json` also has the TLS settings that east's Envoys use for each endpoint.
 
 `canary.yaml` is a variant of west in mode `split`. In it, all Services except one have a waypoint, and
 `reviews` has two waypoints. `envoy-gateway.yaml` is a variant of east that runs Envoy Gateway and no istiod.
@@ -81,7 +81,7 @@ def endpoints(folder):
 
 
 def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
-    """ztunnels reach ambient Services that have no waypoint. Other Services get a warning with the fix."""
+    """ztunnels reach ambient Services that have no waypoint. Other Services get a warning and a fix."""
     recorded = endpoints("beside")
     reached = {host for host, endpoints in recorded.pop("ztunnel").items() if endpoints}
     assert reached == {"plain.shop.mesh.internal"}
@@ -106,7 +106,10 @@ def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
 
 
 def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
-    """In the recording, Envoy got the first address for a Service, the second for a global-name Backend."""
+    """The two addresses below come from a recording.
+
+    Envoy got the first for a Service. It got the second for a Backend that points to a global name.
+    """
     west = cluster("west", "canary.yaml", Generate.SPLIT)
     east = cluster("east", "envoy-gateway.yaml", Generate.STANDALONE)
     east.pull("istio-remote-peer-west", west)
@@ -121,7 +124,7 @@ def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
 
 
 def test_istiod_sends_envoys_to_names_that_the_gateway_knows(modes):
-    """For a waypoint and an ingress gateway, the only endpoint of each global name is west's gateway.
+    """A waypoint and an ingress gateway get only one endpoint for each global name: west's gateway.
 
     A sidecar gets no endpoints.
     """
@@ -162,7 +165,10 @@ def test_istiod_sends_sidecars_and_ingress_gateways_to_a_pod_with_a_sidecar(mode
 
 @pytest.fixture
 async def waypoint(tmp_path, certificates):
-    """Run west's waypoint. Yield a function that calls it as a service account of the namespace `web`."""
+    """Run west's waypoint and yield a function that calls it.
+
+    The caller's identity is a service account in the namespace `web`.
+    """
     block, files = address_block(), certificates / "west"
     ca = load_bundle(files, time.time())
     shown = material(ca, "spiffe://cluster.local/ns/shop/sa/wp")

@@ -1,8 +1,8 @@
 """Record the transcripts of the peering protocol: `python -m tests.conformance.peering.record`.
 
 Run this once per protocol version, and commit the files that it writes. The transcripts of all versions are
-kept for ever, and test_transcripts.py replays them. The dialling side is the client written from the
-specification.
+kept for ever, and test_transcripts.py replays them. The dialling side is spec_client.py, a client that
+is based only on the specification.
 """
 
 import asyncio

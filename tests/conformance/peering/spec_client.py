@@ -48,7 +48,7 @@ def text(number: int, value: str | bytes) -> bytes:
 
 
 def fields(message: bytes) -> dict[int, list[bytes | int]]:
-    """Return the values of *message* by field number. Length-delimited values are bytes, varints are int."""
+    """Return the values of *message* by field number: bytes for length-delimited fields, int for varints."""
     by_number: dict[int, list[bytes | int]] = {}
     at = 0
 
@@ -84,7 +84,7 @@ def string(message: Mapping[int, list[bytes | int]], number: int) -> str:
 
 
 def digest(versions: Mapping[str, str]) -> str:
-    """Return the digest of §3."""
+    """Return the digest that §3 defines."""
     lines = "".join(f"{name}\0{version}\0" for name, version in sorted(versions.items()))
     return xxhash.xxh3_128_hexdigest(lines.encode())
 
