@@ -39,7 +39,7 @@ class Http2Options:
     keepalive_timeout: float = 20.0
     handshake_timeout: float = 10.0
     max_age: float = 0.0
-    """At about this age a connection gets a GOAWAY, and it is closed `age_grace` later. 0 means no limit."""
+    """At about this age, a connection sends GOAWAY. It closes `age_grace` later. 0 means no limit."""
     age_grace: float = 10.0
     mutual_tls: bool = True
 
@@ -81,7 +81,7 @@ class Http2Connection(asyncio.Protocol):
         self.far_settings: dict[int, int] = {}
         """Empty until the far end's first SETTINGS frame."""
         # Receiving.
-        self._preface = b"" if self.is_client else frames.PREFACE  # the part that is still expected
+        self._preface = b"" if self.is_client else frames.PREFACE  # the part not received yet
         self._unread = b""
         self._work = 0  # estimated microseconds of work in this turn; -1 while waiting for the next turn
         self._turn_began = time.monotonic()
@@ -148,7 +148,7 @@ class Http2Connection(asyncio.Protocol):
         cause = f": {exc}" if exc is not None else ""
         if self.is_client and self.certificate is not None and not self.far_settings:
             # With TLS 1.3, the server checks our certificate only after our side has finished the handshake.
-            cause = f"{cause}, before it sent anything: it probably refused our certificate; its log says why"
+            cause = f"{cause}; the server sent nothing, so it probably refused our certificate: see its log"
         code = StatusCode.UNAVAILABLE if self.is_client else StatusCode.CANCELLED
         self.end(StreamClosed(code, f"the connection to {self.remote} was lost{cause}"))
         self.closed.set()
@@ -255,7 +255,7 @@ class Http2Connection(asyncio.Protocol):
 
     def _frame(self, kind: int, flags: int, stream_id: int, payload: bytes) -> None:
         size, stream = len(payload), self.streams.get(stream_id)
-        # Nearly all frames are plain DATA frames of an open stream, and skip these checks.
+        # Nearly all frames are plain DATA frames of an open stream. They do not need these checks.
         if kind != DATA or flags or not size or stream is None or self._block:
             payload = frames.content_of(kind, flags, stream_id, payload)
             self._check(kind, stream_id, counts=kind != DATA or not payload or stream is None)
@@ -302,7 +302,7 @@ class Http2Connection(asyncio.Protocol):
             raise StreamError("data of a stream that has ended", Code.STREAM_CLOSED)
         stream.data(data, size)
         if self._consumed >= self._receive_window:
-            # This stream's unread data has used up the window that other streams need, so refill it.
+            # Unread data of this stream has used up the connection's window. Refill it for other streams.
             self.consume(0)
         if flags & frames.END_STREAM:
             stream.far_end_closed()

@@ -19,7 +19,7 @@ FIRST_WINDOW = 65_535
 MAX_NUMBER = (1 << 31) - 1
 """The largest window, and the largest stream id."""
 
-# Types of frames, their flags, and settings.
+# Frame types, frame flags, and ids of settings.
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = range(10)
 END_STREAM, ACK, END_HEADERS, PADDED, HAS_PRIORITY = 0x1, 0x1, 0x4, 0x8, 0x20
 ENABLE_PUSH, MAX_CONCURRENT_STREAMS, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, MAX_HEADER_LIST_SIZE = range(2, 7)
@@ -121,9 +121,10 @@ def header_frames(stream_id: int, headers: Mapping[str, str], *, end: bool) -> I
 
 
 def read_headers(decoder: Decoder, block: bytes, pseudo: tuple[str, ...]) -> dict[str, str]:
-    """Return headers by name. If a name repeats, the last value wins. *pseudo*: allowed pseudo-headers.
+    """Return headers by name. If a name repeats, the last value wins.
 
-    Raises Http2Error if the block cannot be decoded, and StreamError if a header is malformed (§8.2, §8.3).
+    *pseudo* lists the allowed pseudo-headers. Raises Http2Error if the block cannot be decoded, and
+    StreamError if a header is malformed (§8.2, §8.3).
     """
     if _THREE_RESIZES.match(block):
         raise Http2Error("too many changes of the header table's size", Code.COMPRESSION_ERROR)

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from peerd.transport.http2_connection import Http2Connection
 
 _PREFIX = Struct(">BI")  # precedes each message: a compression flag and the message's length
-_PIECE = frames.MAX_PAYLOAD - frames.HEAD.size  # the payload size at which a frame fills one TLS record
-_PIECES_AT_ONCE = 16  # other tasks run after this many pieces
+_PIECE = frames.MAX_PAYLOAD - frames.HEAD.size  # a frame with this much payload fills one TLS record
+_PIECES_AT_ONCE = 16  # send this many pieces, then let other tasks run
 _RESPONSE = {":status": "200", "content-type": "application/grpc"}
 _UNQUOTED_CHARACTERS = "".join(chr(c) for c in range(0x20, 0x7F) if c != ord("%"))
 _STATUS_OF_TEXT = {str(code.value): code for code in StatusCode}
@@ -66,7 +66,7 @@ class Http2Stream:
         # Receiving.
         self._buffer = bytearray()
         self._received = 0  # bytes of all data
-        self._held = 0  # bytes that use up the window until they are read
+        self._held = 0  # received bytes that count against the window until they are read
         self._consumed = 0  # bytes that the next WINDOW_UPDATE gives back to the far end
         self._receiver: asyncio.Future[None] | None = None
         self._shortcut: Shortcut | None = None
@@ -196,7 +196,7 @@ class Http2Stream:
         self.interrupt(StreamClosed(status, f"the far end reset the stream ({frames.code_name(code)})"))
 
     def interrupt(self, reason: StreamClosed) -> None:
-        """End the stream. Cancel a handler that is neither receiving nor sending, as it would not notice."""
+        """End the stream. A handler notices this only while it receives or sends, so cancel it otherwise."""
         receives = self._receiver is not None and not self._receiver.done()
         if self.handler is not None and not receives and not self._senders:
             self.handler.cancel()
@@ -268,7 +268,7 @@ class Http2Stream:
     def _refuse(self, code: StatusCode, message: str) -> NoReturn:
         if not self._connection.is_client:
             self.finish(code, message)
-        # Prefer the server's status, because the body of an HTTP error is not a gRPC message.
+        # Prefer the server's status: the refused data may be just the body of an HTTP error response.
         reason = self._status or StreamClosed(code, message)
         self._reset(Code.CANCEL, reason)
         raise reason

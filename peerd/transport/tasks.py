@@ -11,8 +11,8 @@ T = TypeVar("T")
 async def first_of(tasks: Sequence[asyncio.Task[None]]) -> None:
     """Wait until one of *tasks* ends, then cancel the others and wait for them.
 
-    If the task that ended has failed, its error is raised. If several tasks failed at once, the one that
-    comes first in *tasks* decides the error.
+    If the task that ended has failed, its error is raised. If several tasks failed at once, their order in
+    *tasks* decides which error is raised.
     """
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -57,8 +57,8 @@ async def stop_listening(server: asyncio.Server) -> None:
 class Turns:
     """Runs one waiting callback in each turn of the event loop.
 
-    As a result, many busy connections delay other tasks no more than a single busy connection does. With
-    *share*, each turn also runs that share of the other waiting callbacks, so that a long queue ends soon.
+    As a result, many busy connections delay other tasks no more than a single busy connection does. Each turn
+    also runs the fraction *share* of the other waiting callbacks, so that a long queue empties quickly.
     """
 
     def __init__(self, share: float = 0.0) -> None:

@@ -25,7 +25,7 @@ from peerd.transport.base import PeerCertificate
 
 NO_TRUSTED_ROOT = frozenset({2, 18, 19, 20, 21})
 """OpenSSL's codes for a chain that does not end at a trusted root."""
-_MAX_NAMES = 5  # the most roots that an error message names
+_MAX_NAMES = 5  # an error message lists at most this many roots
 _Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 
 
@@ -35,7 +35,7 @@ class TlsError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class TlsMaterial:
-    """Our certificate, its key and the trusted roots, all PEM.
+    """Our certificate, its key and the trusted roots, all in PEM format.
 
     `certificate_chain` is the leaf, then its intermediates. `private_key` is the leaf's unencrypted key.
     `roots` are trusted for any trust domain. If `roots_by_trust_domain` is not empty, it includes our own
@@ -119,7 +119,7 @@ _contexts: list[tuple[TlsMaterial, ssl.SSLContext]] = []
 
 
 def shared_client_context(material: TlsMaterial) -> ssl.SSLContext:
-    """Share one context, because each needs 100 KiB and there may be 1,000 links. Raises TlsError."""
+    """All links share one context: a context needs 100 KiB, and there may be 1,000 links. Raises TlsError."""
     for owner, context in _contexts:
         if owner is material:
             return context
@@ -143,7 +143,7 @@ def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMat
         raise TlsError("the far end showed no certificate that a trusted root signed")
     leaf, issuer, anchor = chain[0], chain[1], chain[-1]
     if is_ca(leaf):
-        raise TlsError("the far end's certificate is itself a CA; it must be an ordinary leaf under one")
+        raise TlsError("the far end's certificate is itself a CA; it must be a leaf that a CA has issued")
     names = extension(leaf, x509.SubjectAlternativeName)
     uris = () if names is None else tuple(names.get_values_for_type(x509.UniformResourceIdentifier))
     if len(uris) > 1:
@@ -286,16 +286,16 @@ def _check_anchor(uri: str, anchor: x509.Certificate, material: TlsMaterial) -> 
     domain = urlsplit(uri).netloc
     roots = material.roots_by_trust_domain.get(domain)
     if roots is None:
-        raise TlsError(f"no root is known for trust domain {domain!r}, which the far end's {uri!r} names")
+        raise TlsError(f"no root is known for trust domain {domain!r} (the far end's identity is {uri!r})")
     if anchor not in x509.load_pem_x509_certificates(roots):
         raise TlsError(
-            f"the far end's {uri!r} was signed under {anchor.subject.rfc4514_string()!r},"
+            f"the far end's certificate for {uri!r} was signed under {anchor.subject.rfc4514_string()!r},"
             f" which is not a root of trust domain {domain!r}"
         )
 
 
 async def explain(error: ssl.SSLCertVerificationError, host: str, port: int, material: TlsMaterial) -> str:
-    """Return why a server's certificate is refused. Connects again to learn an untrusted root's name."""
+    """Return why a server's certificate is refused. May connect again to get the untrusted root's name."""
     issuer = await _root_of(host, port, material) if error.verify_code in NO_TRUSTED_ROOT else ""
     return refusal(error, material, issuer)
 

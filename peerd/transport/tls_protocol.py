@@ -9,7 +9,7 @@ from peerd.limits import PEER_UNREAD_BYTES, hit
 from peerd.transport.tasks import Turns
 
 _SLICE = 4 << 10
-"""How many received bytes OpenSSL gets at once. Keep this small: OpenSSL's buffer never shrinks."""
+"""Received data goes to OpenSSL in pieces of this size. Keep it small: OpenSSL's buffer never shrinks."""
 _RECORD = 16 << 10
 """The size of the longest TLS record, in bytes. Records are written and read whole."""
 _CLOSE_SECONDS = 30.0
@@ -21,8 +21,8 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
     This class replaces the TLS layers of asyncio and uvloop. The layer of asyncio needs more processor time
     for each message, and the layer of uvloop keeps up to 256 KiB for each connection.
 
-    A handshake takes milliseconds of processor time. With *turns*, it waits for other handshakes, so that a
-    burst of new connections does not stop the established ones.
+    A handshake takes milliseconds of processor time. If *turns* is given, handshakes wait in that queue, so
+    that a burst of new connections does not block the established ones.
     """
 
     def __init__(
@@ -43,7 +43,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         self._timeout = handshake_timeout
         self._done = done
         self._tcp: asyncio.Transport | None = None
-        self._timer: asyncio.TimerHandle | None = None  # limits the handshake, and later the shutdown
+        self._timer: asyncio.TimerHandle | None = None  # the timeout of the handshake or of the shutdown
         self._established = False
         self._closing = False
         self._socket_full = False
@@ -121,7 +121,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         return self._closing
 
     def pause_reading(self) -> None:
-        """Read no more from the socket. Data that was read already is still passed on."""
+        """Stop reading from the socket. Data that has already been read is still delivered."""
         if self._tcp is not None and not self._tcp.is_closing():
             self._tcp.pause_reading()
 
@@ -160,7 +160,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         await self._lost.wait()
 
     def _read(self) -> None:
-        """Continue the handshake, or pass on all complete records."""
+        """Continue the handshake, or give the data of all complete records to the protocol."""
         try:
             if not self._established:
                 self._tls.do_handshake()
@@ -198,8 +198,8 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
     def _end_tls(self) -> None:
         """Send close_notify. A far end that does not answer, or does not read, is disconnected later."""
-        # `unwrap` also reads, so take the unread data out first. That data would leave an error in OpenSSL's
-        # error queue, and the next SSL context that is created would then fail.
+        # Take the unread data out first, or `unwrap` would read it and leave an error in OpenSSL's error
+        # queue. Creating the next SSL context would then fail.
         unread = self._incoming.read()
         with suppress(ssl.SSLError):  # usually SSLWantReadError: the answer is not here yet
             self._tls.unwrap()
@@ -230,7 +230,8 @@ async def connect(
 ) -> None:
     """Connect *protocol* to `host:port`. Return after the handshake and `connection_made`.
 
-    Raises OSError: no connection, a failed handshake (ssl.SSLError), or a timeout (ConnectionAbortedError).
+    Raises OSError if connecting fails, if the handshake fails (ssl.SSLError), or if the handshake takes too
+    long (ConnectionAbortedError).
     """
     loop = asyncio.get_running_loop()
     done: asyncio.Future[None] = loop.create_future()
@@ -239,6 +240,6 @@ async def connect(
         await loop.create_connection(lambda: tls, host, port)
         await done
     except BaseException:
-        done.cancel()  # nobody awaits `done` now, so asyncio would otherwise log its exception
+        done.cancel()  # otherwise asyncio would log the exception of `done`, which nobody awaits now
         tls.abort()
         raise

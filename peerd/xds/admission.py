@@ -1,4 +1,4 @@
-"""Limits on new streams: their rate, their number, the memory in use, and the first answers being sent."""
+"""Limits the rate and number of streams, the memory in use, and the size of first answers in progress."""
 
 import asyncio
 import resource
@@ -100,7 +100,7 @@ class Admission:
 
 
 class FirstAnswers:
-    """Limits the total size of the first answers being sent; the others wait in a queue (decision D9)."""
+    """Limits the total size of first answers in progress. Answers that do not fit wait in a queue (D9)."""
 
     def __init__(self, limits: AdmissionLimits) -> None:
         self._limit = limits.first_answer_bytes
@@ -125,7 +125,7 @@ class FirstAnswers:
         hit(FIRST_ANSWER_BYTES)
         if len(self._waiting) >= self._places:
             hit(FIRST_ANSWERS_WAITING)
-            raise _exhausted(f"{self._places} first answers are waiting for {self._limit} bytes in flight")
+            raise _exhausted(f"{self._places} first answers are queued (limit: {self._limit} bytes at once)")
         turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         place = (size, turn)
         self._waiting.append(place)

@@ -62,7 +62,7 @@ def ztunnel_rules(withheld: Withheld = NOTHING_WITHHELD) -> dict[str, TypeRules]
 
 
 def _refusal(caller: Caller, type_url: str) -> str:
-    return f"{caller.identity or caller.kind} may not have {type_url}"
+    return f"{caller.identity or caller.kind} is not allowed to receive {type_url}"
 
 
 class AdsService:
@@ -111,7 +111,8 @@ class AdsService:
         self._refusal = refusal
         self._debug = debug
         self._admission = Admission(limits, clock, ready=ready, resident=resident)
-        # Streams of callers that may receive no resource type get an error, and have a separate limit.
+        # If a caller has no permission for any type, its stream gets an error. Such streams have a separate
+        # limit.
         few = replace(limits, streams=min(limits.streams, UNENTITLED_STREAMS.value))
         self._unentitled = Admission(few, clock, ready=ready, resident=resident, counts_as=UNENTITLED_STREAMS)
         self._streams: dict[AdsStream, None] = {}
@@ -140,7 +141,7 @@ class AdsService:
         self._sweeper = asyncio.get_running_loop().create_task(self._sweep())
 
     async def drain(self, seconds: float) -> None:
-        """Refuse new streams and end the open ones one by one over *seconds*, to spread the reconnects.
+        """Refuse new streams. End open streams one at a time within *seconds*, to spread the reconnects.
 
         The streams end with UNAVAILABLE, because ztunnel backs off after that status but not after a clean
         end (wire-contract §1.4).
@@ -164,7 +165,7 @@ class AdsService:
     async def delta(self, stream: Stream, authenticate: Authenticate) -> None:
         try:
             self._admission.check()
-            caller = await authenticate(stream)  # first, so that unknown callers do not use up the limits
+            caller = await authenticate(stream)  # do this first, or unknown callers would use up the limits
             entitled = any(self._allowed(caller, type_url) for type_url in self.rules)
             admission = self._admission if entitled else self._unentitled
             await admission.enter()
@@ -223,7 +224,7 @@ class AdsService:
             await asyncio.sleep(self._sweep_seconds)
             for stream in list(self._streams):
                 if stream.machine.withholding:
-                    # There may be a thousand streams, each with thousands of names to check.
+                    # Let other tasks run: there may be 1,000 streams, each with thousands of names to check.
                     await asyncio.sleep(0)
                 if stream in self._streams:
                     stream.check()
@@ -266,7 +267,7 @@ class AdsStream(DeltaStream):
             self._old_ztunnel = rejects_passthrough(request.node.text("ISTIO_VERSION"))
 
     def check(self) -> None:
-        """Also end the stream if its caller has lost a permission, as a removed machine does."""
+        """Also end the stream if its caller has lost a permission, for example when a machine is removed."""
         super().check()
         try:
             for type_url in self.connection.asked:

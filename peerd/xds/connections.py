@@ -45,8 +45,9 @@ class Histogram:
 
 
 class TypeView(Record, frozen=True):
-    """One subscription, for debug pages. Nonces are empty at first; times are seconds since 1970, 0 = never.
+    """One subscription, for debug pages.
 
+    Nonces are empty at first. Times are seconds since 1970, and 0 means never.
     `type_url` is the type that istioctl shows. For peers it is the text `FSDS` or `SGDS` (decision D19).
     `rejected` has pairs of resource name and reason. As long as any resource is rejected, `error` holds the
     text of the last NACK.
@@ -118,7 +119,7 @@ _PUSH_SIZE = (1e3, 1e4, 1e5, 1e6, 4e6, 1e7, 4e7, 2e8)  # the default limit of gR
 
 
 class ConnectionRegistry:
-    """The open streams, and counters that run from the start of the process.
+    """Holds the open streams, and counts events since the process started.
 
     `rejects` counts NACKs by type URL. `refused` and `ended` count streams by the name of their gRPC status.
     """
@@ -130,7 +131,7 @@ class ConnectionRegistry:
         self.refused: Counter[str] = Counter()
         self.ended: Counter[str] = Counter()
         self.stale_nonces = 0
-        self._pushed: dict[str, tuple[Histogram, Histogram]] = {}  # sizes and times by type URL
+        self._pushed: dict[str, tuple[Histogram, Histogram]] = {}  # type URL -> (sizes, times)
         self.convergence = Histogram(_CONVERGENCE)
         """Time from the first change of a merge window until that change was sent on a stream."""
 
@@ -202,9 +203,9 @@ def check_node(node: Node | None, caller: Caller) -> None:
 def check_node_identity(caller: Caller, node_id: str, namespace: str, service_account: str) -> None:
     """Compare a node with its caller's identity.
 
-    *namespace* and *service_account* are the node's metadata NAMESPACE and SERVICE_ACCOUNT, or empty. Without
-    NAMESPACE, the namespace is the first DNS label in the last part of *node_id*. Callers on loopback have no
-    identity, so they are not checked.
+    *namespace* and *service_account* come from NAMESPACE and SERVICE_ACCOUNT in the node's metadata, and may
+    be empty. Without NAMESPACE, the namespace is the first DNS label in the last part of *node_id*. Callers
+    on loopback have no identity, so they are not checked.
 
     Raises:
         StreamClosed: PERMISSION_DENIED if the node does not match the identity; INVALID_ARGUMENT if the node

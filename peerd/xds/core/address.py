@@ -66,8 +66,9 @@ _shared_by_workloads = lru_cache(maxsize=WORKLOAD_FIELDS.value)
 
 
 def encode_address(record: Workload | Service, name: str = "") -> Resource:
-    """Encode a record as a resource with the name `uid` or `<namespace>/<hostname>` (wire-contract §2.2).
+    """Encode a record as a resource.
 
+    A workload is named by its `uid`, and a service is named `<namespace>/<hostname>` (wire-contract §2.2).
     A caller that already has the name can pass it as *name*, so that the string is not stored twice. Each
     address gives the resource an alias, `<network>/<ip>[/<length>]`. Workloads on the host network have no
     aliases, because ztunnel never looks them up by IP (§3.2). Groups are `node/<node>` and
@@ -117,7 +118,7 @@ def _encode_service(record: Service, name: str) -> Resource:
     payload = address_payload(record)
     version = version_of(payload)
     balancing = record.load_balancing
-    # ztunnel drops unhealthy endpoints of a service that accepts only healthy ones (wire-contract §3.2). If
+    # If a service accepts only healthy endpoints, ztunnel drops the unhealthy ones (wire-contract §3.2). If
     # the service later accepts all endpoints, the dropped endpoints must be sent again.
     accepts_all = balancing is not None and balancing.health_policy is HealthPolicy.ALLOW_ALL
     resend_group = f"service/{name}" if accepts_all else ""
@@ -314,9 +315,9 @@ def decode_address(payload: bytes) -> Workload | Service:
     """Decode an `istio.workload.Address`. The `services` of a workload are sorted in the result.
 
     Raises:
-        DecodeError: the bytes are not a valid Address. That includes an Address that is neither a workload
-            nor a service, a gateway address without a destination, and an unknown enum value. ztunnel rejects
-            all of these, too.
+        DecodeError: the bytes are not a valid Address. As in ztunnel, an Address is also invalid if it is
+            neither a workload nor a service, if a gateway address has no destination, or if an enum value is
+            unknown.
     """
     try:
         address = pb.Address.FromString(payload)

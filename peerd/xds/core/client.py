@@ -1,7 +1,7 @@
 """The client side of a delta stream, without IO. The tests and the demo's ztunnel use it.
 
-`receive` decodes a response; other methods return requests, which the caller sends. Answer each response in
-order with `accept` or `reject`. The client applies a response only when it is answered.
+`receive` decodes a response; other methods return requests, which the caller sends. Call `accept` or `reject`
+for each response, in the order of arrival. The client applies a response only during that call.
 """
 
 from collections.abc import Iterable, Mapping
@@ -28,9 +28,9 @@ class _Subscription:
 class DeltaClient:
     """One client. It keeps its resources when it reconnects with a new stream.
 
-    *types* are the type URLs in the order of their first requests. *on_demand* are the types without a
-    wildcard subscription. The first request for such a type both subscribes to `*` and unsubscribes from it
-    (wire-contract §1.5).
+    *types* lists the type URLs in the order in which the client requests them. *on_demand* lists the types
+    without a wildcard subscription. The first request for such a type both subscribes to `*` and unsubscribes
+    from it (wire-contract §1.5).
     """
 
     def __init__(

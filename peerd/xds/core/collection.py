@@ -106,8 +106,8 @@ class Collection:
         self._current: dict[str, Resource] = {}
         self._index: VersionIndex | None = None  # exists while clients resume
         self._asked = False  # whether `compare` was used since the last `forget_frames`
-        # Most aliases and groups belong to only one resource. Then the index stores its name without a set,
-        # because a set would need more memory than the resource itself.
+        # Most aliases and groups belong to only one resource. For these, the index stores the resource's name
+        # directly, because a set would need more memory than the resource itself.
         self._aliases: dict[Alias, set[str] | str] = {}
         self._groups: dict[str, set[str] | str] = {}
         self._frames: dict[tuple[str, int, int], tuple[Frame, ...]] = {}
@@ -145,7 +145,8 @@ class Collection:
     def unindex(self, dropped: Resource | None, *kept: Resource | None) -> None:
         """Remove the aliases and groups of *dropped* from the indexes.
 
-        An alias or group stays if a resource in *kept*, or the published resource of that name, has it.
+        An alias or group stays if it belongs to a resource in *kept*, or to the published version of
+        *dropped*.
         """
         if dropped is None:
             return
@@ -158,7 +159,7 @@ class Collection:
         return present is not None and present.frame == resource.frame
 
     def prepare(self, pending: Mapping[str, Resource | None]) -> Generator[None, None, "Prepared"]:
-        """Compute in slices what publishing *pending* will change. Nothing changes yet."""
+        """Compute, in slices, what will change when *pending* is published. Nothing changes yet."""
         window = Prepared()
         current = self._current
         for count, (name, new) in enumerate(pending.items(), 1):
@@ -226,7 +227,7 @@ class Collection:
         return self._frames[key]
 
     def changes(self, since: int, *, removals: bool = True) -> tuple[Frame, ...]:
-        """Return the changes after *since*, which streams share. Raises BehindHorizonError."""
+        """Return the changes after revision *since*. Streams share the result. Raises BehindHorizonError."""
         key = ("changes" if removals else "puts", since, self.revision)
         if key not in self._frames:
             span = self.log.span(since, self.revision)
@@ -244,7 +245,7 @@ class Collection:
         return self._frames[key]
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
-        """Return a shared response that removes the names that `gone` returns. Raises BehindHorizonError."""
+        """Return a shared response that removes the names listed by `gone`. Raises BehindHorizonError."""
         key = ("removals", since, until)
         if key not in self._frames:
             gone = self.gone(since, until)
@@ -256,7 +257,7 @@ class Collection:
         return self.log.gone(since, until)
 
     def net(self, since: int) -> Span:
-        """Return the net change after *since*. Raises BehindHorizonError."""
+        """Return the net change after revision *since*. Raises BehindHorizonError."""
         return self.log.span(since, self.revision)
 
     def answer(
@@ -279,7 +280,7 @@ class Collection:
         return self._writer.write(f"{span}-{self.revision}", self.revision, frames, removals)
 
     def notice(self, span: str, frames: Iterable[bytes]) -> tuple[Frame, ...]:
-        """Return a response for one stream that carries *frames*, which are not in the collection."""
+        """Return a response for one stream. It carries *frames*, which are not in the collection."""
         return self._writer.write(f"{span}-{self.revision}", self.revision, frames, ())
 
     @property
@@ -309,14 +310,14 @@ class Collection:
         return self._digest
 
     def forget_frames(self) -> None:
-        """Free the shared frames, and the index of versions if it was not used since the last call."""
+        """Free the shared frames. Also free the index of versions if it was not used since the last call."""
         self._frames.clear()
         if not self._asked:
             self._index = None
         self._asked = False
 
     def _revived(self, changes: Iterable[Published], pending: Mapping[str, Resource | None]) -> Iterator[str]:
-        """Yield the unchanged members of each group that a resource newly names as its `resend_group`."""
+        """For each resource that has a new `resend_group`, yield the unchanged members of that group."""
         for change in changes:
             group = change.new.resend_group if change.new is not None else ""
             if group and (change.old is None or change.old.resend_group != group):

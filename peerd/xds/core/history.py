@@ -11,10 +11,10 @@ from peerd.xds.core.protobuf import map_entry, read_map_entry
 
 
 class BehindHorizonError(Exception):
-    """The change log no longer has all changes since *since*, but only those after *horizon*."""
+    """Revision *since* is too old: the change log has only the changes after revision *horizon*."""
 
     def __init__(self, since: int, horizon: int) -> None:
-        super().__init__(f"revision {since} is past the change log's horizon {horizon}")
+        super().__init__(f"revision {since} is older than the change log's horizon {horizon}")
 
 
 class Tick(Record, frozen=True):
@@ -49,7 +49,8 @@ class ChangeLog:
         self.removal_horizon = 0  # the revision of the last dropped tick that had removals
         self.newest = 0
         self.newest_removal = 0
-        # Name -> the revision that removed it. An entry stays until its tick is dropped or the name returns.
+        # Name -> the revision that removed it. An entry stays until its tick is dropped or the name is
+        # created again.
         self._removed_at: dict[str, int] = {}
 
     def append(self, tick: Tick) -> None:
@@ -69,8 +70,8 @@ class ChangeLog:
     def span(self, since: int, until: int) -> Span:
         """Return the net change in (since, until]. Raises BehindHorizonError.
 
-        It does not include names that were created and removed in between. If *until* is not the newest
-        revision, the resources of `puts` may be newer than *until*.
+        Names that were both created and removed in that interval are left out. If *until* is not the newest
+        revision, the resources named in `puts` may have changed again after *until*.
         """
         if since < self.horizon:
             raise BehindHorizonError(since, self.horizon)
@@ -147,9 +148,10 @@ class VersionIndex:
 
     For each resource, the index stores the map entry that an up-to-date client would send. Each entry has a
     number, called its place. A comparison uses a byte array to mark the place of each entry that the client
-    sent. An unmarked place is an entry that the client lacks. First run `making` to add *names*. Then pass
-    every later change to `publish`. A comparison that is running does not need later changes, because the
-    client gets them from the change log.
+    sent. If a place stays unmarked, the client lacks that entry.
+
+    First run `making` to add *names*. Then pass every later change to `publish`. A running comparison may
+    miss such changes, but the client gets them from the change log.
     """
 
     def __init__(self, names: Iterable[str], get: Callable[[str], Resource | None]) -> None:
@@ -218,7 +220,7 @@ class VersionIndex:
             elif version != resource.version:
                 differing[name] = None
             elif (place := self._places.get(map_entry(name, version))) is not None:
-                held[place] = 1  # the same entry in another encoding
+                held[place] = 1  # the client has this version, but encoded the entry differently
 
     def _enter(self, name: str, resource: Resource | None) -> None:
         if resource is None:
