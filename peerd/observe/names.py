@@ -11,9 +11,10 @@ from peerd.model.federation import ServedName
 def names_page(names: ServedNames, query: Mapping[str, str]) -> dict[str, Any]:
     """Return one page of global names. Call this function in a thread.
 
-    The key of a name is `<namespace>/<host>`. The page has the names whose key contains the query parameter
-    `search` and sorts after the parameter `after`. The parameter `gateway` is a comma-separated list of
-    links, each written as `<namespace>/<name>`. If it is set, only names from these links are returned.
+    The key of a name is `<namespace>/<host>`. The page has only names whose key contains the query parameter
+    `search`. It skips all keys up to and including the parameter `after`. The parameter `gateway` is a
+    comma-separated list of links, each written as `<namespace>/<name>`. If it is set, only names from these
+    links are returned.
 
     In the result, `next` is the value to pass as `after` for the next page. It is empty on the last page.
     `total` is the number of all names that match `search`.

@@ -1,4 +1,4 @@
-"""Asks the Prometheus of `--prometheus-url` for the traffic between clusters.
+"""Asks the Prometheus at `--prometheus-url` about the traffic between clusters.
 
 A page waits at most a second for Prometheus. After that, the page shows the previous answer, and the request
 continues in the background.
@@ -21,7 +21,7 @@ _FRESH = 10.0  # seconds for which an answer is cached
 
 
 class Prometheus:
-    """Asks for the traffic of *cluster*. The token file and the CA file are read again for each request."""
+    """Fetches the traffic data of *cluster*. Each request reads the token file and the CA file again."""
 
     def __init__(self, url: str, cluster: str, *, token_file: str = "", ca_file: str = "") -> None:
         self._url = f"{url.rstrip('/')}/api/v1/query"

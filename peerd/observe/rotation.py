@@ -1,4 +1,4 @@
-"""Decide whether a step of a root's rotation is safe for every cluster of the mesh (decision D52)."""
+"""Decide whether a step in a root certificate rotation is safe for every cluster (decision D52)."""
 
 import datetime as dt
 from collections import Counter
@@ -47,7 +47,7 @@ class Obstacle(Record, frozen=True):
 
 
 def before_signing(members: Iterable[Member], root: Root, now: float) -> tuple[Obstacle, ...]:
-    """Return the clusters that may refuse certificates issued under *root* for the root's trust domain."""
+    """Return the clusters that might not trust *root* for the trust domain that *root* belongs to."""
     return _worst(_before_signing(members, root, now))
 
 
@@ -76,12 +76,12 @@ def _before_signing(
             elif trust.behind:
                 text = "some ConfigMaps istio-ca-root-cert still have other roots"
                 fix = "see peerd's log there (`root_not_written`)"
-                # The ConfigMaps may differ only in an unrelated root.
+                # Perhaps the ConfigMaps differ only in a root that does not matter here.
                 yield Obstacle(member.cluster, text, fix, Urgency.UNKNOWN)
 
 
 def before_removal(members: Iterable[Member], root: Root, now: float) -> tuple[Obstacle, ...]:
-    """Return the clusters in the trust domain of *root* that may still use certificates issued under it."""
+    """Return the clusters that might still use certificates issued under *root* in its trust domain."""
     return _worst(_before_removal(members, root, now))
 
 
@@ -116,14 +116,14 @@ def _worst(obstacles: Iterable[Obstacle]) -> tuple[Obstacle, ...]:
 def _add(member: Member, domain: str) -> str:
     if member.trust_domain == domain:
         return f"add it with `peerd certs rotate --add-root` for {member.cluster}, and update its Secret"
-    return f"add it in {member.cluster} to caCertificates of the mesh configuration, for {domain}"
+    return f"add it for {domain} to caCertificates in the mesh configuration of {member.cluster}"
 
 
 def _silent(member: Member, doubt: str) -> Obstacle | None:
     """Return why a cluster's roots are unknown now; None if the cluster is connected and announces them."""
     if member.unknown_since is not None:
         since = f"since {moment(member.unknown_since)}" if member.unknown_since else "since the start"
-        fix = "connect it again, name its context with --contexts, or delete the links to it if it is gone"
+        fix = "connect it again, or add its context to --contexts; if it is gone, delete the links to it"
         return Obstacle(member.cluster, f"unknown {since}, {doubt}", fix, Urgency.UNKNOWN)
     if member.trust is None:
         fix = "name its context with --contexts; if you have done so, upgrade its peerd"

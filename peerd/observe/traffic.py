@@ -77,9 +77,9 @@ class _Answer(msgspec.Struct):
 def query(cluster: str) -> str:
     """Return the PromQL expression for all connections from and to *cluster*.
 
-    If a gateway of an unknown cluster does not answer, the caller's metrics name a destination service but no
-    destination workload. Such connections are counted for the cluster "unknown". Connections with neither a
-    service nor a workload leave the mesh, so they are not counted.
+    If a gateway of an unknown cluster does not answer, the caller's metrics have a destination service but no
+    destination workload. Such connections are counted for the cluster "unknown". If the service is missing
+    too, the connection leaves the mesh and is not counted.
     """
     own = msgspec.json.encode(cluster).decode()
     parts = []
@@ -101,7 +101,7 @@ def query(cluster: str) -> str:
 
 
 def read_answer(body: bytes, cluster: str) -> tuple[tuple[Pair, ...], bool]:
-    """Return the traffic by pair of clusters, and whether any metric exists; raises AnswerError."""
+    """Return the traffic of each pair of clusters, and whether any metric exists. May raise AnswerError."""
     try:
         answer = msgspec.json.decode(body, type=_Answer)
         if answer.status != "success" or answer.data is None:

@@ -28,7 +28,7 @@ class Owner(Record, frozen=True):
 
 
 _OWNERS = (
-    # Argo CD and Flux also deploy Helm charts. Their objects have Helm's annotation, too, so Helm comes last.
+    # Helm comes last: when Argo CD or Flux deploys a Helm chart, the objects also have Helm's annotation.
     ("Argo CD", "argocd", ("argocd.argoproj.io/instance", "argocd.argoproj.io/tracking-id")),
     ("Flux", "helm-controller", ("helm.toolkit.fluxcd.io/name",)),
     ("Flux", "kustomize-controller", ("kustomize.toolkit.fluxcd.io/name",)),
@@ -98,17 +98,17 @@ async def apply_gateway(
     if outcome.owner is not None and outcome.changes:
         raise NotDoneError(
             f'Gateway {key_of(gateway)} of cluster "{name}" belongs to {outcome.owner}; change it there, for'
-            f" example in the values of the chart peering: {', '.join(outcome.changes)}"
+            f" example in the values of the chart `peering`: {', '.join(outcome.changes)}"
         )
     return outcome
 
 
 def _needed_changes(before: Tree, manifest: Tree) -> tuple[str, ...]:
-    """Return the changes that an object owned by a deployment tool needs in order to work like *manifest*.
+    """Return the changes needed to make *before* work like *manifest*. A deployment tool owns *before*.
 
     Three differences are ignored. The labels for region and zone may be missing, because they are optional.
-    One matching address is enough, because the chart `peering` gives a link only one. A link to a NodePort
-    needs no data port, because the chart writes none.
+    One matching address is enough, because the chart `peering` writes only one address per link. A link to a
+    NodePort needs no data port, because the chart writes none.
     """
     wanted, present = _facts(manifest), _facts(before)
     if wanted.get(f"annotation {PREFERRED_TYPE}") == "nodeport":

@@ -52,7 +52,7 @@ class GatewayCard(_Part, frozen=True):
 
 
 class CertificatesCard(_Part, frozen=True):
-    """The issuing CA and the trusted roots, each as the SHA-256 of its public key (`peerd certs show`)."""
+    """SHA-256 hashes of the public keys of the issuing CA and trusted roots, as in `peerd certs show`."""
 
     issuer: str
     roots: tuple[str, ...]

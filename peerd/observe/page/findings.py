@@ -28,7 +28,7 @@ from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import TypeView
 
 _CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds
-# Thresholds for the share of failed connections. A few always fail, for example if the caller resets them.
+# Thresholds for the share of failed connections. Some failures, like a reset by the caller, are normal.
 _MANY, _MOST = 0.05, 0.5
 _SOME = 10  # if fewer connections than this have failed, the finding is only a warning
 
@@ -74,7 +74,7 @@ def writer(view: PublishingView | None) -> Finding:
         return Finding(Level.GOOD, "this replica", view.holder)
     if view.holder:
         return Finding(Level.GOOD, "another replica", view.holder)
-    return Finding(Level.ERROR, "nobody", "no status and no generated objects are written", "writer")
+    return Finding(Level.ERROR, "nobody", "status and generated objects are not written", "writer")
 
 
 def withheld(snapshot: Snapshot) -> Finding | None:
@@ -102,7 +102,7 @@ def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> 
 
 
 def root_expiry(certificates: CertificatesView, now: float) -> Finding:
-    """Return a finding about the root that expires first: at most a warning if that root is not in use."""
+    """Return a finding about the root that expires first. An unused root causes at most a warning."""
     worst = expiry(certificates.roots, now, "roots")
     used = tuple(each for each in certificates.roots if each.key_sha256 == certificates.root)
     if worst.level is not Level.ERROR or not used or expiry(used, now, "roots").level is Level.ERROR:
@@ -162,7 +162,7 @@ def peer(snapshot: PeerSnapshot, path: Path) -> tuple[Finding, ...]:
 
 
 def _draining(share: int) -> Finding:
-    text = f"{share} % of its requests go to other clusters, because it is drained"
+    text = f"it is drained, so {share} % of the requests for it go to other clusters"
     return Finding(Level.NONE, "draining", text)
 
 

@@ -191,7 +191,7 @@ def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], traffic: Traff
 
 
 def _connections(own: str, traffic: Traffic | None) -> dict[str, tuple[int, Level]]:
-    """Return the number of new connections with each remote cluster, and the state of the worse direction."""
+    """For each remote cluster, return the number of new connections and the state of the worse direction."""
     by_cluster: dict[str, tuple[int, Level]] = {}
     for pair in () if traffic is None else traffic.pairs:
         other = pair.destination if pair.source == own else pair.source
@@ -202,7 +202,7 @@ def _connections(own: str, traffic: Traffic | None) -> dict[str, tuple[int, Leve
 
 
 def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> Iterator[Link]:
-    """Yield the links that the clusters of *sites* report. If the two ends disagree, the worse state wins."""
+    """Yield the links reported by the clusters in *sites*. If the two ends disagree, the worse state wins."""
     ids = {site.label: site.id for site in sites}
     levels: dict[tuple[str, str], Level] = {}
     for cluster in clusters:

@@ -15,7 +15,7 @@ from peerd.observe.page.findings import Finding, Level
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose
 
 _SIGNS = {Level.ERROR: "✕", Level.WARNING: "!", Level.UNKNOWN: "?", Level.GOOD: "✓", Level.NONE: "–"}
-_LONG = 400  # a text with more characters is collapsed; a reason can have up to 4,096 characters
+_LONG = 400  # longer texts are collapsed; a reason can have up to 4,096 characters
 _UNITS = ((86_400, "days"), (3_600, "h"), (60, "min"))
 
 
@@ -30,7 +30,7 @@ class Row(NamedTuple):
 
 
 class Shown(NamedTuple):
-    """The content of a row. `findings` give its state, the worst first. `cells` come after the state."""
+    """The content of a row. `findings` are shown as its state, worst first. `cells` follow the state."""
 
     title: str
     detail: str

@@ -151,7 +151,7 @@ def _container(container: Tree) -> Tree:
 
 
 async def _ask(cluster: Cluster, here: ClusterFacts) -> AsyncIterator[tuple[str, bytes | str]]:
-    """Yield more files by name. If a file cannot be read, a string with the reason replaces its content."""
+    """Yield the name and content of each extra file. If reading fails, the content is the error, as a str."""
     transport = HttpTransport(cluster.credentials)
     server = (await transport.request("GET", "/version")).body.decode(errors="replace")
     pages = {each.name: each.pages.get("overview") or {} for each in here.replicas}

@@ -64,4 +64,4 @@ MESH_CHECKS = (
 IDS = tuple(check.id for check in (*CHECKS, *MESH_CHECKS))
 
 DIALS = frozenset({"peers", "control", "data"})
-"""Checks that need new connections between clusters."""
+"""The checks that need new test connections between clusters."""

@@ -105,7 +105,7 @@ def _trusts(here: ClusterFacts, other: ClusterFacts) -> Iterator[Finding]:
 
 
 def roots(mesh: Mesh) -> Iterator[Line]:
-    """Check that ztunnels and gateways have the roots in use, and that the next rotation step is safe."""
+    """Check that ztunnels and gateways have all roots that are in use, and that the rotation can continue."""
     replicas = [replica for here in mesh.clusters for replica in here.replicas if "mesh" in replica.pages]
     members = read_members(replica.pages["mesh"] for replica in replicas)
     stages = root_stages(members, mesh.clusters[0].now)

@@ -1,4 +1,4 @@
-"""Checks of control planes: istiod's flags, the lease holder, peerd's permissions and leftover objects."""
+"""Checks of control planes: istiod's flags, the lease holder, leftover objects and peerd's permissions."""
 
 from collections.abc import Iterator
 
@@ -14,7 +14,7 @@ from peerd.publish.generated_manifests import GATEWAY
 from peerd.sources.validation import without_nulls
 
 _LEASE_SECONDS = 60.0
-"""A Lease that was not renewed for this long has no holder. The time allows for a small clock skew."""
+"""A Lease that was not renewed for this long has no holder. This includes a margin for clock skew."""
 
 
 def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -54,7 +54,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         flags.problem,
         flags.where,
         f"spec.template.spec.containers[discovery].env[{flags.flag}]" if flags.flag else "",
-        works="ordinary Services; global names reach other clusters, but no endpoints of this one",
+        works="ordinary Services; global names reach only the endpoints in other clusters",
         fix=f"{set_flag}, and set the same flag in istiod's Helm values"
         if flags.flag
         else "wait for the rollout, or set --istiod-flags of peerd",
@@ -84,7 +84,7 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         "spec.holderIdentity",
         reason="" if refused is None else refused["message"],
         since=renewed,
-        works="ztunnels and peers are served; status, Events and new global names wait",
+        works="ztunnels and peers are served; status, Events and new global names are delayed",
         fix=here.kubectl(*logs) if refused is None else refused["fix"],
     )
 
@@ -102,7 +102,7 @@ def rights(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         )
         for each in _refused_rights(here)
     ]
-    yield Line(summary(findings, "peerd has all rights that it has needed"), tuple(findings))
+    yield Line(summary(findings, "peerd has all the rights that it has needed so far"), tuple(findings))
 
 
 def _refused_rights(here: ClusterFacts) -> list[Tree]:
@@ -147,6 +147,6 @@ def _secrets(here: ClusterFacts) -> Iterator[Finding]:
             Level.WARNING,
             f"Secret {name} still holds credentials of another cluster",
             f"Secret/{namespace}/{name}",
-            reason="peering does not need them, and they make an istiod watch that cluster",
+            reason="peering does not need them, and they cause istiod to watch that cluster",
             fix=here.kubectl("delete", "secret", name, "--namespace", namespace),
         )

@@ -73,7 +73,7 @@ def _describe_steps(dial: Tree) -> str:
 
 
 def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
-    """Use the Gateway's status for a link that was not dialled. If it is good, it may be outdated."""
+    """Use the Gateway's status for a link that was not dialled. A good status may be outdated."""
     condition = conditions(link.tree).get(_CONDITIONS[plane]) or {}
     if condition.get("status") == "False":
         return Finding(
@@ -120,7 +120,7 @@ def _fix(here: ClusterFacts, mesh: Mesh, link: Link, dial: Tree) -> str:
         case Step.TCP:
             address = dial["address"]
             look = f"; see {_show_gateway(peer)}" if peer is not None else ""
-            return f"let this cluster's Pods connect to {address}, and {link.peer}'s gateway accept it{look}"
+            return f"allow connections from this cluster's Pods to {link.peer}'s gateway at {address}{look}"
         case Step.TLS:
             return "give both clusters a CA under one root; `peerd certs verify DIR DIR` says what differs"
         case Step.ANSWER:

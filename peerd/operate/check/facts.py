@@ -1,4 +1,4 @@
-"""Everything that the checks know about clusters, as the API server and peerd returned it."""
+"""Everything that the checks know about clusters: the raw answers of the API server and of peerd."""
 
 import shlex
 from collections.abc import Iterator
@@ -10,7 +10,7 @@ from peerd.operate.links import Link, find_links
 from peerd.operate.trees import Tree
 
 TRUST_DOMAIN = "gateway.istio.io/trust-domain"
-"""This annotation of a link names the peer's trust domain. The default is our own trust domain."""
+"""On a link, this annotation gives the peer's trust domain. The default is our own trust domain."""
 
 
 class UnknownError(Exception):
@@ -117,7 +117,7 @@ class Mesh(Record, frozen=True):
     precheck: bool = False
 
     def find(self, cluster: str) -> ClusterFacts | None:
-        """Return the facts of a cluster by its id; None if it is not among the contexts."""
+        """Return the facts of the cluster with this id, or None if no reachable context has that id."""
         known = (each for each in self.clusters if not each.problem and cluster)
         return next((each for each in known if each.name == cluster), None)
 

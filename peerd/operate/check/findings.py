@@ -38,7 +38,8 @@ class Finding(Record, frozen=True):
 class Line(Record, frozen=True):
     """One line of the report with its findings.
 
-    `part`, such as `(ztunnel)`, follows the check's title. `listed` also shows findings without a problem.
+    `part`, such as `(ztunnel)`, follows the check's title. If `listed` is true, the report also shows the
+    findings that are not problems.
     """
 
     text: str

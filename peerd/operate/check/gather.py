@@ -131,7 +131,7 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
     async def probe(gateway: str) -> Any:
         if loop.time() < end:
             return await read("probe", gateway=gateway)
-        problems["probe"] = "too many peers do not answer; no time was left to dial this peer"
+        problems["probe"] = "no time was left to dial this peer, because too many others did not answer"
         return None
 
     links = [each["gateway"] for each in pages["peers"] or () if each["state"] != "self"] if probes else []

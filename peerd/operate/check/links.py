@@ -1,4 +1,4 @@
-"""Checks of gateways and links: which peers are connected, and which answer now."""
+"""Checks of gateways and links: which peers are connected, and which peers answer now."""
 
 import shlex
 from collections.abc import Iterator
@@ -130,7 +130,7 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
 
 
 def _connects_again(here: ClusterFacts, link: Link, replica: str, row: Tree) -> bool:
-    """Whether a peerd has just lost its connection but can connect again, as when the peer is upgraded."""
+    """Whether a peerd has just lost its connection but can reconnect, for example during a peer's upgrade."""
     probes = next(each.probes.get(link.key) or {} for each in here.replicas if each.name == replica)
     return (
         row["state"] == "connecting"
@@ -152,7 +152,7 @@ def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
             fix=here.describe(link.tree),
         )
     if connected["status"] == "True":
-        # Nothing corrects a good status after peerd has stopped.
+        # If peerd has stopped, the status still says "connected", because nothing updates it.
         problems = (each.problems["peers"] for each in here.replicas if "peers" in each.problems)
         return Finding(
             Level.UNKNOWN,
@@ -196,7 +196,7 @@ def _kept(here: ClusterFacts, link: Link, row: Tree) -> str:
 
 
 def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
-    """A link in one direction is valid. It is a problem only if the other cluster shares services."""
+    """A one-way link to this cluster is valid. Warn only if the other cluster shares services."""
     linked = {link.cluster for link in here.links}
     for other in mesh.clusters:
         if other is here or other.problem or other.name in linked or other.name == here.name:
@@ -256,7 +256,7 @@ def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     findings = [
         _member(row)
         for name, row in sorted(rows.items())
-        # Keep only the clusters that no other part of the report covers.
+        # Skip the clusters that appear elsewhere in the report.
         if name != here.name and mesh.find(name) is None and (row["shown"] or row["knownBy"])
     ]
     if not findings:
@@ -280,5 +280,5 @@ def _member(row: Tree) -> Finding:
         f"{name}: {len(broken)} broken links, such as the link to {first['cluster']} ({first['state']})",
         reason=first["reason"],
         since=first["since"],
-        fix=f"look in cluster {name}: peerd multicluster check",
+        fix=f"run `peerd multicluster check` for cluster {name}",
     )

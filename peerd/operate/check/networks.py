@@ -11,7 +11,7 @@ from peerd.operate.trees import Tree, annotation, key_of, label
 
 def trust(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     findings = [finding for link in here.links for finding in _trust_domain(here, mesh, link)]
-    yield Line(summary(findings, "links name the right trust domains"), tuple(findings))
+    yield Line(summary(findings, "all links have the right trust domain"), tuple(findings))
 
 
 def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
@@ -142,7 +142,7 @@ def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
                 f"ztunnels of {here.name} have network {written or '(none)'}, but the cluster is on {name}",
                 f"DaemonSet/{key_of(tree)}",
                 "spec.template.spec.containers[istio-proxy].env[NETWORK]",
-                reason="Pods of their own cluster look remote to them",
+                reason="these ztunnels treat the Pods of their own cluster as remote",
                 fix=here.helm(metadata["name"], "istio/ztunnel", metadata["namespace"], f"network={name}"),
             )
 

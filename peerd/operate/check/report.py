@@ -166,7 +166,7 @@ def _plural(count: int, noun: str) -> str:
 
 
 def tree(report: Report) -> dict[str, Any]:
-    """Return the report in the form of `linkerd check -o json`, with more fields."""
+    """Return the report in the same format as `linkerd check -o json`, with extra fields."""
     return {
         "version": 1,
         "success": not report.count(Level.ERROR) and not report.not_asked,
