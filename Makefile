@@ -21,7 +21,7 @@ $(STAMP): pyproject.toml requirements.txt
 	@test -x $(BIN)/python || { echo "Making $(VENV)"; $(PYTHON) -m venv $(VENV); }
 	@echo "Installing peerd and all tools for its tests into $(VENV): about 430 MB, once"
 	@$(PIP) --no-compile -r requirements.txt | { grep --line-buffered -v "^Requirement already" || true; }
-	@$(PIP) --quiet --no-deps --no-build-isolation --editable .
+	@$(PIP) -qq --no-deps --no-build-isolation --editable .
 	@touch $@
 
 # The demo does not need the test tools. If `make install` has run, it uses that installation.
