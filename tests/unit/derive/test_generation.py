@@ -1,4 +1,4 @@
-"""Generated objects: their namespace, selector and waypoint, and which names share an entry."""
+"""The namespace, selector and waypoint of generated objects, and which names share an entry."""
 
 import pytest
 
@@ -30,7 +30,7 @@ REMOTE_POD = pod("reviews-1", "reviews", "10.9.0.1")
 
 
 def beside(*objects, generate=Generate.BESIDE):
-    """Return east with an istiod that has the right flags."""
+    """Return cluster east, whose istiod has the right flags."""
     return Cluster("east", [*BASE, RIGHT_FLAGS, *objects], generate=generate)
 
 
@@ -67,7 +67,7 @@ def endpoints(cluster):
 
 
 def members(cluster, changes, host):
-    """Return how many endpoints istiod would send for a host, given these objects of users."""
+    """Return how many endpoints istiod would send for *host*. *changes* has the users' objects."""
     objects = [change.object for change in changes]
     seen = Seen(cluster, sent_by_istiod(objects, cluster.generated, "east"))
     records = [each for each in seen.addresses.values() if getattr(each, "hostname", "") == host]
@@ -195,7 +195,7 @@ def test_of_services_with_equal_selectors_but_other_exports_the_oldest_keeps_its
 
 
 def user_entry(name, host, app="db", **spec):
-    """Return a ServiceEntry of a user, by default with the Pods of *app*."""
+    """Return a user's ServiceEntry. By default, it selects the Pods of *app*."""
     spec = spec or {"workloadSelector": {"labels": {"app": app}}}
     spec["ports"] = [{"number": 80, "name": "http", "protocol": "HTTP", "targetPort": 8080}]
     spec |= {"hosts": [host], "resolution": "STATIC"}
@@ -222,7 +222,7 @@ def test_a_service_without_selector_has_no_local_endpoints():
 
 
 def test_a_global_service_entry_keeps_its_own_endpoints():
-    """The global name gets no remote endpoints, because the entry's own hosts would get them too."""
+    """The global name gets no remote endpoints, because the hosts of the user's entry would get them too."""
     labels = {"app": "db", "networking.istio.io/tunnel": "http"}
     machine = manifest("WorkloadEntry", "vm", {"address": "10.1.0.9", "ports": {"http": 9090}}, labels=labels)
     own = [user_entry("db", "db.example.org"), pod("db-1", "db", "10.1.0.1"), machine]
@@ -266,7 +266,7 @@ def test_the_local_name_shares_the_entry_if_all_peers_may_serve_it():
 
 @pytest.mark.parametrize("port", [{"name": "tcp"}, {"name": "redis"}, {}, {"appProtocol": "mongo"}])
 def test_names_that_a_port_cannot_distinguish_have_separate_entries(port):
-    """Istiod's webhook refuses several hosts if a port is neither HTTP nor TLS."""
+    """Istiod's webhook refuses an entry with several hosts if one of its ports is neither HTTP nor TLS."""
     east = linked(namespace("shop", TAKEOVER), to=peer(with_ports(HTTP, REDIS | port), REMOTE_POD))
     hosts = {name: entry.hosts for name, entry in entries(east).items()}
     assert hosts == {"autogen.shop.reviews": (GLOBAL_HOST,), "autogen.svc.shop.reviews": (LOCAL_HOST,)}
@@ -276,7 +276,7 @@ def test_names_that_a_port_cannot_distinguish_have_separate_entries(port):
 
 
 def test_names_with_different_distributions_have_separate_entries():
-    """A local name that a mesh rule takes over keeps istiod's traffic distribution.
+    """If a mesh rule asks for the takeover, the local name keeps istiod's traffic distribution.
 
     The global name prefers nearby endpoints (D26).
     """
@@ -378,7 +378,7 @@ def test_the_distribution_is_written_in_istios_terms(distribution, written):
 
 
 def test_named_target_ports_are_found_by_name():
-    """The entry's port gets the target's name, so that istiod finds the Pod's port.
+    """The entry's port gets the name of the target port, so that istiod finds the Pod's port.
 
     Other ports get generated names, which are too long to match the name of a container's port.
     """
@@ -388,7 +388,7 @@ def test_named_target_ports_are_found_by_name():
 
 
 def test_an_entry_has_the_waypoint_of_the_local_service():
-    """Generated endpoints, and names that only peers serve, do not use the namespace's waypoint (D30)."""
+    """The namespace's waypoint is not used for generated endpoints or names that only peers serve (D30)."""
     ratings = [service("reviews", GLOBAL), service("ratings", GLOBAL), pod("r", "ratings", "10.9.0.1")]
     east = linked(waypoint(), service("reviews", GLOBAL | USES_WAYPOINT), to=peer(*ratings))
     east.apply([namespace("shop", USES_WAYPOINT)])
@@ -445,7 +445,7 @@ def test_names_that_istiod_hides_from_other_namespaces_are_reported(visibility, 
 def test_endpoints_behind_a_gateway_with_a_host_name_have_an_address(of_gateway, written):
     """Envoy refuses a response if an endpoint has no address.
 
-    Without a placeholder address, that would happen until istiod has resolved the gateway's host name.
+    So endpoints need a placeholder address until istiod has resolved the gateway's host name.
     """
     labels = {"topology.istio.io/network": "west"}
     east = linked(gateway("istio-remote", of_gateway, name="west", labels=labels))

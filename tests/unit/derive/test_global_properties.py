@@ -82,7 +82,7 @@ class Kept:
 
 
 def _east(network, change):
-    """Return *change* for east. If it puts a Gateway, label the Gateway with west's *network*."""
+    """Return *change* for east. If it writes a Gateway, label that Gateway with west's *network*."""
     if change.kind != "Gateway" or change.object is None:
         return change
     labels = {**change.object.metadata.labels, "topology.istio.io/network": network}
@@ -150,7 +150,7 @@ def _encoded(cluster):
 @given(st.lists(_objects, max_size=8), st.lists(_pods, max_size=4), st.sampled_from(["west", "east"]))
 @example([service("a", GLOBAL), pod("p0", "a", "10.0.0.1")], [pod("p1", "a", "10.0.0.2")], "east")
 def test_a_cluster_that_exports_nothing_adds_only_its_gateways(objects, theirs, network):
-    """If its Gateway is labelled with our network, our own workloads name that gateway too."""
+    """If the peer's Gateway is labelled with our network, our own workloads also refer to that gateway."""
     alone = Cluster("east", [system("east"), *objects])
     linked = _linked(objects, network=network)
     linked.pull("peer", Cluster("west", [system(network), service("a"), *theirs]))

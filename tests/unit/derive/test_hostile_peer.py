@@ -1,7 +1,7 @@
 """Whatever a peer sends under its own identity, it can change only the names that it owns.
 
-The peer's messages go through the importer and derivation of a cluster that also has its own objects and two
-honest peers. For all other names, ztunnels, peers and our gateways must then receive the same as before.
+Our cluster has its own objects and two honest peers. The hostile peer's messages go through the importer and
+derivation. Then ztunnels, peers and our gateways must receive the same as before for all other names.
 """
 
 import msgspec
@@ -196,7 +196,7 @@ def _imported(info, services, workloads):
 
 
 def _taken_back(changes):
-    """Return the withdrawal of all imports, as when a Gateway is deleted."""
+    """Return changes that withdraw all imports, as when a Gateway is deleted."""
     back = {}
     for change in changes:
         match change:
@@ -219,7 +219,7 @@ def _shared(cluster, owned):
 
 
 def _others(cluster, shared, before):
-    """Return the resources that are sent for all names except the *shared* ones."""
+    """Return the resources that are sent for the names in *before*, except the *shared* names."""
     records = {}
     for name, record in cluster.addresses.items():
         if name in before and name not in shared:

@@ -79,7 +79,7 @@ def test_multi_network_may_be_false():
     ],
 )
 def test_an_istiod_that_serves_only_envoys_needs_multi_network(env, wrong):
-    """istiod serves only Envoys if peerd serves the ztunnels.
+    """When peerd serves the ztunnels, istiod serves only Envoys.
 
     Without the flag, waypoints do not use gateways, and do not accept calls by host name.
     """

@@ -68,7 +68,7 @@ def test_fields_are_read_and_null_values_ignored():
     ],
 )
 def test_an_invalid_field_is_reported_and_has_its_default(text, field):
-    """Fields of Istio's MeshConfig that peerd does not use are not reported."""
+    """If peerd does not use a field of Istio's MeshConfig, it does not report that field."""
     config, fields = parse(f"{text}\ndefaultVirtualServiceExportTo: []\nrootNamespace: r\n")
     assert (config.trust_domain, fields) == ("cluster.local", [f"data.mesh.{field}"])
 
@@ -146,7 +146,7 @@ NOWHERE = "discoverySelectors: [{matchLabels: {env: prod}}]"
     ("mesh", "system_namespace", "place", "everywhere"),
     [
         ("", "istio-system", "istio-system", True),
-        ("", "mesh-system", "mesh-system", True),  # the root defaults to the system namespace
+        ("", "mesh-system", "mesh-system", True),  # by default, the system namespace is the root
         ("", "mesh-system", "istio-system", False),
         ("rootNamespace: policies", "mesh-system", "policies", True),
         ("rootNamespace: policies", "mesh-system", "mesh-system", False),

@@ -45,7 +45,7 @@ def peer_change(info, freshness=Freshness.FRESH):
 
 
 class East(Cluster):
-    """East, linked to west. West exports one service and has sent these PeerInfos in order."""
+    """East, linked to west. West exports one service and has sent the PeerInfos *infos*, in that order."""
 
     def __init__(self, *infos, written=(OLD,), labels=LABEL, annotations=None, objects=(), **settings):
         gateway = remote_gateway("west", "west", *written, labels=labels, annotations=annotations)
@@ -201,7 +201,7 @@ def test_beside_istiod_the_outdated_link_is_only_reported():
     ("labels", "used"), [({}, OLD), (LABEL, NEW), ({"topology.istio.io/cluster": "north"}, OLD)]
 )
 def test_an_edited_link_may_mean_another_cluster(labels, used):
-    """After an edit, the old peer's announced addresses apply only if a label still names that peer."""
+    """After an edit, addresses announced by the old peer apply only if a label still names that peer."""
     east = East(info(NEW), labels=labels)
     east.probed(answering=(NEW,), silent=(OLD,), link=("198.51.100.1",))
     assert east.used == {f"{used}:15008"}

@@ -69,7 +69,7 @@ def test_addresses_are_those_of_the_nodes_if_the_gateway_says_so():
 
 @pytest.mark.parametrize(("notes", "port"), [("", 15012), (NODE_PORT, 31012)])
 def test_a_gateway_that_accepts_control_planes_announces_their_port(notes, port):
-    """Peers dial this port if the address in their Gateway does not answer."""
+    """Peers dial this port if the address in their Gateway for this cluster does not answer."""
     info = world("istio.io/expose-istiod: '15012'", notes).info
     assert {each.control_port for each in info.addresses} == {port}
 

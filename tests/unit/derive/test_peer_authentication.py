@@ -187,7 +187,7 @@ def levels():
 
 
 def test_a_listed_policy_always_exists():
-    """ztunnel ignores an unknown policy, so the workload would be unprotected."""
+    """ztunnel ignores a listed policy that does not exist, so the workload would be unprotected."""
     count = 0
     for of_mesh, of_space, own, first, second in levels():
         ports = {str(port): word for port, word in ((80, first), (81, second)) if word != "none"}

@@ -1,4 +1,4 @@
-"""Whatever age, address or locality a peer claims, it cannot take what is ours or cause excessive work."""
+"""A peer cannot take what is ours or cause excessive work by claiming any age, address or locality."""
 
 import pytest
 

@@ -120,7 +120,7 @@ SELECTED = "shop/selected.shop.svc.cluster.local"
 
 
 def services(service="manual", family="IPv4", uid="u1", app="x"):
-    """Return the services of a Pod that this EndpointSlice names."""
+    """Make an EndpointSlice that refers to a Pod, and return that Pod's services."""
     text = SERVICES + POD % f"app: {app}" + SLICE % (service, family, uid)
     return {entry.service: entry.ports for entry in workload(derive(text), "p").services}
 

@@ -20,7 +20,7 @@ GATEWAY = own_gateway(HBONE, PASSTHROUGH)
 
 
 def west(*objects, labels=GLOBAL):
-    """A cluster with a global Service, whose only Pod has a sidecar."""
+    """Return a cluster with a global Service. The Service's only Pod has a sidecar."""
     own = (system("west-net"), service("old", labels), sidecar("old-1", "old", "10.9.0.1"))
     return Cluster("west", [*own, *objects], generate=Generate.SPLIT)
 
@@ -112,7 +112,7 @@ def test_no_caller_bypasses_a_waypoint():
 
 @pytest.mark.parametrize("generate", [Generate.BESIDE, Generate.BOTH, Generate.STANDALONE])
 def test_an_istiod_that_serves_ztunnels_gets_no_such_endpoints(generate):
-    """istiod would send its ztunnels to these endpoints, too."""
+    """istiod would give these endpoints to its ztunnels, too."""
     assert endpoints(east(west(GATEWAY), generate=generate)) == []
 
 

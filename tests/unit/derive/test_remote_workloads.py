@@ -1,4 +1,4 @@
-"""The share of traffic that each remote endpoint gets, and its ports."""
+"""The ports of each remote endpoint, and its share of the traffic."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""Global ServiceEntries: which label counts, what they share, and reported problems (D25)."""
+"""Global ServiceEntries: which label counts, what is exported, and which problems are reported (D25)."""
 
 from tests.support.clusters import Cluster, namespace, pod, service, system
 from tests.unit.derive.builders import GLOBAL, manifest

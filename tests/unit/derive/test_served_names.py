@@ -1,4 +1,4 @@
-"""Which clusters serve each global name now, with healthy endpoints, stale peers and conflicts."""
+"""The current state of each global name: serving clusters, healthy endpoints, stale peers and conflicts."""
 
 from peerd.model.federation import Freshness, ServedName, ServingCluster
 from tests.support.clusters import Cluster, gone, pod, remote_gateway, service, system

@@ -56,7 +56,7 @@ def test_a_wildcard_gets_an_address_only_if_it_is_resolved(resolution, wanted):
 
 
 def test_addresses_in_the_status_win_over_an_allocation():
-    """Addresses that istiod has recorded stay (decision D28)."""
+    """peerd keeps the addresses that istiod has recorded (decision D28)."""
     text = entry("hosts: [h.example.org, i.example.org], resolution: STATIC").rstrip()
     text += """
     status: {addresses: [{host: h.example.org, value: 240.240.7.7}, {host: i.example.org, value: nonsense}]}

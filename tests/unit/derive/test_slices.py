@@ -1,4 +1,4 @@
-"""Endpoints in EndpointSlices that are not Pods."""
+"""EndpointSlices with endpoints that are not Pods."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Typing errors in labels and annotations are reported on their object."""
+"""A typing error in a label or annotation is reported on the object that has it."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Waypoints: which Gateways are waypoints, who uses them, canaries, and their own Pods."""
+"""Waypoints: which Gateways are waypoints, who uses them, their own Pods, and canaries."""
 
 import pytest
 

@@ -106,7 +106,7 @@ def test_if_namespaces_are_renamed_the_results_are_renamed(objects):
         assert expected == sorted(msgspec.json.encode(item) for item in after.parts[part].items())
 
 
-# Violations that the user's objects cause, not peerd. An example is two Services with one address.
+# These violations are caused by the user's objects, not by peerd. Example: two Services with one address.
 _MISTAKES_OF_OBJECTS = ("nobody can reach it", "share VIP", "no valid destination", "no subject_alt_names")
 
 

@@ -1,4 +1,4 @@
-"""The Envoy of `peerd gateway` ends with the command. A leftover Envoy is replaced."""
+"""When `peerd gateway` ends, its Envoy ends too. A leftover Envoy is replaced."""
 
 import asyncio
 import os

@@ -112,7 +112,7 @@ async def test_a_namespace_without_a_role_holds_up_no_other():
         rig.faults.without = {"edge"}
         await asyncio.sleep(20)
         assert rig.runs() == {"istio-system"}
-        rig.gateway("edge", there=False)  # this process does not know an earlier process's objects
+        rig.gateway("edge", there=False)  # this process does not know the objects of an earlier one
         rig.faults.without = {"istio-system"}
         await asyncio.sleep(20)
         assert rig.runs() == {"istio-system"}

@@ -1,4 +1,4 @@
-"""The endpoints that a gateway replica gets for its location, and how peerd learns the location (D26)."""
+"""How peerd learns the location of a gateway replica, and which endpoints the replica gets there (D26)."""
 
 import gc
 

@@ -1,4 +1,4 @@
-"""Envoy's files are complete and private. They accept each trust domain only under its own roots."""
+"""Envoy's files are complete and private. Each trust domain is verified only with that domain's roots."""
 
 import json
 import stat

@@ -1,4 +1,4 @@
-"""The objects that run a Gateway, compared with reviewed files for each parameter."""
+"""The objects that run a Gateway. For each set of parameters, they are compared with a reviewed file."""
 
 import json
 from pathlib import Path
@@ -201,7 +201,7 @@ def test_roots_of_other_trust_domains_are_in_the_deployment():
 
 
 def test_too_many_roots_are_reported_and_change_nothing():
-    """A Pod with more roots could not start."""
+    """With more roots than the limit allows, the gateway's Pod could not start."""
     before = hits(GATEWAY_TRUST_BYTES)
     with pytest.raises(ParameterError, match="a gateway gets at most 100000; remove unused roots"):
         workloads(gateway(), {}, INSTALLATION, {"a.example": b"x" * 100_001})

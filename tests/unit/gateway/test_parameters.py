@@ -171,7 +171,7 @@ def test_a_wrong_shape_is_reported_with_field_and_fix(tree, message):
 
 
 def replaced(tree, value):
-    """Yield a copy of *tree* for each node below its root, with *value* in place of that node."""
+    """For each node of *tree* except the root, yield a copy of *tree* with *value* in place of that node."""
     if isinstance(tree, dict):
         for key, child in tree.items():
             yield from (tree | {key: new} for new in (value, *replaced(child, value)))
@@ -183,7 +183,7 @@ def replaced(tree, value):
 @pytest.mark.parametrize("any_field", [False, True])
 @pytest.mark.parametrize("value", [[], ["x"], [{"replicas": 3}], {"x": 1}, "x", 7, None], ids=repr)
 def test_any_value_at_any_place_is_refused_or_can_be_written(value, any_field):
-    """Another exception would end the controller or the writer, for all gateways."""
+    """Any exception other than ParameterError would stop the controller or the writer for all gateways."""
     running = objects(NEEDED)
     trees = [{key: tree} for key, tree in NEEDED.items()]
     if any_field:

@@ -75,7 +75,7 @@ def test_a_directory_that_keeps_changing_is_not_read(east, root):
 
 
 def test_a_secret_volume_is_followed_through_its_links(tmp_path, root):
-    """Kubernetes points a link to a new directory. Names and times may stay the same, but inodes differ."""
+    """Kubernetes switches a symlink to a new directory. Names and times may be equal, but inodes differ."""
     for generation in ("one", "two"):
         ca_create.write_new(tmp_path / generation, cas.cluster_files(root))
         for path in (tmp_path / generation).iterdir():

@@ -1,4 +1,4 @@
-"""The certificate call's messages, as ztunnel writes and reads them."""
+"""The messages of CreateCertificate, as ztunnel writes and reads them."""
 
 import pytest
 from hypothesis import given

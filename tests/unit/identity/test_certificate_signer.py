@@ -60,7 +60,7 @@ def test_nothing_of_the_request_but_its_key_is_taken():
     ("asked", "given"), [(0, DAY), (-5, DAY), (1, 1), (3600, 3600), (MAX_TTL, MAX_TTL)], ids=str
 )
 def test_lifetime_follows_the_request(asked, given):
-    """A request for 0 s or less gets 24 hours. Certificates are backdated by two minutes."""
+    """A requested lifetime of 0 s or less means 24 hours. Certificates are backdated by two minutes."""
     chain = sign_request(cas.bundle_of(cas.self_signed_files()), cas.csr(), REVIEWS, asked, NOW)
 
     leaf = x509.load_pem_x509_certificate(chain[0].encode())

@@ -8,7 +8,7 @@ from peerd.identity.fair_queue import FairQueue, QueueFullError
 
 
 class Work:
-    """Requests to a FairQueue. Each records when its turn comes, and keeps the turn until `end` is called."""
+    """Requests to a FairQueue. Each one records the start of its turn, which lasts until `end` is called."""
 
     def __init__(self, at_once=1):
         self.turns = FairQueue(at_once)

@@ -30,7 +30,7 @@ class Clock(SystemClock):
 
 
 class Istiod:
-    """A CA with an in-memory transport. While `refuse` is set, callers get it as their answer."""
+    """A CA with an in-memory transport. While `refuse` holds an error, every caller gets that error."""
 
     def __init__(self, root, issuer):
         ca_create.write_new(root / "ca", ca_create.make_cluster_ca(issuer, "east", time.time()))

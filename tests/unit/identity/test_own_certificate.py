@@ -1,4 +1,4 @@
-"""peerd keeps each of its own certificates until it must change. The next handshake uses the new one."""
+"""peerd replaces its own certificates only when necessary. The next handshake uses the new certificate."""
 
 from pathlib import Path
 from types import SimpleNamespace

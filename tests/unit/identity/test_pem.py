@@ -1,4 +1,4 @@
-"""Each common form of PEM gives the same certificates and keys. For other files, the error names the form."""
+"""Each common form of PEM gives the same certificates and keys. Any other form is named in an error."""
 
 import subprocess
 

@@ -79,7 +79,7 @@ async def test_a_bad_token_is_refused_with_the_servers_reason():
     ],
 )
 def test_an_insufficient_answer_is_refused(status, reason):
-    """An answer is refused if the API server ignores audiences, or the user is not a service account."""
+    """An answer is refused if the API server ignores audiences, or if the user is not a service account."""
     read = token_review._read(Response(201, json.dumps({"status": status}).encode()))
     with pytest.raises(TokenRefusedError, match=reason):
         token_review.read_status(read, ("istio-ca",))

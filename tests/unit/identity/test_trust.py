@@ -1,4 +1,4 @@
-"""The roots that a cluster reports to peers, and whether certificates issued before a change are in use."""
+"""Which roots a cluster reports to peers, and whether certificates from before a change are still in use."""
 
 import msgspec
 import pytest
@@ -25,7 +25,7 @@ def look(history, now, chain=UNDER_OLD, *roots, changed=NOW - DAY):
 
 
 def test_each_change_counts_from_the_moment_when_this_process_saw_it():
-    """At startup peerd cannot know the age of a root, so it uses the last change of the CA's files."""
+    """At startup peerd cannot know a root's age, so it uses the modification time of the CA's files."""
     history = TrustHistory()
     first = look(history, NOW)
     assert [(each.key_sha256, each.since) for each in first.roots] == [(OLD_KEY, NOW - DAY)]

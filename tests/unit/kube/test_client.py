@@ -41,7 +41,10 @@ async def test_a_missing_object_is_none():
 
 @virtual
 async def test_a_404_without_a_status_of_the_api_server_is_an_error():
-    """A proxy or a starting API server may send it. Trusting it could make peerd create a new root CA."""
+    """Such a 404 may come from a proxy, or from an API server that is starting.
+
+    If peerd trusted this answer, it could create a new root CA.
+    """
     client = Client()
     for body in (b"404 page not found\n", b"<html>", b"{}", b""):
         client.faults.answer("/pods/web", Response(404, body), times=2)

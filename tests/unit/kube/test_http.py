@@ -83,7 +83,7 @@ async def answer(_request):
 
 def test_the_roots_of_the_machine_are_loaded_for_the_first_connection_that_needs_them():
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.__class__ = http._WithoutRoots  # the class that aiohttp's own contexts get at import
+    context.__class__ = http._WithoutRoots  # aiohttp's own contexts get this class during import
     context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="prometheus.example")
     assert type(context) is ssl.SSLContext
     assert context.cert_store_stats() == ssl.create_default_context().cert_store_stats()

@@ -1,4 +1,4 @@
-"""peerd detects Istio's validating webhook if no istiod serves it, and names the command that removes it."""
+"""If no istiod serves Istio's validating webhook, peerd names the command that removes the webhook."""
 
 import pytest
 

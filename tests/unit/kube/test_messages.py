@@ -1,4 +1,4 @@
-"""Decoding of the API server's messages that peerd needs to follow objects."""
+"""Decoding of the API server's messages. peerd needs them to keep track of objects."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""The limit on writes of each object, and the writer's loop."""
+"""The writer's loop, and the limit on how often each object is written."""
 
 import asyncio
 

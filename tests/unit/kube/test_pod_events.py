@@ -1,4 +1,4 @@
-"""Events of Pods as protobuf. tests/integration/test_pod_events.py compares them with JSON."""
+"""Pod events in protobuf. They are compared with JSON events in tests/integration/test_pod_events.py."""
 
 import pytest
 

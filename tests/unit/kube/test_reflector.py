@@ -1,4 +1,4 @@
-"""A reflector follows one kind through each fault, in virtual time."""
+"""A reflector keeps following one kind of object, whatever fault occurs. The tests use virtual time."""
 
 import asyncio
 import json
@@ -99,7 +99,7 @@ class Bench:
             self.server.put(kinds.pod(name, address))
 
     def lists(self, method="GET"):
-        """Return the queries of all lists of Pods, or of all watches."""
+        """Return the query of each request that lists Pods. With *method* `WATCH`, do this for watches."""
         requests = [each for each in self.server.requests if each[:2] == (method, WATCH)]
         return [json.loads(query) for _, _, query in requests]
 

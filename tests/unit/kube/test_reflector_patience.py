@@ -17,7 +17,7 @@ _END = {"metadata": {"resourceVersion": "5", "annotations": {"k8s.io/initial-eve
 
 
 class Quiet:
-    """A server that answers lists at once and then stays silent. `asked` has the time of each watch."""
+    """A server that answers a list request at once, then is silent. `asked` has each watch's start time."""
 
     def __init__(self):
         self.asked = []

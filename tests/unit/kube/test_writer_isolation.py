@@ -43,7 +43,7 @@ class Api(FakeObjects):
 
 
 class Running:
-    """A writer in virtual time. Its right to write (the permit) always lasts `held` more seconds."""
+    """A writer in virtual time. Its permit to write always has `held` seconds left."""
 
     def __init__(self, api):
         self.api, self.held, self.notices = api, 7.0, []

@@ -1,4 +1,4 @@
-"""When the writer must wait: without the Lease, after refusals, with a slow server, with too many writes."""
+"""Reasons why the writer must wait: no Lease, refusals, a slow server, or too many writes."""
 
 import pytest
 

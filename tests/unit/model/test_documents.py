@@ -74,7 +74,7 @@ def test_both_values_of_a_duplicate_field_are_kept(text):
 
 
 def test_merged_fields_are_not_duplicates():
-    """`<<` gives defaults that the mapping's own fields replace."""
+    """`<<` gives defaults. The mapping's own fields replace them."""
     text = b"base: &base {a: 1, b: 1}\nnew: {<<: *base, b: 2, c: 3}\nbad: {<<: *base, b: 2, b: 3}\n"
     (tree,) = read_yaml(text)
     assert tree["new"] == {"a": 1, "b": 2, "c": 3}
@@ -85,5 +85,8 @@ def test_merged_fields_are_not_duplicates():
     "text", ["12e5", "1E+3", "0o17", "y", "N", "1_000", "012", "yes", "1.30", "~", "a: b"]
 )
 def test_strings_are_written_so_that_go_parses_them_as_strings(text):
-    """Go's parsers read more words as numbers or booleans than Python's. Quoted values are always strings."""
+    """Some words are strings in Python's parser, but numbers or booleans in Go's parsers.
+
+    Quoted values are always strings.
+    """
     assert write_yaml([{"a": text}]) == f"---\na: '{text}'\n"

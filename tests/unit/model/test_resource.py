@@ -1,4 +1,4 @@
-"""The digest of names and versions that peers compare (decision D18)."""
+"""Peers compare a digest of names and versions (decision D18)."""
 
 import xxhash
 

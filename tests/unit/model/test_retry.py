@@ -1,4 +1,4 @@
-"""Waits grow after failures, and a token bucket limits a rate."""
+"""The wait before a retry grows after each failure. A token bucket limits a rate."""
 
 import random
 

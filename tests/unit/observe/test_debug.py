@@ -238,7 +238,7 @@ def test_metrics_show_what_was_done():
 
 
 def test_metrics_show_withheld_names_and_their_peers():
-    """The metrics show the number of names, and the Gateway of each silent peer (decision D13)."""
+    """The metrics show how many names are withheld, and the Gateway of each silent peer (decision D13)."""
     snapshot = msgspec.structs.replace(SNAPSHOT, withheld=5, withheld_for=("istio-system/peer-west",))
     text = Metrics(lambda: snapshot).render().decode()
     assert "peerd_withheld_names 5.0" in text
