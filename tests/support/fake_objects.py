@@ -1,4 +1,4 @@
-"""Objects of any kind in memory, for tests of writers. For watches and tokens, use `fake_apiserver`."""
+"""In-memory objects of any kind, for tests of writers. For watches and tokens, use `fake_apiserver`."""
 
 import json
 import re
@@ -60,7 +60,7 @@ class FakeObjects(RecordedApi):
         self._store((plural, meta.get("namespace", ""), meta["name"]), tree)
 
     def namespace(self, name):
-        """Do nothing: objects in memory need no namespace."""
+        """Do nothing: in this fake, namespaces do not have to be created."""
 
     def drop(self, plural, namespace, name):
         self._store((plural, namespace, name), None)

@@ -14,8 +14,9 @@ class Faults:
     """The present faults.
 
     `latency` delays each chunk. `bandwidth` is in bytes a second. `black_hole` keeps connections open, but
-    passes nothing on. `truncate` closes a connection after that many bytes from the server. `refuse` ends new
-    connections at once. `half_open` keeps the client's side open after the server has closed.
+    passes nothing on. `truncate` is the number of bytes from the server after which a connection is closed.
+    `refuse` ends new connections at once. `half_open` keeps the client's side open after the server has
+    closed.
     """
 
     latency: float = 0.0

@@ -65,7 +65,7 @@ def _original() -> tuple[socket.socket, subprocess.Popen[bytes]]:
 
 
 def _serve(requests: socket.socket) -> None:
-    """Fork for each request, and return in the child. Exit when the socket is closed.
+    """Fork for each request. Only child processes return. Exit when the socket is closed.
 
     Each process ends with its parent, even if a test run is killed.
     """

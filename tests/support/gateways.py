@@ -148,7 +148,7 @@ class GatewayCluster(Cluster):
     # -- requests ----------------------------------------------------------------------------------------
 
     async def connect(self) -> Discovery:
-        """Connect a ztunnel of this cluster. `request` routes by its resources."""
+        """Connect a ztunnel of this cluster. `request` uses that ztunnel's resources for routing."""
         self.discovery = await self.ztunnel()
         return self.discovery
 

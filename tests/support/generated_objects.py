@@ -54,7 +54,7 @@ def puts(*generated):
 
 
 class Process:
-    """One peerd process. The API server outlives the process, and reports every change to it."""
+    """One peerd process. The API server notifies it of every change, and still runs after it ends."""
 
     def __init__(self, api):
         self.api = api

@@ -1,4 +1,4 @@
-"""Builds the Go programs that tests need. They are kept in `.cache/` until their sources change.
+"""Builds the Go programs that tests need. Each build is kept in `.cache/` until its sources change.
 
 Each Go module (apiserver, helm) has a `build.py` next to its go.mod. That file defines the module's `Recipe`.
 `make apiserver` and `make helm` run `python -m tests.support.go_build <name>`.
@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-EVERYTHING = "PEERD_TEST_EVERYTHING"  # if set, missing programs are a failure, not a reason to skip
+EVERYTHING = "PEERD_TEST_EVERYTHING"  # if set, tests fail instead of skipping when a program is missing
 _ROOT = Path(__file__).parents[2]
 
 
@@ -28,7 +28,7 @@ class Recipe:
         make: a function that builds the programs into a given directory.
         lasts: how long the build takes on two cores.
         skipped: says which tests cannot run without the build.
-        instead: an environment variable that makes the build unnecessary, if there is one.
+        instead: the name of an environment variable, or "". If that variable is set, no build is needed.
     """
 
     file: Path

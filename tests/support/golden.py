@@ -57,7 +57,7 @@ def policy_json(record):
 
 
 def normalised(kind, tree):
-    """Normalise recorded JSON through our protobuf types, which drop defaults and use one base64 form."""
+    """Normalise recorded JSON with our protobuf types: drop default values, and use one form of base64."""
     return _json(json_format.ParseDict(tree, kind()))
 
 

@@ -17,7 +17,7 @@ from tests.support.apiserver import ApiServer
 from tests.support.kube_objects import kube_object
 
 _ATTEMPTS = 40  # a busy machine may need many attempts to create all objects in one second
-_GRACE = 3600  # seconds that a Pod stays while it is being deleted
+_GRACE = 3600  # grace period in seconds, so that a deleted Pod stays in the state Terminating
 _SYSTEM = "istio-system"  # this namespace is created even if the recorded case does not have it
 Tree = dict[str, Any]
 
@@ -41,7 +41,7 @@ def _age(tree: Tree) -> str:
 
 
 def _dependencies_first(trees: Iterator[Tree]) -> list[Tree]:
-    """Order objects: Namespaces before their content, Pods before the EndpointSlices that name their uids."""
+    """Put Namespaces first, then Pods, because EndpointSlices refer to the uids of Pods."""
     return sorted(trees, key=lambda tree: (tree["kind"] != "Namespace", tree["kind"] != "Pod"))
 
 

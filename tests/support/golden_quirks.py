@@ -5,8 +5,8 @@ from typing import Any
 from peerd.api.istio import security_pb2, workload_pb2
 from tests.support import golden
 
-# Deliberate differences from istiod: the changes to istiod's answer, by (case, resource). If istiod has no
-# such resource, the entry gives the whole resource.
+# Deliberate differences from istiod. Each entry maps (case, resource) to the fields that differ. If istiod
+# has no such resource, the entry gives the whole resource.
 QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
     # The Gateway is annotated with `gateway.istio.io/trust-domain: other.local`, so peerd expects the
     # gateway's identity in that trust domain. istiod ignores the annotation (decision D29).
@@ -14,7 +14,7 @@ QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
         "trust_domain": "other.local",
         "cluster_id": "c2",  # for ztunnel's metrics, as below
     },
-    # peerd puts an endpoint without a network on the cluster's network. istiod uses the previous endpoint's
+    # If an endpoint names no network, peerd uses the cluster's network. istiod uses the previous endpoint's
     # network.
     ("service-entry-static", "Kubernetes/networking.istio.io/ServiceEntry/se-static/static/fd00:3::1"): {
         "network": ""
@@ -35,7 +35,10 @@ DIRECTORY_QUIRKS: dict[tuple[str, str], dict[str, Any]] = {
 
 
 def expected_addresses(case, *, from_directory=True):
-    """Return istiod's addresses with the deviations applied, and the versions of the unchanged addresses."""
+    """Return (addresses, versions).
+
+    The addresses are istiod's, with the deviations applied. Only unchanged addresses have a version.
+    """
     addresses = {}
     versions = {}
     for name, recorded in golden.expected_of(case)["addresses"].items():

@@ -1,4 +1,4 @@
-"""Peers that pass TLS and then break the protocol, next to a healthy peer."""
+"""Peers that complete the TLS handshake and then violate the protocol. A healthy peer runs next to them."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -151,9 +151,9 @@ async def hostile(
 async def east_with_healthy_peer(
     network: str = "",
 ) -> AsyncIterator[tuple[Authority, PeeringCluster, PeeringCluster]]:
-    """Yield the root CA, east and west.
+    """Yield the root CA and two clusters, east and west.
 
-    East has a live link to west. Both clusters are on *network* if it is given.
+    East has a live link to west. If *network* is given, both clusters are on that network.
 
     The heartbeat interval is not shortened, because a hostile peer's flood of messages runs on the same event
     loop and may delay heartbeats.

@@ -7,7 +7,7 @@ from aiohttp import web
 
 @asynccontextmanager
 async def serving(routes, tls=None):
-    """Answer requests with a function for each path. Yield the URL."""
+    """Run a server and yield its URL. *routes* maps each path to the function that handles it."""
     app = web.Application()
     for path, answer in routes.items():
         app.router.add_route("*", path, answer)

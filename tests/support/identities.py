@@ -20,7 +20,7 @@ def cluster_bundle(root, cluster):
 
 
 def material(bundle, uri=PEERD, *, now=None, roots=None, by_trust_domain=None):
-    """Make a certificate for *uri* that is valid for 24 hours from *now* on."""
+    """Make a certificate for *uri*. It is valid for 24 hours, starting at the time *now*."""
     own = own_certificate.identity_certificate(bundle, uri, time.time() if now is None else now)
     return TlsMaterial(
         own.certificate_chain,
@@ -49,5 +49,5 @@ def two_names(bundle):
 
 
 def a_ca_as_leaf(bundle):
-    """Show the cluster's own CA certificate as if it were the peer's."""
+    """Present the cluster's CA certificate in place of a leaf certificate."""
     return TlsMaterial(bundle.intermediates_pem, pem.write_key(bundle.key), bundle.roots_pem)

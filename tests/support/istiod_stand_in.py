@@ -1,4 +1,4 @@
-"""The parts of istiod that peerd needs next to it: a CA, a Deployment, and controllers.
+"""The parts of istiod that peerd needs when both run in a cluster: a CA, a Deployment, and controllers.
 
 The CA is peerd's own certificate service. Like istiod, it checks the caller's token with a TokenReview. The
 tests themselves write istiod's Deployment with its flags. They also write the addresses of ServiceEntries.

@@ -1,4 +1,4 @@
-"""The checks of istiod's webhook for ServiceEntries and WorkloadEntries, beyond the schemas of their CRDs.
+"""What istiod's webhook checks in ServiceEntries and WorkloadEntries, in addition to the CRD schemas.
 
 Every cluster with istiod has this webhook (`istio-validator-*`). The API server of the tests has none.
 """

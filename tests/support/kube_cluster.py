@@ -173,7 +173,7 @@ class KubeCluster:
         return self.api.admin.create(self.gateway(other, hbone=hbone))
 
     def service(self, name: str, ip: str, pods: int, *, labels: Mapping[str, str] | None = None) -> Tree:
-        """Create Service `shop/<name>` with this many ready Pods in the mesh. Return the Service."""
+        """Create and return Service `shop/<name>`. *pods* is the number of its ready Pods in the mesh."""
         admin = self.api.admin
         if admin.get(namespace("shop")) is None:
             admin.create(namespace("shop"))
@@ -218,7 +218,7 @@ class KubeCluster:
                     return
 
     def forward(self, dead: Replica, other: Replica) -> None:
-        """Send clients of *dead* to *other* when they reconnect, as a Service would."""
+        """When clients of the replica *dead* reconnect, send them to *other*, as a Service would."""
         self._ways[dead.name].ports = [other.ports["xds"]]
 
     async def until(self, look: Callable[[], Any], seconds: float, what: str) -> Any:

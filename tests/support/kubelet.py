@@ -1,7 +1,7 @@
 """Simulates a kubelet for port-forwards: it connects to a port of a Pod.
 
     async with Kubelet(api_server, {("istio-system/peerd-0", 15014): replica.ports["http"]}) as kubelet:
-        ...  # Pods with `spec.nodeName: kubelet.node` can be forwarded to
+        ...  # port-forwards work for Pods with `spec.nodeName: kubelet.node`
 
 The API server connects to it as to a real kubelet. Each port of a Pod is mapped to a port of this machine.
 *node* may exist already.

@@ -1,7 +1,7 @@
 """Connects servers and channels inside one process: the simulated network, without delays.
 
 Only one message can be in flight in each direction. So `send` waits until the other side reads. No transport
-may be stricter than this.
+may buffer less than this one.
 """
 
 from random import Random

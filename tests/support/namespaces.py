@@ -1,4 +1,4 @@
-"""Run commands with a network or a disk of their own: to test default ports and full disks."""
+"""Run commands with a network or a disk of their own, for tests of default ports and full disks."""
 
 import os
 import subprocess

@@ -1,8 +1,9 @@
 """Clusters for tests of the `peerd` command, with a kubeconfig, a load balancer and port-forwards.
 
-async with operated("east", api_server, tmp_path, root) as east: starts one peerd without links.
-write_kubeconfig(tmp_path / "config", {"admin@east": east, "admin@west": west})
-result = await peerd("multicluster", "link", "--contexts", "admin@east,admin@west", config=...)
+    async with operated("east", api_server, tmp_path, root) as east:  # starts one peerd without links
+        write_kubeconfig(tmp_path / "config", {"admin@east": east.api, "admin@west": west.api})
+        result = await peerd("multicluster", "link", "--contexts", "admin@east,admin@west", config=...)
+
 No Envoy runs. The gateway's port 15012 leads straight to peerd, and a stand-in answers on the HBONE port.
 """
 
@@ -89,7 +90,7 @@ async def balance(api: ApiServer, address: str) -> None:
 def write_kubeconfig(
     path: Path, contexts: Mapping[str, ApiServer], tokens: Mapping[str, str] | None = None
 ) -> Path:
-    """Write one kubeconfig for several clusters. A context without an entry in *tokens* is an admin's."""
+    """Write one kubeconfig for several clusters. Contexts that are not in *tokens* get admin rights."""
     return kubeconfig.write(
         path, {name: api.access((tokens or {}).get(name, "")) for name, api in contexts.items()}
     )

@@ -35,7 +35,7 @@ def name(service, *clusters, conflict=""):
 
 
 def stream(proxy="ztunnel-1.istio-system", *types, kind="workload", **fields):
-    """Return a client. Without *types* it is a ztunnel that has accepted everything."""
+    """Return a client. If no *types* are given, it is a ztunnel that has accepted everything."""
     types = types or (TypeView(ADDRESS, "n1", NOW - 60, "n1"), TypeView(AUTHORIZATION, "n2", NOW - 60, "n2"))
     identity = "spiffe://cluster.local/ns/istio-system/sa/ztunnel"
     fields = {"cluster": "east", "version": "1.32.0", **fields}

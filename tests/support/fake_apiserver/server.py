@@ -97,14 +97,14 @@ class FakeApiServer:
         return any(each.kind == kind for each in self._definitions.values())
 
     def lose_etcd(self):
-        """Lose all objects, CRDs and the counter of versions. The server must be stopped."""
+        """Lose all objects and CRDs, and reset the version counter. Stop the server first."""
         self.storage.empty()
         for key, definition in list(self._definitions.items()):
             if "." in definition.group and not definition.group.endswith(_BUILT_IN_GROUPS):
                 del self._definitions[key]
 
     def put(self, manifest, *, manager="kubectl"):
-        """Create or replace an object with its status; return the object."""
+        """Create or replace an object, including its status; return the object."""
         definition = self._defined(manifest["apiVersion"], manifest["kind"])
         metadata = manifest["metadata"]
         key = (metadata.get("namespace") or "default" if definition.namespaced else "", metadata["name"])
@@ -360,7 +360,7 @@ class FakeApiServer:
                     yield _event("BOOKMARK", text)
 
     def _selected_at(self, place, query, version):
-        """Return whether each object matched at *version*, as far as the storage still knows."""
+        """Return whether each object matched *query* at *version*, as far as the storage still knows."""
         labels = {
             key: tree["metadata"].get("labels") or {}
             for key, tree in self.storage.items(place.definition.name)
@@ -403,7 +403,7 @@ class FakeTransport:
         self._server = server
         self.faults = faults
         self.streams = 0
-        """Watches that are open now."""
+        """The number of open watches."""
 
     async def request(
         self,
@@ -449,7 +449,7 @@ class FakeTransport:
 def _line(place, query, entry, seen):
     if entry.resource != place.definition.name or (place.namespace and entry.key[0] != place.namespace):
         return None
-    # If the earlier labels were compacted away, assume that they matched, so that no DELETED is lost.
+    # If compaction removed the earlier labels, assume that they matched, so that no DELETED event is lost.
     possible = _selected({**query, "labelSelector": ""}, entry.key, ())
     before = entry.type != "ADDED" and seen.get(entry.key, possible)
     chosen = seen[entry.key] = entry.type != "DELETED" and _selected(query, entry.key, entry.fields)

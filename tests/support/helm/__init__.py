@@ -29,7 +29,7 @@ class PromtoolError(Exception):
 def helm(*arguments: str, stdin: str = "", home: Path | None = None) -> str:
     """Run helm. Raises HelmError if it fails. Skips the test if helm is not built.
 
-    With an API server, helm needs the directory *home* to cache the server's kinds.
+    If helm talks to an API server, pass a directory as *home*. helm caches the server's list of kinds there.
     """
     binary = _binary("helm")
     environment = os.environ if home is None else {**os.environ, "HOME": str(home)}

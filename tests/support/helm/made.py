@@ -1,4 +1,4 @@
-"""Helpers for objects that charts make."""
+"""Helpers for the objects that Helm charts render."""
 
 import collections
 import json
@@ -9,7 +9,7 @@ def by_name(objects):
 
 
 def dry_run(cluster, objects):
-    """Check that the API server accepts every object, without unknown or missing fields.
+    """Check that the API server accepts every object, and finds no unknown or missing fields.
 
     Accepted objects are cached, because most of them are the same for all chart values.
     """

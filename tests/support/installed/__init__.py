@@ -1,4 +1,4 @@
-"""Runs what users install: objects applied to a real API server become processes, as in a cluster.
+"""Runs what users install. Tests apply objects to a real API server, and the Pods run as local processes.
 
     internet = Internet()
     west = InstalledCluster(api_server, internet, 1, "203.0.113.7", {"west.example.com": "203.0.113.7"})
@@ -6,8 +6,8 @@
     shell.run("helm install peerd manifests/charts/peerd --namespace istio-system --create-namespace")
     west.until(lambda: west.ready("peerd"), "peerd is ready")
 
-A container gets its command line, environment, files, user and root file system from the rendered chart, and
-nothing more (container.py). Each Pod has its own network and the token of its account. This package needs
+A container gets only what the rendered chart specifies: its command line, environment, files, user and root
+file system (container.py). Each Pod has its own network and the token of its account. This package needs
 root and Linux.
 """
 

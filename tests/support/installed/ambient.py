@@ -58,7 +58,7 @@ http.server.ThreadingHTTPServer(("", 8080), Answer).serve_forever()
 """
 
 
-# Where Istio's chart mounts the roots, the token and the socket of istio-cni.
+# Mounts istio-cni's socket, the root certificates and the token at the same paths as Istio's chart.
 _MOUNT = """
 files=$1; shift; cd /
 mount -t tmpfs none /run
@@ -70,7 +70,7 @@ ARGUMENTS = ("proxy", "ztunnel")
 
 
 def environment(cluster: str, network: str, control_plane: str) -> dict[str, str]:
-    """Return the environment variables that Istio's chart sets for ztunnel under `peerd install`.
+    """Return the environment variables that Istio's chart sets for ztunnel when `peerd install` runs.
 
     Variables that describe the Pod are left out. tests/integration/test_install.py compares the result with
     the chart.
@@ -224,7 +224,7 @@ class Ambient:
         assert not self.failure, self.failure
 
     def adopt(self, pod: Pod) -> None:
-        """Take a running Pod of ztunnel's node into the mesh, as istio-cni does."""
+        """Add a running Pod to the mesh, as istio-cni does. The Pod must be on ztunnel's node."""
         meta = pod.manifest["metadata"]
         adopted = self.enter(pod)
         adopted.uid = meta["uid"]

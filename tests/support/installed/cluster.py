@@ -21,16 +21,16 @@ from tests.support.kube_objects import kube_object
 Tree = dict[str, Any]
 ROOTS = "kube-root-ca.crt"
 _TURN_SECONDS = 0.2
-_SELDOM = 5  # rarely changing objects are checked only once in this many turns of the loop
+_SELDOM = 5  # number of loop iterations between two checks of the objects that rarely change
 
 
 class InstalledCluster:
-    """A real API server, and a thread that simulates the rest of a cluster with one node.
+    """A real API server, and a thread that simulates the rest of a single-node cluster.
 
     Args:
         api: must be running and empty.
         number: 1 to 9, different for each cluster.
-        balancer: the address that its load balancer gives to Services.
+        balancer: the address that the cluster's load balancer gives to Services.
         names: the external DNS records, as a map from name to address.
     """
 
@@ -86,7 +86,7 @@ class InstalledCluster:
     # -- for tests ---------------------------------------------------------------------------------------
 
     def until(self, look: Callable[[], Any], what: str, seconds: float = 180.0) -> Any:
-        """Poll *look* until its result is true, and return it. Fail early if a container fails."""
+        """Call *look* until its result is true, and return that result. Fail early if a container fails."""
         end = time.monotonic() + seconds
         revision = self.api.revision()
         while not (seen := look()):
@@ -104,7 +104,7 @@ class InstalledCluster:
         return now
 
     def trouble(self) -> str:
-        """Return the logs of failed Pods (of all Pods if none failed), and the reasons why Pods wait."""
+        """Return the reasons why Pods wait, and the logs of failed Pods. If none failed, return all logs."""
         pods = self._failed() or list(self.pods.values())
         waits = [f"{pod.name} waits: {pod.waiting}" for pod in pods if pod.waiting]
         return "\n".join([self.failure, *waits, *(pod.logs() for pod in pods)])
@@ -171,7 +171,7 @@ class InstalledCluster:
                 self.failure = traceback.format_exc()
 
     def _look_after(self) -> None:
-        """Do the less urgent work of the controllers, which runs at most once a second."""
+        """Do the less urgent work of the controllers. This method runs at most once a second."""
         admin = self.api.admin
         for space in admin.items("v1", "Namespace"):
             self._furnish(space["metadata"]["name"])
@@ -201,7 +201,7 @@ class InstalledCluster:
                 self._relays.pop(place).close()
 
     def _furnish(self, namespace: str) -> None:
-        """Create a namespace's objects as the ServiceAccount and root CA controllers would."""
+        """Create a namespace's default ServiceAccount and its root CA ConfigMap, as Kubernetes would."""
         if namespace in self._furnished:
             return
         for each in (

@@ -60,7 +60,7 @@ class Container:
     Args:
         pod: the Pod's spec.
         namespace: the name of the Pod's network namespace.
-        mounts: maps each path in the container to `ro` or `rw` and a directory on this machine.
+        mounts: maps each path in the container to a pair: (`ro` or `rw`, directory on this machine).
         files: maps paths in the container, such as /etc/resolv.conf, to files of this machine.
         scratch: an empty directory.
     """

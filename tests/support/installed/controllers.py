@@ -1,4 +1,4 @@
-"""Simulates the Deployment and Job controllers and the garbage collector, one step for each call."""
+"""Simulates the Deployment and Job controllers and the garbage collector. Each call does one step."""
 
 import hashlib
 import json

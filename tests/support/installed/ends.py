@@ -64,7 +64,7 @@ class Ends:
         return discovery
 
     async def request(self, host: str, payload: bytes = b"hello") -> str:
-        """Wait until a remote *host* is known, then send a request to it. Return the answer."""
+        """Wait until ztunnel knows remote endpoints of *host*, then send a request. Return the answer."""
         discovery = await self.connect()
         try:
             await discovery.until(lambda: bool(discovery.remote(f"shop/{host}")), 60, f"{host} elsewhere")

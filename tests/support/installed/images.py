@@ -24,7 +24,7 @@ class Image:
 
 
 OTHERS: dict[str, Image] = {}
-"""Images of other projects, by name without the tag. A test that has their programs adds them here."""
+"""Images of other projects, by name without the tag. A test adds an image here if it has the programs."""
 
 
 def find(name: str) -> Image | None:

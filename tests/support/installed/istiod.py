@@ -1,4 +1,4 @@
-"""A real istiod next to peerd, with its own chart and the Envoys that it configures.
+"""A real istiod next to peerd, installed from Istio's chart, and the Envoys that istiod configures.
 
     istio = Istio(checkout, programs, definitions, "split")
     istio.install("west", cluster, shell)        # before peerd, which then runs with --mode=split
@@ -56,7 +56,7 @@ class Istio:
         )
         images.OTHERS[f"{_HUB}/proxyv2"] = Image(
             ("/istio/pilot-agent",),
-            {"PATH": PATH, "CLOUD_PLATFORM": "none"},  # else the agent asks a cloud's metadata server
+            {"PATH": PATH, "CLOUD_PLATFORM": "none"},  # stops the agent from querying cloud metadata
             1337,
             {"/istio": str(programs), "/envoy": envoy, "/template": str(self._files)},
         )

@@ -1,4 +1,4 @@
-"""A machine outside Kubernetes: a network namespace next to the clusters' nodes, and its own `/etc`.
+"""A machine outside Kubernetes: a network namespace next to the clusters' nodes, with a separate `/etc`.
 
 machine = Machine(internet, "203.0.113.5", Path("/usr/local/bin/ztunnel"), tmp_path)
 shell.add_tools(machine.tools)                # the operator's `ssh` and `scp` reach it
@@ -103,7 +103,7 @@ class Machine:
         return done.stdout if done.returncode == 0 else f"failed: {done.stderr.strip()}"
 
     def serve(self, text: str) -> None:
-        """Start an application that answers *text* on port 8080."""
+        """Start an application on port 8080 that answers with *text*."""
         command = ["setpriv", "--pdeathsig=KILL", "nsenter", f"--net=/run/netns/{self._network}"]
         self._processes.append(subprocess.Popen([*command, sys.executable, "-c", APPLICATION, text]))
 

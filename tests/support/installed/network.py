@@ -53,7 +53,7 @@ def _left() -> list[str]:
 
 
 class Place:
-    """An event loop in its own thread, inside a network namespace ("": that of the test process)."""
+    """An event loop in its own thread, inside a network namespace. "" means the test process's namespace."""
 
     def __init__(self, namespace: str = "") -> None:
         self.namespace = namespace
@@ -104,7 +104,7 @@ class Place:
 
 
 class Relay:
-    """Accepts connections, and forwards each to the next of *targets*. It dials from inside a `Place`."""
+    """Accepts connections, and forwards them round-robin to *targets*. It dials from inside a `Place`."""
 
     def __init__(
         self, listener: socket.socket, place: Place, targets: Callable[[], Sequence[Address]]
@@ -232,7 +232,7 @@ class Network:
         ip("-n", self.node.namespace, "address", "replace", f"{address}/32", "dev", device)
 
     def masquerade(self, address: str) -> None:
-        """Use source NAT on the node, so that Pods can reach *address* although it has no route to them."""
+        """Use source NAT on the node for traffic to *address*, which has no route back to the Pods."""
         self._in(self.node.namespace, f"iptables -w -t nat -A POSTROUTING -d {address} -j MASQUERADE")
 
     def close(self) -> None:

@@ -1,7 +1,7 @@
 """Pods outside ambient, on the first node of an installed cluster. A Pod may have a real Istio sidecar.
 
 serve(mesh, shell, "ratings")                                     # plain
-serve(mesh, shell, "ratings", sidecar=istioctl, hbone=False)      # with a sidecar that takes no HBONE
+serve(mesh, shell, "ratings", sidecar=istioctl, hbone=False)      # with a sidecar that does not accept HBONE
 """
 
 import json
@@ -40,7 +40,7 @@ def serve(
     """Make a Service of namespace shop with one Pod, which answers `<name> in <cluster>`.
 
     Args:
-        sidecar: `istioctl`, which adds the sidecar; None for a plain Pod.
+        sidecar: the path of `istioctl`, which injects the sidecar; None for a plain Pod.
         hbone: whether the sidecar accepts HBONE, as in Istio's profile `ambient`.
         labels: the labels of the Service.
     """

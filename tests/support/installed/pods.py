@@ -60,7 +60,7 @@ class Pod:
 
     @property
     def ready(self) -> bool:
-        """Whether every container runs, and is ready if it has a probe."""
+        """Whether all containers are running, and those with a readiness probe have passed it."""
         names = [each["name"] for each in self.manifest["spec"]["containers"]]
         return self._stopping is None and all(
             name in self._running and self._answers.get(name, False) for name in names

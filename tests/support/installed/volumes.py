@@ -21,7 +21,7 @@ class NotYetError(Exception):
 
 
 class Volumes:
-    """Made in *root* when a Pod starts; `refresh` updates them from ConfigMaps and Secrets."""
+    """A Pod's volumes, created in *root* at its start. `refresh` updates them from ConfigMaps and Secrets."""
 
     def __init__(self, api: ApiServer, pod: Tree, root: Path) -> None:
         self._api = api
@@ -36,7 +36,7 @@ class Volumes:
         self.refresh()
 
     def mounts(self, container: Tree) -> dict[str, tuple[str, Path]]:
-        """Map each mount path of the container to `ro` or `rw` and a directory on this machine."""
+        """Map each mount path of the container to a pair: (`ro` or `rw`, directory on this machine)."""
         by_path = {
             each["mountPath"]: ("ro" if each.get("readOnly") else "rw", self._root / each["name"])
             for each in container.get("volumeMounts", ())
@@ -120,7 +120,7 @@ class Volumes:
 
 
 def _user(spec: Tree) -> int | None:
-    """Return the user of all containers of a Pod, or None if they differ or no user is named."""
+    """Return the `runAsUser` that all containers of a Pod share, or None if it differs or is not set."""
     of_pod = spec.get("securityContext", {}).get("runAsUser")
     users = {each.get("securityContext", {}).get("runAsUser", of_pod) for each in spec["containers"]}
     return users.pop() if len(users) == 1 else None

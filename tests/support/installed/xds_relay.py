@@ -1,7 +1,7 @@
 """`xds_relay LISTEN TARGET DIRECTORY`: relays xDS from istiod's plaintext port to Istio's agents, over TLS.
 
 Upstream Envoy lacks a few extensions of Istio's Envoy: telemetry, ALPN, and a factory for strings in the
-filter state. The relay removes or replaces them, and passes on everything else.
+filter state. The relay removes or replaces these extensions, and passes on everything else.
 """
 
 import asyncio

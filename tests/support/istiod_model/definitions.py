@@ -27,7 +27,7 @@ _PROTOCOLS = {
     "https": AppProtocol.TLS,
     "tls": AppProtocol.TLS,
     "tcp": AppProtocol.TCP,
-    # istiod knows these names, so a well-known port does not make them TCP. ztunnel has no value for them.
+    # ztunnel's enum lacks these protocols. istiod knows them, so it does not guess TCP from the port number.
     **dict.fromkeys(("udp", "http_proxy", "mongo", "mysql", "redis"), AppProtocol.UNKNOWN),
 }
 _STANDARD = {
@@ -59,7 +59,7 @@ class Definition(Record, frozen=True):
 def served(held, waypoints, domain):
     """Choose one service for each host in a namespace: a Service, else the oldest ServiceEntry.
 
-    Only one namespace has the canonical service of a host.
+    If several namespaces define a host, at most one of these services is marked as canonical.
     """
     by_host = defaultdict(list)
     for service in held.all(Service):
@@ -161,7 +161,7 @@ def _addresses(held, texts):
 
 
 def _protocol(port):
-    """Return the protocol from `appProtocol`, else from the name's prefix, else from a well-known port."""
+    """Return a port's protocol: from `appProtocol`, else from its name's prefix, else from its number."""
     word = (port.app_protocol or port.name).lower()
     if port.protocol == "UDP" or word.startswith("grpc-web"):
         return AppProtocol.UNKNOWN

@@ -23,7 +23,7 @@ class Networks:
                     self._ways[network].append((way, gateway, address.value))
 
     def way(self, network):
-        """Return the first gateway of a network. istiod uses only that one (see the recordings' README)."""
+        """Return the first gateway of a network. istiod uses only that one (wire-contract §3.6)."""
         ways = self._ways.get(network)
         return ways[0][0] if ways else None
 

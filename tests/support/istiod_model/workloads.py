@@ -84,7 +84,7 @@ class Workloads:
             meta, spec = entry.metadata, entry.spec
             network = spec.network or self._held.network
             if self._flags.multi_network and network != self._held.network:
-                continue  # istiod uses other networks only for its own global services (measured)
+                continue  # measured: istiod uses endpoints on other networks only for its own global services
             labels = {**spec.labels, **meta.labels}
             selecting = [
                 each
@@ -156,7 +156,7 @@ def _pod_ports(definition, container_ports):
 
 
 def _entry_ports(definition, mapped):
-    """The port map *mapped* wins over target ports. A named target that is not in the map is left out."""
+    """Ports in *mapped* override target ports. A named target port that is not in *mapped* is left out."""
     ports = []
     for port, (name, target_name) in zip(definition.service.ports, definition.port_names, strict=True):
         if target_name:
