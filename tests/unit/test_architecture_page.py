@@ -1,4 +1,4 @@
-"""The files and functions that docs/architecture.md names exist."""
+"""docs/architecture.md mentions only files and functions that exist."""
 
 import ast
 import re

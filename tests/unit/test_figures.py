@@ -1,4 +1,4 @@
-"""Benchmarks print one kind of line, keep their samples, and fail when a bar is missed."""
+"""Benchmarks print all figures in one format, keep their samples, and fail when a bar is missed."""
 
 import json
 import math

@@ -1,4 +1,4 @@
-"""The whole mesh from one cluster's snapshot: the views that peers share, and the unknown parts."""
+"""One cluster's snapshot shows the whole mesh: the views that peers share, and what is unknown."""
 
 import msgspec
 

@@ -43,7 +43,7 @@ def test_a_small_mesh_is_one_page():
 
 
 def test_a_large_mesh_comes_in_pages_without_gaps(monkeypatch):
-    """A name and each of its two clusters count as one entry, so four names are twelve entries."""
+    """Each name takes three entries: one for itself and one per cluster. So four names fill a page."""
     monkeypatch.setattr(limits, "NAMES_PAGE", limits.NAMES_PAGE._replace(value=12))
     names, seen, after = Names(), [], ""
     sizes = []

@@ -1,4 +1,4 @@
-"""The page at `/`: its content, safe texts, and readable colours."""
+"""The page at `/`: its content, the escaping of text, and the contrast of colours."""
 
 import re
 from base64 import b64encode

@@ -1,4 +1,4 @@
-"""Queries to the server of `--prometheus-url`: answers, faults, and a page that does not wait for either."""
+"""Queries to the server at `--prometheus-url`, and their faults. A silent server does not block the page."""
 
 import asyncio
 import ssl

@@ -25,7 +25,7 @@ def member(cluster, trust, unknown_since=None, domain="cluster.local"):
 
 
 def since(trust, *, root=None, issuer=None):
-    """Return a copy of *trust* in which *root* was added, or the issuer was changed, an hour ago."""
+    """Return a copy of *trust* in which *root* was added an hour ago, or the issuer changed an hour ago."""
     if issuer:
         return msgspec.structs.replace(trust, issuer_since=NOW - 3600)
     roots = tuple(
@@ -80,7 +80,7 @@ def test_a_root_is_removed_when_no_cluster_needs_it(other, urgency, text):
 
 
 def test_another_trust_domain_needs_the_root_in_its_mesh_configuration():
-    """The other trust domain's ztunnels do not call our ztunnels, so the added root counts at once."""
+    """The other trust domain's ztunnels do not call ours, so no wait is needed after the root is added."""
     theirs = Root("c" * 64, "CN=theirs", NOW + DAY, "other.org", NOW)
     trust = Trust((theirs, OLD), theirs.key_sha256, NOW, DAY)
     (obstacle,) = before_signing([member("west", trust, domain="other.org")], NEW, NOW)

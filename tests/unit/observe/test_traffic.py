@@ -1,6 +1,6 @@
 """Traffic between clusters, from the answer of a real Prometheus 2.34 to our query.
 
-Prometheus had read metrics in ztunnel's format. Some connections succeed, some stay in the cluster, and some
+Its input was metrics in ztunnel's format. Some connections succeed, some stay in the cluster, and some
 leave the mesh. Others fail at the gateway of a known or an unknown cluster.
 """
 

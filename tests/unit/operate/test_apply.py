@@ -1,4 +1,4 @@
-"""The owner of an object, and the changes to it."""
+"""Who owns an object, and how changes to the object are shown."""
 
 import pytest
 

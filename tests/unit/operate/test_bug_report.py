@@ -1,4 +1,4 @@
-"""A bug report has the data that is needed to find a problem, and never secrets."""
+"""A bug report has the data that is needed to find a problem. It never contains secrets."""
 
 import msgspec
 import pytest

@@ -68,10 +68,10 @@ def test_a_peer_must_be_connected_on_every_replica():
 
 
 def test_without_peerds_pages_the_conditions_count():
-    """The debug pages cannot be read from release 0.1.0, or without rights on Pods."""
+    """The debug pages cannot be read if peerd is release 0.1.0, or if the user has no rights on Pods."""
     here = msgspec.structs.replace(cluster("east", "west"), replicas=(), unknown={"peerd": "no right"})
     assert {each.level for each in problems(all_lines(here))} == {Level.UNKNOWN}
-    _, unsure = one(lines(links.peers, here))  # a good status stays good when peerd stops
+    _, unsure = one(lines(links.peers, here))  # a good status may be outdated if peerd has stopped
     assert (unsure.level, unsure.reason) == (Level.UNKNOWN, "no right")
     lost = link("west", "west")
     lost["status"]["conditions"][1] = condition("gloo.solo.io/PeerConnected", "False", "no heartbeat")

@@ -1,4 +1,4 @@
-"""The report: formats for scripts, text without a terminal, and JSON like that of Linkerd."""
+"""The report's formats: for scripts, as text when there is no terminal, and as Linkerd-style JSON."""
 
 import re
 from pathlib import Path

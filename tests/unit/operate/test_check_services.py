@@ -1,4 +1,4 @@
-"""Checks of global services and of the policies in front of them."""
+"""Checks of global services and of the policies that protect them."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""`peerd install`: the meaning of a description, and the arguments for kubectl and helm."""
+"""`peerd install`: how it reads a cluster's description, and what it passes to kubectl and helm."""
 
 import json
 import os

@@ -97,7 +97,7 @@ async def test_removing_a_machine_keeps_objects_that_others_need(operator):
     await operator.remove("two")
     assert operator.labels() == {"peerd.io/machines": "true"}
     operator.put(*by_hand, spec={"address": "203.0.113.7"})
-    remote = {"address": "203.0.113.8", "serviceAccount": "reviews"}  # as peerd writes an endpoint of a peer
+    remote = {"address": "203.0.113.8", "serviceAccount": "reviews"}  # like a generated endpoint of a peer
     tree = {"apiVersion": by_hand[0], "kind": by_hand[1], "metadata": {"name": "remote", "namespace": "shop"}}
     operator.server.put({**tree, "spec": remote}, manager=FIELD_MANAGER)
     await operator.add("two")
@@ -106,7 +106,7 @@ async def test_removing_a_machine_keeps_objects_that_others_need(operator):
 
 
 async def test_the_clusters_own_network_may_be_named(operator):
-    """This is the same as naming no network. Otherwise two workloads would have the same address."""
+    """It is treated like no network at all. Otherwise two workloads would have the same address."""
     await operator.add("legacy", network="east-net")
     assert "network" not in operator.server.objects("WorkloadEntry")["shop", "legacy-machine"]["spec"]
     assert "endpoints" not in operator.server.objects("ServiceEntry")["shop", "legacy"]["spec"]

@@ -50,7 +50,7 @@ def test_a_folder_can_be_written_again_from_the_workload_entry():
 
 @pytest.mark.parametrize("network", ["", "vm-net"])
 def test_exactly_one_workload_matches_the_machines_ztunnel(network):
-    """ztunnel finds its workload by namespace, name and account. A second match may have another network."""
+    """ztunnel finds its workload by namespace, name and account. Two matches might differ in network."""
     machine = Machine("shop", "legacy", "203.0.113.5", "legacy", network, PORTS)
     kinds = {"WorkloadEntry", "ServiceEntry"}
     trees = [

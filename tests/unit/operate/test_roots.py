@@ -40,7 +40,10 @@ def row(name, issuer=OLD, *, new="", changed=LONG_AGO, domain="cluster.local", h
 
 @pytest.fixture
 def ask(monkeypatch):
-    """Return a function that finds the clusters that block a step. A page of None means no peerd."""
+    """Return a function that finds the clusters that block a step.
+
+    *pages* has the page of each cluster, or None if the cluster runs no peerd.
+    """
 
     async def asked(step, pages, changed=(), key=OLD):
         async def find(cluster):
@@ -91,7 +94,7 @@ async def test_a_cluster_that_does_not_answer_blocks_the_step(ask, answer):
 
 
 def findings(*rows, **certificates):
-    """Return the level of each finding in east, by its text. East's `/debug/mesh` shows *rows*."""
+    """Map the text of each finding in east to its level. East's `/debug/mesh` shows *rows*."""
     fields = overview("east")["certificates"] | certificates
     shows = replica("east", "west", overview=overview("east", certificates=fields), mesh=list(rows))
     (line,) = check(mesh(cluster("east", "west", replicas=(shows,))))

@@ -1,4 +1,4 @@
-"""The dialler connects to the peers that Gateways name. No input makes it give up on a peer for ever."""
+"""The dialler connects to the peers named in Gateways. No input makes it give up on a peer for ever."""
 
 import asyncio
 import random

@@ -55,7 +55,7 @@ class Recorded(ImportStorage):
 
 
 class World:
-    """An importer with one peer. `changes()` returns what derivation has received since its last call."""
+    """An importer with one peer. `changes()` returns what derivation has received, each change only once."""
 
     def __init__(self):
         self.seen = []

@@ -36,7 +36,7 @@ def member(cluster, address="", *, issuer="", **fields):
 
 
 def link(cluster, *, automatic=True, connected=True, **fields):
-    """Return one of our links. Its peer matches `member`, and was heard a moment ago."""
+    """Return one of our links. Its peer is `member(cluster)`, and was heard a moment ago."""
     peer = member(cluster)
     remote = RemotePeer(
         ObjectKey("istio-system", f"{'istio-remote-peer' if automatic else 'my'}-{cluster}"),
@@ -83,7 +83,7 @@ def test_an_automatic_link_follows_its_peer_while_the_written_one_is_broken():
 
 @pytest.mark.parametrize("field", ["network", "trust_domain", "namespace", "service_account", "issuer"])
 def test_a_link_follows_changes_that_peers_report(field):
-    """A cluster without a gateway needs these reports, because a changed peer cannot dial it directly."""
+    """A cluster without a gateway needs these reports, because the peer that changed cannot dial it."""
     changed = member("east", **{field: "f" * 64})
     silent = link("east", connected=False)
     assert choose(silent, reported=[changed], allowed=[Allowed()]).links == {"east": changed}

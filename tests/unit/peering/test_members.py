@@ -49,7 +49,7 @@ async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch):
 
 
 class Mesh:
-    """Clusters numbered 0 to *size* - 1. Each has its connections, and the peers that it asks for members."""
+    """Clusters numbered 0 to *size* - 1. Each has links, and asks some of its peers for members."""
 
     def __init__(self, size):
         self.links = [set() for _ in range(size)]

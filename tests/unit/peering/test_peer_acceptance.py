@@ -84,7 +84,7 @@ def test_a_gateway_adds_the_control_plane_it_names_until_it_is_deleted(authorize
 
 
 def test_an_automatic_link_adds_a_control_plane_only_once_that_one_has_answered_there():
-    """Until that control plane answers, only another member has stated its identity.
+    """Until that control plane answers, its identity is known only from another member's report.
 
     That member could name any workload.
     """

@@ -11,7 +11,7 @@ from peerd.xds.core.protobuf import decode_frame, read_map_entry
 
 
 class Importing(PeerSubscription):
-    """A subscription, and an importer that applies its results."""
+    """A subscription that also applies the received changes, as an importer would."""
 
     def __init__(self, type_url, held, lineage):
         super().__init__(type_url, held, lineage)

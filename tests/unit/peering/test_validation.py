@@ -107,7 +107,7 @@ def test_each_fault_is_named(fields, words):
     ],
 )
 def test_names_are_single_labels(name, namespace, domain):
-    """If dots were allowed, a service could take the name of a website or of another namespace's service."""
+    """If dots were allowed, a service could pose as a website or as a service of another namespace."""
     own = f"{name}.{namespace}"
     service = with_(
         GOOD, name=name, namespace=namespace, global_host=f"{own}.{domain}", local_host=f"{own}.svc.x"

@@ -20,7 +20,7 @@ NAMES = {f"shop/s{number}" for number in range(MANY)}
 
 
 class World:
-    """An importer with a journal and a synced peer with many services."""
+    """An importer with a journal. Its peer has synced and exports many services."""
 
     def __init__(self, path):
         self.seen = []
@@ -100,7 +100,7 @@ async def test_linked_again_after_it_left_a_peer_begins_with_nothing(world):
 
 
 async def test_a_restart_while_a_peer_leaves_withdraws_the_rest(world, path):
-    """The rest is removed if the Gateway is gone, and counts as incomplete if it is there (D13)."""
+    """If the Gateway is gone, the remaining imports are removed. If not, they count as incomplete (D13)."""
     world.importer.start_unlink(KEY)
     world.importer.withdraw(KEY, IMPORT_BATCH)
     left = world.held()

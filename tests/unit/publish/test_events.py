@@ -1,4 +1,4 @@
-"""Events: written once, counted when they repeat, limited, and never waited for."""
+"""An Event is written once, and its repeats are counted. Events are limited, and nothing waits for them."""
 
 import asyncio
 import random
@@ -180,7 +180,7 @@ async def test_events_are_written_when_the_api_server_works_again(rig, failure):
 
 
 async def test_a_refused_event_is_dropped(rig):
-    """The answer is 403 also if the namespace is being deleted."""
+    """The API server also answers 403 while the namespace is being deleted."""
     rig.api.fail = [status(403, "Forbidden")]
     rig.record("A")
     rig.record("B")

@@ -1,4 +1,4 @@
-"""Conditions follow from a peer's state as the table in docs/status.md says."""
+"""A peer's state determines the conditions, as the table in docs/status.md says."""
 
 import re
 from pathlib import Path as FilePath
@@ -88,7 +88,7 @@ def test_a_drained_cluster_is_named_on_both_gateways(percent, text):
 
 
 def test_a_gateway_to_this_cluster_itself_is_only_accepted():
-    """`Accepted` has the reason `Self` (D15). No connection is made, so no condition describes one."""
+    """`Accepted` has the reason `Self` (D15). peerd does not dial, so it sets no connection conditions."""
     by_type = conditions(PeerFacts(PeerState.SELF))
     assert short(by_type[gw.ACCEPTED]) == "True, Self"
     assert not {gw.CONNECTED, gw.SUCCEEDED, gw.DATA_PLANE} & set(by_type)

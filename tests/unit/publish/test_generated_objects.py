@@ -1,4 +1,4 @@
-"""Generated objects follow all changes. They are deleted only with proof that they are no longer wanted."""
+"""Generated objects follow all changes. An object is deleted only with proof that it is no longer wanted."""
 
 from peerd.limits import GENERATED_BYTES, hits
 from peerd.model.federation import FederatedName

@@ -1,4 +1,4 @@
-"""The ConfigMap with the roots in every namespace. One replica updates outdated copies, at a limited rate."""
+"""Every namespace has a ConfigMap with the roots. One replica updates outdated copies, at a limited rate."""
 
 import asyncio
 from contextlib import asynccontextmanager

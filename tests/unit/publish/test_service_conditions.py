@@ -80,7 +80,7 @@ def test_a_local_name_with_takeover_is_named_after_the_global_one():
 
 
 def test_conflicts_have_the_reasons_of_the_multi_cluster_services_api():
-    """The first conflicting field gives the reason. The message names all of them."""
+    """The first conflicting field determines the reason. The message describes all conflicts."""
     topic = f"conflict {HOST} "
     ports = warning(topic, "spec.ports", "Conflict: ports")
     scope = warning(topic, "metadata.labels[solo.io/service-scope]", "scope")

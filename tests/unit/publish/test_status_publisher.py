@@ -261,7 +261,7 @@ async def test_a_problem_is_shown_in_the_status_of_services_and_our_gateways(rig
 
 
 async def test_beside_istiod_its_conditions_are_not_written():
-    """Accepted, Programmed, addresses and the class istio-remote belong to istiod (D33)."""
+    """istiod owns the class istio-remote, the addresses, and the conditions Accepted and Programmed (D33)."""
     rig = Rig(beside=True)
     rig.gateway()
     controllers = {

@@ -1,4 +1,4 @@
-"""Objects as JSON or as trees become the same records; an error names the field and its type."""
+"""An object decodes to the same record from JSON and from a tree. An error names the field and its type."""
 
 # ruff: noqa: E501 (a table of cases)
 

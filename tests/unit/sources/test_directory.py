@@ -64,7 +64,7 @@ class Directory:
         target.write_text(text or namespaces(**labels))
 
     async def settle(self):
-        """Wait for longer than the sum of the scan interval and the 200 ms delay before a file is read."""
+        """Wait until changed files have been read. That takes one scan interval plus a delay of 200 ms."""
         await self.time.advance(0.35)
 
 

@@ -17,7 +17,7 @@ ONE, TWO = service_entry("ext", "one.example"), service_entry("ext", "two.exampl
 
 
 def reading(script):
-    """Return a feed that yields or raises the script's steps in order, and continues after a restart."""
+    """Return a feed that yields each step of *script*, or raises it. A restart continues at the next step."""
 
     async def read():
         while script:

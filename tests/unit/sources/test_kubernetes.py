@@ -34,7 +34,7 @@ def put_generated(server, *, labelled=True):
 
 @virtual
 async def test_of_all_config_maps_only_the_mesh_configuration_is_read():
-    """Requests name this ConfigMap, so a server with thousands of them sends only this one."""
+    """peerd asks for this ConfigMap by name, so the server does not send thousands of others."""
     server = kinds.cluster()
     places = [("istio-system", name) for name in ("istio", "istio-canary", "istio-ca-crl", "other")]
     for namespace, name in [*places, ("shop", "istio")]:
@@ -145,7 +145,7 @@ async def test_copies_of_generated_objects_and_generated_services_are_ordinary_o
 
 @virtual
 async def test_an_object_can_become_generated_and_back():
-    """Derivation sees this as a deletion of the user's object, and later as a new object."""
+    """For derivation, the user's object is first deleted and later created again."""
     server = kinds.cluster()
     server.put(kinds.service_entry("autogen", "a.example"))
     async with running(server) as sink:

@@ -1,4 +1,4 @@
-"""Fields, types and words that an API server would refuse are corrected or reported, for all kinds."""
+"""In every kind, peerd corrects or reports the fields, types and enum values that an API server refuses."""
 
 import copy
 
@@ -28,7 +28,7 @@ class Word(str):
 
 
 def example(word, deep=4):
-    """Return a valid value of a type in fields.json."""
+    """Return a valid value for *word*, which is a type in fields.json."""
     shape, _, rest = word.partition(" of ")
     if word in PLAIN:
         return PLAIN[word]

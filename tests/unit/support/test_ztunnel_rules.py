@@ -245,7 +245,10 @@ def test_violations_across_resources_are_found(records, reason):
 
 
 def test_a_listed_policy_of_another_scope_is_found():
-    """ztunnel applies policies of wider scopes by itself. A listed one must have lost its selector."""
+    """ztunnel applies policies of wider scopes by itself.
+
+    If a workload lists such a policy, the policy has lost its selector.
+    """
     problems = world_violations(WORLD, (change(POLICY, scope=PolicyScope.NAMESPACE),), network="net1")
     assert problems == ["c//Pod/ns/a: lists ns/p, whose scope is NAMESPACE (item 34)"]
 

@@ -1,4 +1,4 @@
-"""Dials of a real TLS server: which step fails, and with which message."""
+"""Dialling a real TLS server: which step fails, and with which message."""
 
 import asyncio
 import contextlib

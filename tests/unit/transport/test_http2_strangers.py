@@ -156,7 +156,7 @@ async def test_a_handler_that_waits_for_something_else_ends_with_its_stream(read
 
 
 class Client(asyncio.Transport):
-    """A client that sends bytes to the port for ztunnels. The server does not read its streams."""
+    """A client that sends raw bytes to the ztunnel port. No handler reads the streams that it opens."""
 
     def __init__(self, data, turns=None):
         super().__init__()

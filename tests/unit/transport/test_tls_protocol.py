@@ -86,7 +86,7 @@ class Wire(asyncio.Transport):
 
 
 class End(asyncio.Protocol):
-    """Stores the received data. If *answer* is given, it replies to the first data and closes."""
+    """Stores the received data. If *answer* is given, sends it when the first data arrives, and closes."""
 
     def __init__(self, answer=b""):
         self.answer = answer
@@ -146,7 +146,7 @@ async def test_a_long_queue_of_turns_needs_few_turns_and_keeps_its_order():
 
 
 async def test_an_end_in_the_middle_of_received_data_drops_nothing_that_was_sent(tls):
-    """The client keeps sending after the server's close. An error here would drop the queued answer."""
+    """The client keeps sending after the server has closed. An error here would drop the queued answer."""
     client, server = End(), End(answer=b"bye")
     near, far = connected(tls, client, server)
     for text in (b"one", b"two", b"three"):

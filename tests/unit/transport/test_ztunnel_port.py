@@ -68,7 +68,7 @@ async def test_large_requests_at_once_share_the_small_window_of_their_connection
 
 
 async def test_the_transport_accepts_the_longest_token_and_never_logs_it(caplog):
-    """Tokens have their own size limit. The longest one must fit beside other headers (`XDS_HEADER_…`)."""
+    """Tokens have their own size limit. The longest token must fit beside other headers (`XDS_HEADER_…`)."""
     caplog.set_level(logging.DEBUG)
     server = echo_server()
     channel = GrpcChannel(await server.start())

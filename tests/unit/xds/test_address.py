@@ -1,4 +1,4 @@
-"""Encoded addresses have the same bytes and versions as istiod's, and the names that ztunnel uses."""
+"""Encoded addresses have the same bytes and versions as istiod's. Their names are those that ztunnel uses."""
 
 import json
 from pathlib import Path

@@ -313,7 +313,7 @@ async def test_an_older_ztunnel_gets_services_in_its_own_format():
 
 
 async def test_a_refusal_is_counted_once_for_each_response():
-    """Repeated NACKs and NACKs for unsent responses are not counted, so they cannot fill the log."""
+    """A NACK is not counted if it is a repeat or refers to an unsent response. So it cannot fill the log."""
     async with running() as service:
         stream, client = await service.ztunnel()
         service.publish(put("a"))
@@ -344,7 +344,7 @@ async def test_a_client_that_stops_reading_gets_merged_updates_later():
             pushed = await response(other)
             assert names(pushed) == ["a"]
             await other.send(other_client.accept(pushed))
-        # The in-memory transport holds one response. The server waits for its ACK and queues nothing.
+        # The in-memory transport holds one response. The server waits for the ACK and queues nothing.
         stream = next(iter(service.ads._streams))
         assert all(not each.queue for each in stream.machine._ordered)
         pushed = await response(slow)

@@ -1,4 +1,4 @@
-"""The order on a stream: policies come before workloads, but removals of policies come after them (D8)."""
+"""The order on a stream: first policies, then workloads, and then removals of policies (D8)."""
 
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.xds.core.rules import TypeRules

@@ -16,7 +16,7 @@ def test_a_frame_equals_protobufs_serialisation_for_every_size_of_length_prefix(
     resource.resource.value = payload
     encoded = frame(resource.name, "abc", any_header("type"), payload)
     expected = response.SerializeToString()
-    # Our encoder writes an empty value, and protobuf leaves it out. The message is the same.
+    # Our encoder writes an empty value, and protobuf leaves it out. Both decode to the same message.
     assert encoded == expected or (not size and decode_frame(encoded).payload == b"")
 
 

@@ -1,4 +1,4 @@
-"""Clients that resume, by versions or by digest, and changes in the meantime."""
+"""Clients resume by versions or by digest. Resources may have changed in the meantime."""
 
 import pytest
 from hypothesis import given, settings

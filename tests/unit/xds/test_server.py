@@ -133,7 +133,7 @@ def test_rejections_are_kept_up_to_a_limit():
 
 
 def test_a_withheld_removal_is_sent_when_its_peer_has_synced():
-    """A peer that has not synced may own the resource, also after our restart (decision D13)."""
+    """The resource may belong to a peer that has not synced. This also holds after our restart (D13)."""
     missing = Missing("remote", "changed")
     driver = Driver(
         ztunnel_store(),
@@ -311,7 +311,7 @@ def test_a_write_that_does_not_end_ends_the_stream():
     driver.publish(put("w"))
     driver.server.next(driver.clock.now)
     driver.clock.now += 30
-    driver.server.writing(driver.clock.now)  # the response waited for its turn until now
+    driver.server.writing(driver.clock.now)  # the response had to wait, and is written only now
     driver.clock.now += 59
     driver.server.check(driver.clock.now)
     driver.clock.now += 2

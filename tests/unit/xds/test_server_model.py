@@ -38,12 +38,12 @@ class DeltaModel(RuleBasedStateMachine):
         self.world = {}  # by workload: payload and alias
         self.policies = {}
         self.store = self.new_store()
-        # The state of the client survives its streams.
+        # The client keeps this state when a stream ends.
         self.held = {url: {} for url in TYPES}
         self.rejected = set()
         self.failures = []
         self.server = None
-        self.steps_left = 0  # the stream cannot be lost during this number of steps
+        self.steps_left = 0  # the number of steps before the stream may be lost
 
     def new_store(self):
         self.interest = Interest()
@@ -193,7 +193,7 @@ class DeltaModel(RuleBasedStateMachine):
     @precondition(lambda self: self.server is not None and self.pending)
     @rule(which=st.integers(0, 3))
     def refuse(self, which):
-        """Answer the oldest response with a NACK for one workload, or with an ACK if it has no workloads."""
+        """NACK one workload of the oldest response. If the response has no workloads, ACK it."""
         response = self.pending[0]
         if response.type_url == ADDRESS and response.resources:
             self.answer({response.resources[which % len(response.resources)].name})

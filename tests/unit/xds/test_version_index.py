@@ -1,4 +1,4 @@
-"""An index of versions finds the resources that a resuming client lacks. It is built in slices on demand."""
+"""An index of versions finds the resources that a resuming client lacks. It is built on demand, in slices."""
 
 import pytest
 

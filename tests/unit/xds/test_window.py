@@ -43,7 +43,7 @@ async def test_a_small_window_is_published_by_one_timer():
     assert sleeper.seen == [(2, 5)]
     sleeper.woken.clear()
     merge.publish()
-    await sleeper.woken.wait()  # streams are woken without a change, too
+    await sleeper.woken.wait()  # streams are woken even if nothing has changed
     merge.close()
 
 
