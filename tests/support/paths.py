@@ -55,7 +55,7 @@ def _end(clusters, client, target):
 
 
 def _direct(clusters, client, target):
-    """Return how a Pod of another cluster on the same network answers a caller (wire-contract §3.4)."""
+    """Return the answer of a Pod that is in another cluster but on the same network (wire-contract §3.4)."""
     name = target.workload.cluster_id
     here, there = clusters[client.cluster].info, clusters[name].info
     if here is not None and there is not None and here.trust_domain != there.trust_domain:

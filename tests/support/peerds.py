@@ -1,6 +1,7 @@
-"""Whole peerds inside the test's process: manifests in a directory, real certificates and sockets.
+"""Complete peerd instances inside the test's process, with real certificates and sockets.
 
-They connect only to loopback, because the manifests name no other addresses.
+Each reads manifests from a directory. It connects only to loopback, because the manifests contain no other
+addresses.
 """
 
 import asyncio
@@ -19,7 +20,7 @@ from peerd.peering.peers import PeerSnapshot
 from peerd.sources.directory import DirectorySource
 from tests.support import manifests
 
-PATIENCE = 60.0  # seconds until a wait fails; passing tests never wait that long
+PATIENCE = 60.0  # timeout in seconds; a test that passes never waits that long
 
 _SYSTEM = """\
 apiVersion: v1
@@ -114,7 +115,7 @@ class Cluster:
     # -- for tests ---------------------------------------------------------------------------------------
 
     async def ztunnel(self, before: Ztunnel | None = None) -> Ztunnel:
-        """Return a ztunnel that has its first addresses and policies. It resumes from *before*, if given."""
+        """Return a ztunnel that has received addresses and policies. It resumes from *before*, if given."""
         roots = (self._certificates / "root-cert.pem").read_bytes()
         client = Ztunnel(self.name, self.bound["--xds-addr"], roots, self._token)
         self._clients.append(client)
@@ -151,5 +152,5 @@ class Cluster:
 
 
 def received(client: Ztunnel, since: int = 0) -> int:
-    """Count the Address resources and removals in the messages from index *since* on."""
+    """Count the Address resources and removals in the client's messages. Skip the first *since* messages."""
     return sum(each.resources + each.removed for each in client.messages[since:] if each.type_url == ADDRESS)

@@ -182,7 +182,7 @@ class PeeringCluster:
             await handshakes_over(self._server)
 
     def gateway(self, other: "PeeringCluster | str", **fields: object) -> RemotePeer:
-        """Return the peer that an istio-remote Gateway to *other* describes. *other* may be an address."""
+        """Return the peer described by an istio-remote Gateway that leads to *other* (cluster or address)."""
         if isinstance(other, PeeringCluster):
             host, port = split_address(other.address)
             name, network = other.name, other.info.network

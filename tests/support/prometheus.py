@@ -50,7 +50,10 @@ class Recording:
 
 
 def board(*, ztunnel: bool = False) -> list[str]:
-    """Return the dashboard's expressions as Grafana sends them: about peerd, or about *ztunnel*."""
+    """Return the dashboard's expressions about peerd, as Grafana sends them.
+
+    If *ztunnel* is true, return those about ztunnel instead.
+    """
     panels = json.loads(BOARD.read_text())["panels"]
     queries = [target["expr"] for panel in panels for target in panel.get("targets", ())]
     for name, value in (("$__rate_interval", "1m"), ("$cluster", ".*"), ("$peer", ".*")):
@@ -65,7 +68,7 @@ def check_traffic(
     *,
     failed: Iterable[tuple[str, str, str]] | None = None,
 ) -> None:
-    """Check that the dashboard shows traffic only from the first to the second cluster of each pair.
+    """Check that the dashboard shows traffic for exactly these *pairs* of clusters: (source, destination).
 
     *failed* lists all pairs with failed connections, each with ztunnel's reason. If *failed* is None,
     failures are not checked.
@@ -91,7 +94,7 @@ def check_data(recording: Recording, expressions: Iterable[str], directory: Path
 
 
 def check_alerts(recording: Recording, expected: Mapping[str, float], directory: Path) -> None:
-    """*expected* maps each alert that fires two hours after the last scrape to its number of instances."""
+    """Check which alerts fire two hours after the last scrape. *expected* is {alert: instance count}."""
     firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
     counts = {f'alertname="{name}"': count for name, count in expected.items()}
     check_values(recording, {firing: counts}, directory, at="2h")
@@ -100,7 +103,7 @@ def check_alerts(recording: Recording, expected: Mapping[str, float], directory:
 def check_values(
     recording: Recording, expected: Mapping[str, Mapping[str, float]], directory: Path, *, at: str = ""
 ) -> None:
-    """*expected* maps each expression to its values by labels. *at* defaults to the last scrape."""
+    """*expected* is {expression: {labels: value}}. *at* defaults to the last scrape."""
     tests = [
         {
             "expr": expression,

@@ -1,4 +1,4 @@
-"""The Pythons of this machine that peerd supports, with the dependencies that pip chooses for each."""
+"""Finds the supported Python versions on this machine, and installs peerd's dependencies for each."""
 
 import hashlib
 import os
@@ -16,7 +16,7 @@ _ASK = "import sys, venv, ensurepip; print('%d.%d' % sys.version_info[:2])"
 
 
 def pythons() -> dict[str, Path]:
-    """Return one interpreter for each version from 3.11 on. Search the PATH and pyenv."""
+    """Return one interpreter for each version, 3.11 or newer. Search the PATH and pyenv."""
     pyenv = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv")) / "versions"
     on_path = [shutil.which(f"python3.{minor}") for minor in range(11, 30)]
     by_version: dict[str, Path] = {}

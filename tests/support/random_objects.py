@@ -1,4 +1,4 @@
-"""Random objects of every kind that peerd reads. With so few names, they often refer to each other."""
+"""Random objects of every kind that peerd reads. Only a few names exist, so references often match."""
 
 import operator
 

@@ -139,7 +139,7 @@ def _way(draw, name="", network=""):
 
 
 ways = _way()
-# The last address is that of one of our Pods.
+# The last address also belongs to one of our Pods.
 _PLACES = tuple((host, 15008) for host in ("192.0.2.1", "192.0.2.3", "10.0.0.1"))
 _ANNOUNCED = tuple(DataPlaneAddress("IPAddress", host, port, 15012) for host, port in _PLACES)
 

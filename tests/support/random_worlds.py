@@ -110,7 +110,7 @@ _peering = st.one_of(
 )
 # Puts are drawn more often than deletions. Otherwise worlds would be almost empty.
 _events = st.one_of(_puts, _puts, _peering, _peering, _allocations, _istiods, _KINDS.flatmap(_delete))
-# The start of a history: a linked cluster with a few names of its own, with or without a segment.
+# The start of a history: a linked cluster with a few Services and Pods. It may belong to a segment.
 _grounds = st.builds(
     lambda system, own, first, second, services: [*_ALLOCATED, system, *own, *first, *second, *services],
     _systems,

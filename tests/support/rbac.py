@@ -46,8 +46,8 @@ class Grant:
         """Whether this right allowed a request.
 
         If a role has `resourceNames`, it allows `list` and `watch` only with one of these names in the field
-        selector. The audit log then shows that name. A server-side apply that created the object also needed
-        `create`.
+        selector. The audit log then shows that name. If a server-side apply created the object, the request
+        also needed the verb `create`.
         """
         verbs = {request.verb}
         if request.verb == "patch" and request.status == http.HTTPStatus.CREATED:

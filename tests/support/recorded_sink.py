@@ -16,7 +16,7 @@ class RecordedSink:
     def __init__(self):
         self.objects: Told = {}
         self.at_sync: Told | None = None
-        """The objects at the time of `synced`."""
+        """The objects that existed when the source called `synced`."""
         self.owned: dict[tuple[str, ObjectKey], dict[str, object]] = {}
         self.problems: dict[str, tuple[Diagnostic, ...]] = {}
         self.batches: list[list[ObjectChange]] = []

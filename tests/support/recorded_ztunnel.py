@@ -35,7 +35,7 @@ def say(**what: object) -> None:
 
 
 async def open_stream(channel: GrpcChannel, method: str) -> ClientStream:
-    """Open a stream as ztunnel does: it reads the token's file each time."""
+    """Open a stream. Like ztunnel, read the token file again for each stream."""
     token = Path(os.environ["AUTH_TOKEN"]).read_text()  # noqa: ASYNC240 (blocking is harmless here)
     headers = {"authorization": f"Bearer {token}", "clusterid": os.environ["ISTIO_META_CLUSTER_ID"]}
     return await channel.open(method, headers)

@@ -18,7 +18,7 @@ _PAUSE = 1.0
 
 
 class Workload:
-    """A mutual TLS server, and a client that keeps calling all other workloads, each time with a handshake.
+    """A mutual TLS server and client. It keeps calling all other workloads, each time with a new handshake.
 
     Like a ztunnel, it asks the CA at the address *ca* for a certificate and for the roots to trust. *roots*
     returns the mounted roots, which verify the CA. *token* returns a token of `ACCOUNT`.

@@ -75,7 +75,7 @@ class Link:
 
 
 class Scenario:
-    """The clusters of one file, all with *settings* (peerd/model/mesh.py). `play` and `steps` run it."""
+    """The clusters of one file, all with *settings* (peerd/model/mesh.py). Run it with `play` or `steps`."""
 
     def __init__(self, path, **settings):
         self._common = settings
@@ -176,7 +176,7 @@ class Scenario:
         self.clusters[name].apply(changes)
 
     def _new_namespaces(self, name, changes):
-        """Return the missing namespaces of these objects, because an API server would require them."""
+        """Return changes that create any missing namespaces. An API server would require them too."""
         put_here = [each for each in changes if isinstance(each, ObjectChange) and each.object is not None]
         there = {key.name for kind, key in self._objects[name] if kind == "Namespace"}
         there |= {each.key.name for each in put_here if each.kind == "Namespace"}
@@ -184,7 +184,7 @@ class Scenario:
         return [put("Namespace", {"metadata": {"name": each}}) for each in sorted(wanted - there)]
 
     def wrong(self, ask, clusters):
-        """Return the questions with a wrong answer. *clusters* has what each cluster's ztunnels see."""
+        """Return the questions with a wrong answer. The answers are computed from *clusters*."""
         mismatches = []
         for question, expected in ask.items():
             answer = self._answer(question, clusters)
@@ -248,7 +248,7 @@ class Scenario:
         return [put(kind, tree)]
 
     def _some_pods(self, cluster, text, body):
-        """Return the changes that set the number of an app's Pods in one place. Extra Pods are deleted."""
+        """Return the changes that scale an app's Pods in one locality. Extra Pods are deleted."""
         owner, _, place = text.partition(" in ")
         namespace, _, app = owner.partition("/")
         suffix = f"-{place.partition('/')[2]}" if place else ""

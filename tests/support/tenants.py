@@ -11,7 +11,7 @@ from tests.support.ztunnel_choice import Client, RefusedError, Ztunnel
 
 TENANT = "a-tenant"  # sorts before all others, so it wins where only the order of names decides
 OTHERS = ("shop", "bank", "nobody")
-"""Namespaces with clients: two with services, and one without any."""
+"""The namespaces of the clients. Two of them have services, and one has none."""
 
 GLOBAL = {"solo.io/service-scope": "global"}
 SEGMENT = [
@@ -116,7 +116,7 @@ ADDRESSES = (
 
 
 def derived(changes):
-    """Derive *changes*, with addresses for all names that need one."""
+    """Run derivation on *changes*, and allocate an address for each name that needs one."""
     world, seen = World(Settings(cluster_id="east")), Seen()
     given = list(changes)
     taken = {
@@ -176,7 +176,7 @@ def _answer(ztunnel, client, destination):
 
 
 def _target(target):
-    """Return what a caller sees of the answering workload, without its other services."""
+    """Return what a caller sees of the workload that answers. Omit the workload's other services."""
     return (
         target.workload.uid,
         target.share,
@@ -212,7 +212,7 @@ def seen_by_peers(seen):
 
 
 def policies(seen):
-    """Return the policies of all namespaces except TENANT, and the policies that their workloads use."""
+    """Return all policies outside namespace TENANT, and which policies each workload outside it uses."""
     rules = {name: each for name, each in seen.parts["policies"].items() if not name.startswith(f"{TENANT}/")}
     for name, each in seen.parts["addresses"].items():
         if isinstance(each, Workload) and each.namespace != TENANT:

@@ -14,7 +14,7 @@ from tests.support.ztunnel_choice import identity_of
 
 
 def view(cluster):
-    """Return services with their endpoints, gateways of other networks, exports, and messages for users."""
+    """Return services (with their endpoints), gateways of other networks, exports, and messages for users."""
     services = [record for record in cluster.addresses.values() if isinstance(record, Service)]
     workloads = [record for record in cluster.addresses.values() if isinstance(record, Workload)]
     ways = [record for record in workloads if record.uid.startswith("NetworkGateway/")]

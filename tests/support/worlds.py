@@ -18,7 +18,7 @@ from peerd.model.mesh import Settings
 
 
 class Inputs:
-    """Everything that was put and not deleted, in the order of each input's latest put."""
+    """The inputs that exist now, ordered by when each was last written."""
 
     def __init__(self):
         self._held: dict[tuple[str, object], Change] = {}

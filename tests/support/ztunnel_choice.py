@@ -84,7 +84,10 @@ class Ztunnel:
     # -- look-ups (§3.2) ---------------------------------------------------------------------------------
 
     def named(self, client, hostname):
-        """Return the service of a host name, as for DNS and inbound requests. Exact names beat wildcards."""
+        """Find a service by host name, as ztunnel does for DNS and inbound requests.
+
+        An exact name wins over a wildcard.
+        """
         exact = [each for each in self._services.values() if each.hostname == hostname]
         wild = [
             service
@@ -106,7 +109,7 @@ class Ztunnel:
         return tuple(a for member in members if member.network == client.network for a in member.addresses)
 
     def behind(self, client, address):
-        """Return the service of a VIP: exact addresses first, then the longest prefix."""
+        """Return the service of a VIP. An exact address wins; otherwise the longest prefix wins."""
         exact = []
         blocks = []
         for service in self._services.values():
@@ -252,7 +255,7 @@ class Ztunnel:
         return Target(workload, share, DOUBLE_HBONE, 0, authority, sans, outer, waypoint, problem)
 
     def _way_in(self, client, workload):
-        """Return the identities of the gateway in front of a remote workload, or else the problem."""
+        """Return the identities of a remote workload's gateway, and the problem if no gateway is found."""
         if workload.network_gateway is None:
             return (), "no valid destination: another network, and no gateway"
         gateway = self.gateway(client, workload.network_gateway)
@@ -265,7 +268,7 @@ class Ztunnel:
 
 
 def _ranked(client, services):
-    """Choose a visible service: in the client's namespace, else canonical, else the first by name."""
+    """Choose a visible service. Prefer the client's namespace, then a canonical service, then name order."""
     visible = [
         service
         for service in services
@@ -285,7 +288,7 @@ def _capacity(workload):
 
 
 def _reachable(client, workload):
-    """A workload without address and host name can only be reached through the gateway of its network."""
+    """A workload with neither address nor host name can be reached only through its network's gateway."""
     if workload.addresses or workload.hostname:
         return True
     return workload.network != client.network and workload.network_gateway is not None
@@ -304,7 +307,7 @@ def _listens(service, workload, port, *, waypoint):
         return known is not None or workload.application_tunnel is not None
     if known is None:
         return False
-    # If the service has a target port, the endpoint counts even if it does not list the port.
+    # If the service has a target port, even an endpoint that does not list the port is usable.
     return bool(known.target_port) or _entry(service, workload, port) is not None
 
 

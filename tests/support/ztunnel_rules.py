@@ -1,8 +1,8 @@
-"""ztunnel's rules for the resources that it receives, as checks (wire-contract §1.6, §2.2, §6).
+"""Checks that resources follow ztunnel's rules (wire-contract §1.6, §2.2, §6).
 
 `violations` takes a resource or its record, and returns a sentence for each broken rule. The rules cover
 values that ztunnel rejects, and values that it accepts but does not use as intended. `world_violations`
-checks a whole set of resources. For example, it finds references to missing names, and shared VIPs.
+checks a whole set of resources. For example, it finds shared VIPs and references to missing names.
 """
 
 from collections import Counter, defaultdict
@@ -27,7 +27,7 @@ _PORTS = range(1, 65_536)
 
 
 def violations(item, type_url=""):
-    """Return every rule that *item* alone breaks. *type_url* defaults to the type in a Resource's frame."""
+    """Return the rules that *item* breaks by itself. *type_url* defaults to the type in a Resource frame."""
     if isinstance(item, Resource):
         return list(_resource_violations(item, type_url))
     return _record_violations(item)

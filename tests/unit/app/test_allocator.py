@@ -16,7 +16,7 @@ from tests.support.timers import Timers
 
 
 def pool_of_two(host, pool, taken):
-    """Return the first free address of a pool that has only two, or None."""
+    """Return the first free address of a pool of two addresses. Return None if both are taken."""
     for last in (1, 2):
         if bytes((240, 64, 0, last)) not in taken:
             return Allocation(bytes((240, 64, 0, last)), b"")

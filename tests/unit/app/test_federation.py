@@ -1,4 +1,4 @@
-"""No change between the first sync and the first dial is lost."""
+"""No change is lost between the first sync and the first connection to a peer."""
 
 import msgspec
 import pytest
@@ -161,7 +161,7 @@ async def test_saved_services_are_part_of_the_first_derivation(restored):
 
 
 async def test_saved_services_that_do_not_fit_an_edited_gateway_are_withdrawn(restored):
-    """The peer counts as unknown, so ztunnels keep its names until it has synced (D13)."""
+    """The peer counts as unknown, so ztunnels keep the peer's names until it has synced (D13)."""
     restored.start(msgspec.structs.replace(WEST, network="another"))
     assert ImportChange(WEST.key, "shop/reviews", None) in restored.changes
     assert restored.unsynced()

@@ -1,4 +1,4 @@
-"""Objects from a source reach all its followers, and peerd notices a rebuilt cluster."""
+"""All followers receive the objects from a source, and peerd notices if the cluster was rebuilt."""
 
 from peerd.app.intake import Intake, LineageCheck
 from peerd.app.problems import Problems

@@ -42,7 +42,7 @@ def address(rig):
 
 
 def follow(rig, *stores):
-    """Tell the stores about the link in the API server, as their source does."""
+    """Read the link from the API server and pass it to the stores, as a source would."""
     for store in stores:
         store.follow([ObjectChange("Gateway", KEY, decode_tree(kinds.GATEWAY, written(rig)))])
 

@@ -1,4 +1,4 @@
-"""Each batch of changes becomes one revision: derived in slices, and visible only when complete (D3)."""
+"""A batch of changes becomes one revision. It is derived in slices, and visible only when complete (D3)."""
 
 import asyncio
 import contextlib

@@ -163,7 +163,7 @@ async def test_one_of_three_replicas_writes_the_status():
 
 @virtual
 async def test_a_killed_writer_is_replaced_and_changes_are_written():
-    """The replacement takes at most 20 s. Objects that are already correct are not written again."""
+    """Another replica takes over within 20 s. Objects that are already correct are not written again."""
     async with running() as rig:
         killed = rig.writer
         (other,) = [each for each in rig.replicas if each is not killed]

@@ -1,6 +1,7 @@
 """When a peer with many imports is removed, its imports are withdrawn first.
 
-Only then does derivation get the deletion of the peer's Gateway, and later changes of that Gateway.
+Derivation learns only afterwards that the peer's Gateway was deleted. Any later changes of that Gateway are
+delayed too.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Which changes a resuming ztunnel does not receive while a linked peer has not synced (D13)."""
+"""Until a linked peer has synced, some changes are withheld from a ztunnel that resumes (D13)."""
 
 import pytest
 from structlog.testing import capture_logs
@@ -21,7 +21,7 @@ PEER = ObjectKey("istio-system", "peer-west")
 def rule(*objects, unsynced=True, unknown=False, present=(), cluster="east", domains=("mesh.internal",)):
     """Return the `Withholding` rule for a cluster with one peer.
 
-    *unsynced* means that the peer has not synced, and *unknown* that none of its state was restored. The
+    *unsynced* means that the peer has not synced. *unknown* means that none of its state was restored. The
     names in *present* count as changed. All other names count as removed.
     """
     return Withholding(

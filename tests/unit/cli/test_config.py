@@ -1,4 +1,4 @@
-"""Settings of `peerd serve`: their sources and values. An error names setting, value and fix."""
+"""Settings of `peerd serve`: their sources and values. Each error shows the setting, its value and a fix."""
 
 import re
 import subprocess

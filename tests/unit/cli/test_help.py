@@ -22,7 +22,7 @@ COMMANDS = dict(commands(main))
 
 
 def examples(text):
-    """Yield the command and the options of each call of peerd in a help text."""
+    """Find each call of peerd in a help text, and yield the call's command and options."""
     joined = re.sub(r"\\\n\s*", "", text).replace("Example: ", "\n")
     for call in re.findall(r"^ *(peerd .*)$", joined, re.MULTILINE):
         for part in call.partition("  #")[0].split("&&"):

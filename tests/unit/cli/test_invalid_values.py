@@ -1,4 +1,4 @@
-"""Each command reports an invalid value in one line with setting, value and fix, and exits with code 2."""
+"""On an invalid value, each command exits with code 2. One line shows the setting, the value and a fix."""
 
 import pytest
 from click.testing import CliRunner

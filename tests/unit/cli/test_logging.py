@@ -1,4 +1,4 @@
-"""Logs are one JSON object per line, or console lines. Loggers of dependencies have the same format."""
+"""Each log line is a JSON object or console text. Libraries log in the same format as peerd."""
 
 import json
 import logging

@@ -1,4 +1,4 @@
-"""IP addresses: which texts are valid, and which addresses host names get."""
+"""IP addresses: which texts are valid, and how addresses are allocated to host names."""
 
 import ipaddress
 from ipaddress import IPv4Network, IPv6Network

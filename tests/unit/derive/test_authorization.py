@@ -266,7 +266,7 @@ CALLERS = {
         ({"trustDomains": ["east.example"], "notPrincipals": [EAST]}, set()),
         ({"trustDomains": ["east.example"], "namespaces": ["bank"]}, set()),
     ],
-    ids=lambda param: str(sorted(param) if isinstance(param, set) else param),  # equal ids in all workers
+    ids=lambda param: str(sorted(param) if isinstance(param, set) else param),  # same ids in all workers
 )
 @pytest.mark.parametrize("action", ["ALLOW", "DENY"])
 def test_trust_domains_select_the_callers_of_these_domains(source, admitted, action):

@@ -48,7 +48,7 @@ SLICE = {
     "endpoints": [{"addresses": ["nowhere"]}],
 }
 
-# The object, the field that its problem names, and a part of the message.
+# Each case has a bad object, the field that is reported, and a part of the message.
 BAD = [
     (pod("10.0.0.999"), "status.podIPs", "'10.0.0.999'"),
     (pod("10.0.0.1", "::x"), "status.podIPs", "'::x'"),

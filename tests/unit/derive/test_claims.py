@@ -84,7 +84,7 @@ def test_an_entry_in_the_system_namespace_is_visible_everywhere():
     ids=["a VM", "a Node", "a gateway", "nobody"],
 )
 def test_a_workload_with_an_address_of_others_is_only_reached_through_services(address, network, of_others):
-    """Such a workload is marked HOST_NETWORK, because ztunnel never looks those up by address."""
+    """Such a workload is marked HOST_NETWORK, because ztunnel never finds those workloads by address."""
     spec = {"address": address, "network": network}
     vm = manifest("WorkloadEntry", "vm", spec, namespace=TENANT, created="2026-06-01T00:00:00Z")
     records = derived([*HONEST, vm]).parts["addresses"]

@@ -57,7 +57,7 @@ class Mesh:
 
     @property
     def shares(self):
-        """Return the share of each cluster in new connections from east."""
+        """Return the share of east's new connections that each cluster gets."""
         shares = {}
         client = Client(network=self.network("east"), cluster="east")
         for target in Ztunnel(self.east.addresses.values()).request(client, HOST, 80):
@@ -86,7 +86,7 @@ def test_draining_works_with_any_number_of_endpoints(pods_each, weight):
 
 
 def test_connections_move_to_clusters_that_are_not_drained():
-    """A cluster drained by 40% keeps 60% of its share. If all are drained, they still get traffic."""
+    """A cluster drained by 40% keeps 60% of its share. If every cluster is drained, traffic still flows."""
     mesh = Mesh(west=5, north=3, south=2)
     mesh.drain("west", "40")
     mesh.drain("north", "50")
@@ -191,13 +191,13 @@ def test_an_invalid_weight_drains_nothing_and_is_reported(value):
 def test_peers_of_version_0_1_0_see_fewer_endpoints():
     """These peers do not support draining.
 
-    They are told that a drained cluster has no endpoints only if another cluster can serve the name.
+    A fully drained cluster reports zero endpoints to them, but only if another cluster can serve the name.
     """
     mesh = Mesh(west=8, east=[service("reviews", GLOBAL), service("alone", GLOBAL), *pods("east", 8)])
     mesh.east.apply([pod("alone", "alone", "10.0.9.1")])
 
     def healthy(name):
-        """Return two counts of endpoints: as seen by peers without and with support for draining."""
+        """Return two endpoint counts: one for old peers, and one for peers that support draining."""
         payload = decode_frame(encode_federated_service(mesh.east.exports[f"shop/{name}"]).frame).payload
         (old,) = peering_pb2.FederatedService.FromString(payload).capacity
         (new,) = decode_federated_service(payload).capacity

@@ -40,7 +40,7 @@ def test_many_clusters_are_counted():
 
 
 def test_the_status_does_not_change_when_pods_are_replaced():
-    """The status names workloads outside the mesh by their controller (D27)."""
+    """For workloads outside the mesh, the status lists only the name of their controller (D27)."""
     inside = [pod(f"in-{i}", "reviews", f"10.5.0.{i + 1}") for i in range(3)]
     outside = [pod(f"out-{i}", "reviews", f"10.5.1.{i + 1}", ambient=False) for i in range(3)]
     cluster = a_cluster(service("reviews", GLOBAL), *inside, *outside)

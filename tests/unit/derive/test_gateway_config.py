@@ -126,7 +126,7 @@ def test_ports_share_their_endpoints_unless_a_pod_lacks_one():
 
 
 def waypoint_with_pods(*numbers, name="wp", address=""):
-    """Return a waypoint as istiod deploys it. Its Gateway has *address*, by default a host name."""
+    """Return a waypoint as istiod deploys it. The Gateway's *address* defaults to a host name."""
     labels = {
         "gateway.networking.k8s.io/gateway-name": name,
         "app": name,

@@ -1,4 +1,4 @@
-"""Gateways of other networks and peers: their addresses, identities, and links."""
+"""Gateways that lead to peers and to other networks: addresses, identities, and links."""
 
 import pytest
 
@@ -80,7 +80,7 @@ def test_each_address_in_the_status_is_a_workload_and_the_first_is_used():
 
 
 def test_a_gateways_identity_is_in_its_annotations_or_follows_from_its_name_and_class():
-    """The Gateway names the account and the trust domain (wire-contract §4.6, D29)."""
+    """The account and the trust domain come from the Gateway (wire-contract §4.6, D29)."""
     plain = world().parts["addresses"][FROM_GATEWAY]
     assert (plain.namespace, plain.service_account) == ("istio-eastwest", "west-istio-remote")
     assert plain.trust_domain == ""

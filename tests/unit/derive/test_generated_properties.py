@@ -78,7 +78,7 @@ def some_pods(draw, net):
 
 
 def a_world(draw):
-    """Return a cluster with istiod, its users' objects, and two peers. West may share its network."""
+    """Return cluster east (with istiod), the users' objects, and two peers. West may be on east's network."""
     takeover = {"solo.io/service-takeover": "true"} if draw.random() < 0.5 else {}
     own = [
         system("east"),
