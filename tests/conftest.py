@@ -1,4 +1,4 @@
-"""Fixtures for all suites: real API servers (tests/support/apiserver), certificates of a few clusters."""
+"""Fixtures for all suites: real API servers (tests/support/apiserver) and cluster certificates."""
 
 import gc
 import logging
@@ -60,7 +60,7 @@ def log_restored() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def api_binaries() -> Binaries:
-    """The API server's programs. If they are missing, the test is skipped or fails with the reason."""
+    """The API server's programs. If they are missing, skip or fail the test, and say why."""
     try:
         return find()
     except MissingError as missing:
@@ -113,7 +113,7 @@ def new_api_server(api_binaries: Binaries) -> Iterator[Callable[..., ApiServer]]
 
 
 def _start(stack: ExitStack, binaries: Binaries, **options: object) -> ApiServer:
-    # Do not use pytest's directories: their paths are too long for the 108 characters of a socket path.
+    # Do not use pytest's directories: they are too deep, and a socket path has at most 108 characters.
     root = Path(tempfile.mkdtemp(prefix="apiserver-"))
     stack.callback(shutil.rmtree, root, ignore_errors=True)
     server = ApiServer(root, binaries, **options)  # type: ignore[arg-type]

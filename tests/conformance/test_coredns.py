@@ -1,4 +1,4 @@
-"""Checks ServiceImports against the recorded answers of CoreDNS 1.14.7 for objects that peerd wrote.
+"""Checks ServiceImports against a recording of how CoreDNS 1.14.7 answered for objects that peerd wrote.
 
 In the recording, the CoreDNS plug-in `kubernetes` had the option `multicluster clusterset.local`. The plug-in
 reads only the fields `type`, `ips` and `ports` of a ServiceImport. Of each port, it reads the name, the

@@ -1,4 +1,4 @@
-"""Other gRPC libraries and protos can talk to the server, so it really speaks Envoy's protocol.
+"""The server really speaks Envoy's protocol: clients with other gRPC libraries and protos can talk to it.
 
 The tests use two libraries: grpclib, and the synchronous client of grpcio. The grpcio client uses the
 messages and stubs of `xds-protos`.

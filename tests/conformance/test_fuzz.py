@@ -36,8 +36,8 @@ from tests.support.delta import NODE, Driver, drop, names, policy, put, ztunnel_
 from tests.support.memory_transport import MemoryNetwork, MemoryServer
 
 COUNTED = 20_000
-PER_STREAM = 40  # requests to one state machine before a new state machine is used
-TRACED = 50  # one in this many state machines has its branches traced
+PER_STREAM = 40  # a state machine is replaced after this many requests
+TRACED = 50  # branches are traced in one out of every TRACED state machines
 BOUND = 128 * 1024 * 1024  # bytes by which the process may grow during the whole run
 SEED = 20_261_121
 

@@ -27,7 +27,7 @@ ONLY_WEST = "only-west/ratings.only-west.svc.cluster.local"
 def east():
     """Return east, linked to west. The Gateway's annotation allows takeovers without a Service in east.
 
-    golden/test_derive_kubernetes.py tests that an API server gives the same objects as files.
+    golden/test_derive_kubernetes.py tests that peerd reads the same objects from an API server as from files.
     """
     recorded = {name: changes((GOLDEN / f"{name}.yaml").read_bytes()) for name in ("east", "west")}
     west = Cluster("west", recorded["west"])
@@ -58,7 +58,7 @@ def service_as_istiod_has_it(name):
 def test_a_service_is_what_istiod_makes_of_it(east, name):
     actual = address_json(east.service(name))["service"]
     if name == ONLY_WEST:
-        # istiod uses west's VIP. peerd gives such a name addresses in east's network, one per IP family.
+        # istiod uses west's VIP. peerd assigns addresses in east's network instead, one per IP family.
         assert [entry["network"] for entry in actual["addresses"]] == ["east", "east"]
         actual["addresses"] = []
     actual.setdefault("addresses", [])

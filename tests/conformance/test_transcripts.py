@@ -1,4 +1,4 @@
-"""Replays against peerd the recorded connections that ztunnel and istioctl made to istiod.
+"""Tests peerd with recordings of the connections that ztunnel and istioctl made to istiod.
 
 The client's bytes are sent as recorded, with peerd's nonces and versions. peerd's answers must mean the same
 as istiod's.
@@ -32,8 +32,8 @@ from tests.support.golden import input_of
 
 RECORDED = Path(__file__).parent / "transcripts"
 # Two resources differ between the recording and peerd's answers. Only the recording has the API server's own
-# Service. Only peerd serves a Gateway whose address is only in its spec (decision D7), because istiod waits
-# for a status.
+# Service. Only peerd serves the Gateway that has an address in its spec but not in its status (decision D7).
+# istiod waits for the status.
 KUBERNETES = "default/kubernetes.default.svc.cluster.local"
 SPEC_ADDRESS = "NetworkGateway/net5/198.51.100.5/15008"
 
@@ -161,7 +161,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
             take(addresses)
             take(policies)
 
-            # Two Pods are created and one is deleted, each in a response of its own.
+            # Two Pods are created and one is deleted. Each change is sent in a separate response.
             for entry, ack in zip(recorded[2:5], acks, strict=True):
                 injected = [put(each.name, each.resource.value) for each in entry.resources]
                 ads.commit([*injected, *(drop(gone) for gone in entry.removed_resources)])
@@ -231,7 +231,7 @@ async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():
 
 
 async def test_wildcard_an_older_ztunnel_with_empty_versions_gets_all_resources_and_removals():
-    """Until Istio 1.30, ztunnel lists its resources without versions (wire-contract §1.4)."""
+    """In Istio 1.30 and earlier, ztunnel lists its resources without versions (wire-contract §1.4)."""
     async with running_ads(world()) as ads, stream_to(ads.address, DELTA_METHOD) as stream:
         address, authorization, *_ = client_messages("ztunnel-wildcard", 2)
         everything = set(ads.store.collection(ADDRESS).names())
@@ -245,7 +245,7 @@ async def test_wildcard_an_older_ztunnel_with_empty_versions_gets_all_resources_
 
 
 async def test_on_demand_a_ztunnel_asks_for_what_it_needs():
-    """Replays `ztunnel-on-demand.json`: the node's own Pods, then a VIP, then an unknown name twice."""
+    """In `ztunnel-on-demand.json`, ztunnel asks for its node's Pods, a VIP, and (twice) an unknown name."""
     name = "ztunnel-on-demand"
     recorded = server_messages(name, 1)
     async with running_ads(world()) as ads, stream_to(ads.address, DELTA_METHOD) as stream:

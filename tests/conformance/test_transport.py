@@ -374,7 +374,7 @@ async def test_rule_4_a_task_that_is_cancelled_while_it_receives_is_cancelled(ki
 
 
 async def test_a_handler_may_end_its_stream_while_another_of_its_tasks_receives(kit):
-    """This is how a service ends a silent client's stream: it cancels the reader and raises the status."""
+    """To end the stream of a silent client, a service cancels the reading task and raises StreamClosed."""
 
     async def handler(stream):
         await stream.receive()

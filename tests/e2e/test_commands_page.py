@@ -43,7 +43,7 @@ def comparable(output):
 
 
 async def test_page_shows_what_the_commands_print(two_api_servers, clusters, tmp_path):
-    """The clusters are installed as README says. Then only commands of the page are used."""
+    """The clusters are installed as README says. After that, only commands from docs/commands.md run."""
     (east, in_east), (west, there) = map(clusters.add, ADDRESSES, two_api_servers)
     config = write_kubeconfig(tmp_path / "config", {"east": east.api, "west": west.api})
     shell = Shell(east, tmp_path / "operator", config)

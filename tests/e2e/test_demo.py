@@ -38,7 +38,7 @@ def check_steps(result):
 
 @pytest.fixture(scope="module")
 def results(request):
-    """Run the demos of all chosen faults, three at a time, because they wait most of the time."""
+    """Run one demo for each selected fault. Three run in parallel, because a demo mostly waits."""
     items = [item for item in request.session.items if item.module is request.module]
     chosen = [item.callspec.params for item in items if hasattr(item, "callspec")]
     with ThreadPoolExecutor(3) as pool:

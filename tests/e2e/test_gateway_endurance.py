@@ -126,7 +126,7 @@ def serial(certificate):
 
 
 async def shown(gateway, own):
-    """Return the serial number of the gateway's certificate. Raise if the gateway refuses *own*."""
+    """Return the serial number of the gateway's certificate. Raise if our certificate *own* is refused."""
     pipe = SocketPipe(*await asyncio.open_connection(*gateway.hbone))
     http = await tunnel_through(pipe, own, (GATEWAY_IDENTITY,), "the gateway")
     try:

@@ -1,4 +1,4 @@
-"""Requests from cluster to cluster, through real Envoys that peerd configures, to the right Pod and back."""
+"""Requests between clusters reach the right Pod through real Envoys that peerd configures."""
 
 import asyncio
 import contextlib
@@ -235,7 +235,10 @@ async def test_scaled_to_zero_and_back(clusters):
 
 
 async def test_a_service_moves_to_a_third_cluster_and_fails_over_to_it(clusters):
-    """First west and north both serve, then only north, then only west. East always gets an answer."""
+    """The service runs in west and north, then only in north, then only in west.
+
+    East always gets an answer.
+    """
     east, west, north = clusters
     await west.deploy("reviews", 10)
     await north.deploy("reviews", 10, 11)
@@ -300,7 +303,7 @@ async def test_one_of_two_replicas_drains_under_load_and_no_request_fails(cluste
         code = await replicas[0].stop()
         await load.until(before + 50)
         assert load.failed == [], "no request may fail during a drain"
-        # Then a Pod is killed. Only requests that it was answering may fail.
+        # Then a Pod is killed. The only requests that may fail are those that this Pod was answering.
         victim = west.receivers[f"{west.block}.12"]
         await victim.stop()
         await load.until(load.done + 50)

@@ -1,4 +1,4 @@
-"""Installs clusters with the commands of README and docs/install.md, and tests their behaviour.
+"""Installs clusters with the commands of README and docs/install.md, and tests how the clusters behave.
 
 The tests add nothing to the objects that the charts render (see tests/support/installed).
 """
@@ -82,7 +82,7 @@ def commands(text):
 
 
 def files(text, shell):
-    """Write each YAML block of *text* to the file that its first line names."""
+    """Write each YAML block of *text* to a file. The first line of the block gives the file name."""
     for language, words in BLOCK.findall(text):
         if language == "yaml":
             (shell.directory / words.split()[1]).write_text(words)
@@ -257,7 +257,7 @@ async def move_node_port(east, in_east, west, there):
 
 
 def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
-    """Run all commands of docs/install.md. Only the objects that the page names may remain."""
+    """Run all commands of docs/install.md. Afterwards, only the objects listed on that page may remain."""
     east, shell = clusters.add("east", api_server)
     install = section("docs/install.md", "Install")
     for name in ("base", "cni", "ztunnel"):

@@ -1,7 +1,7 @@
-"""docs/machines.md: its commands connect a machine, and remove it.
+"""The commands of docs/machines.md add a machine to the mesh, and remove it again.
 
 By default, the machine has a fake ztunnel that sends recorded requests. `make test-ztunnel` uses a real
-ztunnel. In that case, the machine also calls services of both clusters, and receives calls.
+ztunnel. With the real one, the machine also calls services of both clusters, and receives calls.
 """
 
 import asyncio

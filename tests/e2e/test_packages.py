@@ -94,7 +94,7 @@ def says_its_version(peerd, home):
 
 
 def test_the_demo_keeps_its_clusters_on_the_newest_python(wheel, tmp_path):
-    """From Python 3.12 on, child processes end with the event loop that started them.
+    """In Python 3.12 and later, child processes end when the event loop that started them is closed.
 
     The printed commands work. There is no Envoy here, and the demo says what it leaves out.
     """

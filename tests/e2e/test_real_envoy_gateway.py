@@ -59,7 +59,7 @@ spec:
 
 
 async def test_envoy_gateway_reaches_other_clusters(two_api_servers, clusters):
-    """Call from outside the mesh. West answers at first, and east answers once it has a Pod."""
+    """Call from outside the mesh. West answers at first. After east gets a Pod, east answers."""
     installed = await install_by_readme(two_api_servers, clusters)
     meshes = [Ambient(ZTUNNEL, installed[name][0], name) for name in ("east", "west")]
     try:

@@ -240,7 +240,7 @@ def _goes_through_waypoint(mesh, call, name):
 
 
 def _check_policies(there, west, front):
-    """Check that a waypoint denies calls from another cluster, and that a canary gets its share of them."""
+    """Check that a waypoint's policy and a canary waypoint's weight apply to calls from another cluster."""
     url = "http://reviews.shop.mesh.internal"
     _until(lambda: "403" in front.get(f"{url}/admin"), "the waypoint denies what its policy says")
     apply(there, waypoint("canary", "/new"))

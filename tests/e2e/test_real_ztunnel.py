@@ -98,7 +98,7 @@ async def test_a_drained_cluster_keeps_its_open_connections(two_api_servers, clu
         there.run(f"kubectl annotate {gateway} solo.io/draining-weight=100")
         own = in_the_east.serve("reviews", **{"solo.io/service-scope": "global"})
         await answers("reviews in east")
-        await asyncio.sleep(5)  # requests over the open connection go on
+        await asyncio.sleep(5)  # meanwhile, the open connection still carries requests
         assert not staying.done(), await staying
         (tmp_path / "done").touch()
         ended = await staying

@@ -66,7 +66,7 @@ def use_charts(of, operator):
 
 
 def wait_for_image(cluster, new):
-    """Wait until all peerd and gateway Pods run the new version, or the earlier one if not *new*."""
+    """Wait until all peerd and gateway Pods run the new version (the earlier one if *new* is false)."""
 
     def replaced(deployment):
         pods = [pod.manifest for pod in list(cluster.pods.values()) if pod.name.startswith(f"{deployment}-")]

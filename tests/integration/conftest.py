@@ -27,7 +27,7 @@ async def either_api(request):
 
 
 class Mesh:
-    """Clusters with one root, on real API servers."""
+    """Clusters that share one root CA and use real API servers."""
 
     def __init__(self, directory):
         self.issuer = ca_create.make_root("test", time.time())
@@ -52,7 +52,7 @@ class Mesh:
         return gateway_of(identities.material(identities.cluster_bundle(self.issuer, "west"), identity))
 
     async def close(self):
-        """Stop everything but the API servers."""
+        """Stop everything except the API servers."""
         async with contextlib.AsyncExitStack() as stack:
             for cluster in self._clusters:
                 stack.push_async_callback(cluster.close)

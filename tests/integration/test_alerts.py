@@ -23,7 +23,7 @@ def test_every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not()
 
 
 def test_alerts_name_pages_where_the_project_is_published():
-    """Without `docsUrl`, an alert links to its docs page by a path relative to the repository root."""
+    """Without `docsUrl`, the docs link of an alert is a path relative to the repository root."""
     for url, start in (("", "docs/"), ("https://example.com/peerd", "https://example.com/peerd/docs/")):
         values = {"prometheusRule": {"create": True, "docsUrl": url}}
         rendered = template("peerd", values, namespace="istio-system")

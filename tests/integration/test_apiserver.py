@@ -31,7 +31,7 @@ def test_an_object_is_created_with_its_status(api_server):
 
 
 def test_objects_are_cleaned_up_between_tests(api_server):
-    """`reset`, which the fixture calls, deletes Pods on nodes, Services with addresses, and namespaces."""
+    """The fixture calls `reset`. It deletes namespaces, scheduled Pods, and Services with addresses."""
     before = [path for path, _ in api_server.admin.everything()]
     api_server.admin.create(SHOP)
     api_server.admin.create(POD)

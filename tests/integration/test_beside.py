@@ -1,6 +1,7 @@
-"""peerd writes, changes and deletes objects next to an istiod. It runs as a process on real API servers.
+"""peerd writes, changes and deletes objects next to an istiod.
 
-tests/support/istiod_stand_in.py stands in for istiod. This stand-in runs in east, and west is east's peer.
+peerd runs as a process and uses real API servers. In east, tests/support/istiod_stand_in.py plays the role
+of istiod. West is east's peer.
 """
 
 import asyncio
@@ -26,7 +27,7 @@ GLOBAL = {"solo.io/service-scope": "global"}
 
 
 class East(BesideCluster):
-    """A cluster whose replicas run next to its istiod, unless a test says otherwise."""
+    """A cluster in which peerd runs next to an istiod, unless a test says otherwise."""
 
     async def prepare(self):
         await super().prepare()
@@ -41,7 +42,7 @@ class East(BesideCluster):
         return generated(self.api)
 
     async def until_written(self, wanted, seconds=30):
-        """Wait until the generated objects are exactly *wanted*, which has keys as `short` returns them."""
+        """Wait until exactly the objects in *wanted* are generated. *wanted* has keys made by `short`."""
 
         def there():
             trees = self.written()
@@ -130,7 +131,7 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
 
 
 async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
-    """With wrong flags, entries go to the system namespace. With right flags, to the Service's namespace."""
+    """Entries go to the Service's namespace, or to the system namespace if istiod's flags are wrong."""
     east, west = clusters
     east.istiod.flags({})
     east.istiod.rolled_out()

@@ -39,7 +39,7 @@ class Written:
             [*((key, generated[key]) for key in changed), *((key, None) for key in sorted(gone))]
         )
         self._before = dict(generated)
-        while self._writer.pending:  # no watch reports the writes, so the writer checks them again later
+        while self._writer.pending:  # there is no watch, so the writer checks its writes again later
             wait = await self._writer.work()
             if self._writer.pending:
                 assert wait is not None, self._writer.problems()

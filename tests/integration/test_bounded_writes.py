@@ -84,7 +84,10 @@ async def _flap(rig, link, seconds, times=50):
 
 
 async def test_peer_that_flaps_fast_costs_a_handful_of_writes(either_api):
-    """The peer turns stale and fresh 50 times in 100 s. peerd makes 5 writes at once, then one per 10 s."""
+    """The peer becomes stale and fresh again 50 times in 100 s.
+
+    peerd makes 5 writes at once, then one every 10 s.
+    """
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
     await _linked(rig, west_with(20, "north"), "north")
@@ -97,7 +100,7 @@ async def test_peer_that_flaps_fast_costs_a_handful_of_writes(either_api):
 
 
 async def test_peer_that_flaps_slowly_costs_two_writes_each_time(either_api):
-    """The peer is stale for a minute, ten times. Each time, its weight goes down and up."""
+    """Ten times, the peer is stale for one minute. Each time, its weight goes down and then up again."""
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
     await _linked(rig, west_with(20, "north"), "north")
@@ -109,7 +112,7 @@ async def test_peer_that_flaps_slowly_costs_two_writes_each_time(either_api):
 
 
 async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
-    """The peer's weight does not change as long as no other cluster serves the name (D21)."""
+    """If no other cluster serves the name, the peer's weight stays the same (D21)."""
     rig = Rig(either_api)
     link = await _linked(rig, west_with(20))
     before = len(rig.api.writes)
@@ -118,9 +121,9 @@ async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
 
 
 async def test_deleting_a_peer_deletes_only_its_objects(either_api):
-    """peerd deletes the peer's WorkloadEntries, and the names that no other cluster serves.
+    """peerd deletes the peer's WorkloadEntries, and the ServiceEntries of names that only this peer serves.
 
-    The other names only lose the peer's identities.
+    The other ServiceEntries only lose the peer's identities.
     """
     rig = Rig(either_api)
     shared, own = west_with(3), west_with(3, "west", "ratings")

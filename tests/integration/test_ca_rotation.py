@@ -1,4 +1,4 @@
-"""A CA rotation interrupts none of 50 ztunnels and 5 peers, and new handshakes use the new CA."""
+"""50 ztunnels and 5 peers stay connected during a CA rotation. New handshakes use the new CA."""
 
 import asyncio
 import json
@@ -52,7 +52,7 @@ class Mesh(Cluster):
         self.write("web", json.dumps(pod("web", "web", address)))
 
     async def issuer_of(self, flag):
-        """Return the issuer of the certificate in a new handshake on the port that *flag* sets."""
+        """Make a new handshake on the port set by *flag*. Return the issuer of the server's certificate."""
         host, port = split_address(self.bound[flag])
         shown = material(cluster_bundle(self.mesh_root, "probe"), roots=self._every_root)
         context = client_context(shown)

@@ -1,4 +1,4 @@
-"""A client from another gRPC library calls CreateCertificate, and gets certificates or refusals."""
+"""A client that uses another gRPC library calls CreateCertificate, and gets certificates or refusals."""
 
 import time
 from collections.abc import Callable

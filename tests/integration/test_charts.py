@@ -145,7 +145,7 @@ def test_the_sizing_page_has_the_resources_of_each_size(size):
 
 
 def _closed(schema, path=()):
-    """Return the paths of all objects in a schema that have a fixed list of fields."""
+    """Return the path of each object in *schema* that allows only a fixed list of fields."""
     if schema.get("type") == "object" and schema.get("additionalProperties") is False:
         yield path
     for key, inner in schema.get("properties", {}).items():
@@ -154,7 +154,7 @@ def _closed(schema, path=()):
 
 @pytest.mark.parametrize("chart", ["peerd", "peering"])
 def test_an_unknown_value_is_refused_wherever_it_is_written(chart):
-    """This holds at the top level and in nested values, except inside Kubernetes and Istio objects."""
+    """Unknown values are refused at every level, except inside Kubernetes and Istio objects."""
     places = list(_closed(json.loads((CHARTS / chart / "values.schema.json").read_text())))
     values: Any = {}
     for path in places:
@@ -189,7 +189,7 @@ def test_the_api_server_accepts_the_control_plane(charts_cluster, mode, revision
 
 
 def test_each_mode_renders_its_own_objects():
-    """Mode standalone uses the names that tools expect of istiod. Mode beside must not use them (D35)."""
+    """Standalone mode uses istiod's names, which tools expect. Beside mode must not use them (D35)."""
     alone = by_name(template("peerd", PEERD, namespace=SYSTEM))
     beside = by_name(template("peerd", with_values({"mode": "beside"}), namespace=SYSTEM))
     assert alone["Service", "istiod"]["spec"]["ports"][0]["port"] == 15012
@@ -335,7 +335,7 @@ def test_the_control_plane_starts_where_system_priorities_need_a_quota(new_api_s
     ],
 )
 def test_gateways_are_refused_where_kubernetes_is_too_old(chart, values):
-    """Without gateways, the chart can also be installed below Kubernetes 1.30."""
+    """Without gateways, the chart can also be installed on Kubernetes versions before 1.30."""
     old = ("--kube-version", "1.29.9")
     with pytest.raises(HelmError, match=r"create: east-west gateways need Kubernetes 1\.30"):
         template(chart, values, *old, namespace=SYSTEM)

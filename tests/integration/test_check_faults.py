@@ -1,4 +1,4 @@
-"""`peerd multicluster check` names each fault in two linked clusters, the faulty object, and the fix."""
+"""In two linked clusters, `peerd multicluster check` reports each fault, the faulty object, and the fix."""
 
 import asyncio
 import json

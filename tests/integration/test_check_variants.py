@@ -56,7 +56,7 @@ async def kubeconfig(two_api_servers, new_api_server, tmp_path):
             await asyncio.to_thread(
                 write_objects, cluster, hbone[name], pem.write_certificates(issuer.certificate)
             )
-        # west is being upgraded: one replica is of the old version.
+        # west is being upgraded: one replica still runs the old version.
         old = unpack(BEFORE_COMMANDS, tmp_path / "old")
         await asyncio.gather(
             *(cluster.start(f"{name}-0") for name, cluster in clusters.items()),

@@ -1,7 +1,8 @@
 """The commands and flags in the README and the docs exist, and do what the pages say.
 
-A real API server accepts the objects that helm renders from our charts. The tests run peerd's commands, but
-only parse those that would start a server or uninstall peerd. Charts of other projects are not tested.
+A real API server accepts the objects that helm renders from our charts. The tests run peerd's commands.
+However, commands that would start a server or uninstall peerd are only parsed. Charts of other projects are
+not tested.
 """
 
 import os
@@ -82,7 +83,7 @@ def test_helm_knows_every_flag(words):
 
 @pytest.mark.parametrize("words", [each for each in of("helm") if "manifests/charts" in each.id])
 def test_documented_helm_installs_are_accepted(words, home, charts_cluster):
-    """The test renders the chart with each command's values, and the API server validates it strictly."""
+    """The test renders the chart with each command's values. The API server validates the result strictly."""
     release, chart, flags = words[2], words[3], words[4:]
     flags = [flag for flag in flags if flag not in {"--reset-then-reuse-values", "--create-namespace"}]
     files = [str(home / word) if word.endswith(".yaml") else word for word in flags]

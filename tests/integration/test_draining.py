@@ -1,4 +1,4 @@
-"""Where ztunnel sends new connections while a cluster is drained, tested with whole peerds (D47)."""
+"""Checks where ztunnel sends new connections while a cluster is drained (D47). Uses complete peerds."""
 
 import asyncio
 import random

@@ -27,7 +27,7 @@ CONNECT = [(":method", "CONNECT"), (":authority", NAME)]
 
 @pytest.fixture
 async def gateway(tmp_path):
-    """Return a gateway with a Pod behind one name, and nothing behind another."""
+    """Return a gateway that routes NAME to a Pod, and DEAD to an address where nothing listens."""
     block = address_block()
     envoy = StaticEnvoy(tmp_path, {NAME: [f"{block}.10"], DEAD: [f"{block}.11"]})
     pod = await asyncio.start_server(lambda _reader, writer: writer.close(), f"{block}.10", 15008)
@@ -114,7 +114,7 @@ async def test_a_revoked_certificate_is_refused(tmp_path, monkeypatch):
     await gateway.start()
     try:
         assert await answer(gateway, stolen, [*CONNECT, ("x-peerd-serials", ",3,")]) == 403
-        assert await answer(gateway, good, CONNECT) == 503  # nothing is behind the name
+        assert await answer(gateway, good, CONNECT) == 503  # no Pod answers for this name
         await gateway.until_logged('"code":503')
         assert [each["route"] for each in entries(gateway)] == ["revoked", "exported"]
     finally:

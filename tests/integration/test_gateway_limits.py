@@ -250,7 +250,7 @@ async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
         for writer in accepted:
             writer.close()
         await asyncio.gather(*(each.wait_closed() for each in accepted), return_exceptions=True)
-    # The bound allows for the kernel's buffers of both connections, as well as for Envoy's buffers.
+    # The upper bound includes Envoy's buffers and the kernel's buffers for both connections.
     assert (
         1024 * 1024
         < sent

@@ -1,4 +1,4 @@
-"""A gateway's Envoy routes to a service behind a waypoint, also after it gets a new alias or port."""
+"""A gateway routes to a service behind a waypoint, even after the service gets a new alias or port."""
 
 import asyncio
 import time
@@ -69,7 +69,7 @@ async def test_a_waypoint_of_istiod_answers_and_a_new_alias_and_port_at_once(wes
     west.write("segment", SEGMENT % '{pattern: "{service}.{namespace}.acme.example"}')
     started = time.monotonic()
     assert await until_answered(west, ALIAS) == answer
-    # The docs promise this time. If peerd did not resend the endpoints, Envoy would wait 15 s.
+    # The docs promise this time limit. If peerd did not resend the endpoints, Envoy would wait 15 s.
     assert time.monotonic() - started < 12
     labelled = (west.manifests / "reviews.yaml").read_text("utf-8")
     west.write("reviews", labelled.replace("ports: [", "ports: [{name: more, port: 81, targetPort: 8081}, "))

@@ -184,7 +184,7 @@ async def test_objects_of_others_are_not_changed(cluster):
 
 
 async def test_gateways_are_run_where_peerd_is_told_to(cluster):
-    """Outside --gateway-namespaces, the Gateway's status says why it is not run."""
+    """peerd does not run a Gateway outside --gateway-namespaces. The Gateway's status gives the reason."""
     admin = cluster.api.admin
 
     def lying_in(where, kind=""):

@@ -43,7 +43,7 @@ def nodes():
 
 class West(GatewayCluster):
     def reviews(self, prefers, ready=PLACES):
-        """Write the Service, with *prefers* as its `trafficDistribution`, and its Pods."""
+        """Write the Service and its Pods. *prefers* is the Service's `trafficDistribution`."""
         service = manifests.service("reviews", 7, everywhere=True)
         objects = [service + (f"  trafficDistribution: {prefers}\n" if prefers else "")]
         for number, zone in PLACES.items():

@@ -87,7 +87,7 @@ async def test_callers_of_another_root_or_trust_domain_are_refused_by_tls(west):
 
 
 async def test_another_trust_domain_is_admitted_where_its_roots_are_handed_over(west):
-    """The gateway admits the caller, but the destination Pod still checks the caller itself (D29)."""
+    """The gateway admits the caller, but the destination Pod still makes its own check (D29)."""
     root = new_root()
     other = cluster_bundle(root, "other")
     west.own_gateway(1, 2)
@@ -157,7 +157,10 @@ async def test_an_authority_of_another_form_is_malformed(west):
 
 
 async def test_a_service_that_is_not_exported_is_unknown(west):
-    """Local services, other ports, other clusters' services and unknown names get 503 and a log entry."""
+    """The gateway answers 503 and logs the request.
+
+    This applies to local services, other ports, services of other clusters, and unknown names.
+    """
     names = (
         "ratings.shop.mesh.internal:80",
         "ratings.shop.svc.cluster.local:80",
@@ -174,7 +177,7 @@ async def test_a_service_that_is_not_exported_is_unknown(west):
     )
     assert [entry["dst.service"] for entry in entries] == list(names)
     # The global name and the local name both lead to the exported service. The local name is needed because
-    # another cluster may have taken it over (D25).
+    # another cluster may have taken over that name (D25).
     for name in (f"{HOST}:80", "reviews.shop.svc.cluster.local:80"):
         assert await answered(west, name) == f"west {west.block}.10 hello".encode()
 

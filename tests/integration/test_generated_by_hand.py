@@ -1,4 +1,7 @@
-"""peerd undoes and reports edits of generated objects, but keeps added labels and annotations."""
+"""If somebody edits a generated object, peerd undoes and reports the edit.
+
+Labels and annotations that were added are kept.
+"""
 
 import pytest
 

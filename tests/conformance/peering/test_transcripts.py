@@ -59,7 +59,7 @@ class Replayed:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_todays_dialler_understands_what_the_recorded_server_says(version):
-    """The recorded streams are a first sync with updates, a resume without changes, and one with changes."""
+    """Replays three streams: a first sync with updates, a resume without changes, a resume with changes."""
     replayed = Replayed()
     replayed.importer.set_network("west-net")
     first = load(version, "first")
@@ -83,8 +83,8 @@ def test_todays_dialler_understands_what_the_recorded_server_says(version):
 async def test_todays_server_understands_what_the_recorded_dialler_says(version, name):
     """The current server gives the recorded answers.
 
-    The recorded requests are sent with this server's nonces. Types are independent, so their responses may
-    come in another order.
+    The recorded requests are sent with this server's nonces. Resource types are independent, so responses of
+    different types may come in another order.
     """
     root = Authority("root")
     west = PeeringCluster("west", Authority("west", root))

@@ -18,15 +18,17 @@ BULLETS = [
     "PreferRegion", "PreferSameNode", "PreferSameZone",
 ]  # fmt: skip
 DECISIONS = [f"D{number}" for number in (21, 23, *range(25, 33))]
-# Faults that users of the commercial product report. Left out, as they do not involve derivation: subsets
-# (each version is a service of its own), `link` with Helm, `check` in one namespace, scattered documentation.
+# Faults that users of the commercial product report. Four are left out, as they do not involve derivation:
+# subsets (each version is a separate service), `link` with Helm, `check` in one namespace, and scattered
+# documentation.
 FAULTS = [
     "network mismatch", "network label missing", "trust domain", "double istio-remote", "address kept",
     "gateway address missing", "takeover diverts", "waypoint and takeover", "node port", "stale entries",
     "segment switch", "slow host name",
 ]  # fmt: skip
-# Issues of open source Istio. Left out, as they do not involve derivation: credentials (53992), reuse of
-# tunnels (58039), ingress (58804, 60971), leaks (60032), sidecars (57878), MCS (57632), and issue 58476.
+# Issues of open source Istio. The following are left out, as they do not involve derivation:
+# credentials (53992), reuse of tunnels (58039), ingress (58804, 60971), leaks (60032), sidecars (57878),
+# MCS (57632), and issue 58476.
 ASKS = [
     57395, 60888, 57394, 58064, 57710, 57779, 60985, 61092, 60806, 58427, 61609, 57537, 56960, 56355, 60835,
     59401, 58269, 58176, 61713, 42137, 58133, 43906, 60801,

@@ -146,7 +146,7 @@ class FakeRig:
 
 
 class PagingTransport(HttpTransport):
-    """Makes the API server refuse streamed lists. test_rbac.py uses a server that really lacks them."""
+    """Makes the API server refuse streamed lists. test_rbac.py uses a server that really cannot stream."""
 
     async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[bytes, None]:
         if "sendInitialEvents" in query:

@@ -1,4 +1,4 @@
-"""Runs the Kubernetes source against a fake API server that has all kinds of faults in one run.
+"""Runs the Kubernetes source against a fake API server. Each run injects many kinds of faults.
 
 The source must report no wrong deletion, and must end in the right state.
 """
@@ -94,7 +94,7 @@ class _History:
         self._server.compact()
 
     def backup(self):
-        """Make a backup, then advance the resource version as the many writes of a real cluster would.
+        """Make a backup, then advance the resource version, as if a real cluster had made many writes.
 
         Otherwise a version could be reused soon after a restore, and no client could detect that.
         """
