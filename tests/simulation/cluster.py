@@ -13,7 +13,7 @@ IDENTITY = "spiffe://cluster.local/ns/istio-system/sa/peerd"
 
 
 class SimCluster:
-    """A cluster with *replicas* peerds behind the gateway at *address*, which peers dial.
+    """A cluster with *replicas* peerds behind a gateway. Peers dial that gateway at *address*.
 
     State directories are below *root*. All clusters can share the CA directory *ca*, because the simulation
     has no TLS. *prepare* is called with each new Peerd before it starts.
@@ -24,7 +24,7 @@ class SimCluster:
         self.address = address
         self.network = network
         self.objects = {}  # by kind and key
-        self.changes = 0  # how often its objects changed
+        self.changes = 0  # how many times its objects have changed
         self.placed_at = 0.0  # when its network or segment last changed; peers then open their streams again
         self.gateway = False  # whether its peerds configure an east-west gateway
         self.linking = "manual"  # the `linking` setting of its peerds
@@ -92,7 +92,7 @@ class SimCluster:
         self.show(self.identity)
 
     def show(self, identity):
-        """Let the control plane's certificate have *identity* from now on."""
+        """Give the control plane a certificate with *identity*."""
         self.identity = identity
         for replica in self.replicas:
             if replica.host is not None:

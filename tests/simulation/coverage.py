@@ -42,7 +42,7 @@ def count(counts):
 
 
 def expected(*, rare=True):
-    """Return (table, state, event) for every pair that a run must reach, with or without the rare ones."""
+    """Return each (table, state, event) that a run must reach. *rare* includes those in RARE."""
     pairs = [
         (name, state.value, event.value)
         for name, module in TABLES.items()

@@ -18,10 +18,10 @@ _SOON = 10.0  # seconds within which a failed write is retried
 
 @dataclass
 class _File:
-    """The contents of a file. `durable` survives a power loss. The file's name survives from `named_at` on.
+    """The contents of a file. `durable` is the version that survives a power loss.
 
-    `late` lists newer versions of the contents. Each version comes with the time when it becomes durable, or
-    with None if its flush failed.
+    `named_at` is the time when the file's directory entry reaches the disk. `late` lists newer versions of
+    the contents. Each version comes with the time when it becomes durable, or with None if its flush failed.
     """
 
     path: Path
@@ -56,7 +56,7 @@ class SimDisk(Disk):
         return not (self.full or self.failing or self.slow)
 
     def trouble(self, *, full=False, failing=False):
-        """Let all writes (*full*) or half of the operations (*failing*) fail, until `mend` is called."""
+        """Until `mend` is called, writes and flushes fail: all if *full*, and half of them if *failing*."""
         self.full, self.failing = full, failing
         start = self._now()
         if self.troubled and start - self.troubled[-1][1] < _SOON:
@@ -106,7 +106,7 @@ class SimDisk(Disk):
                 kept = content
                 continue
             if len(content) > len(kept) and chance() < 0.5:
-                # The last write is torn; its end may be missing or be zeros.
+                # The last write is incomplete: its end is missing, or filled with zeros.
                 kept = content[: self._random.randrange(len(kept), len(content))]
                 if chance() < 0.5:
                     kept = kept.ljust(len(content), b"\0")

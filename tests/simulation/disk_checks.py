@@ -17,7 +17,7 @@ EVENTS = {
     "allocations": "allocations_not_recorded",
     "takeovers": "allocations_not_recorded",
 }
-"""the log event for each file that cannot be written"""
+"""for each file, the event that peerd logs if it cannot write the file"""
 
 _LOGGED_WITHIN = 3.0  # seconds
 

@@ -7,7 +7,7 @@ from tests.simulation.checks import Checks, forget, watch_calls
 from tests.simulation.guarantees import BOUNDED_STALENESS, ORIGIN, SLACK, STALE_AFTER, STATUS
 from tests.simulation.history import Violation
 
-_SEEN_WITHIN = 4.0  # seconds until a stale or expired state must show; peers are checked every second
+_SEEN_WITHIN = 4.0  # seconds within which the table must show stale or expired; peerd checks every second
 _AGES = {PeerEvent.GREW_STALE: Freshness.STALE, PeerEvent.EXPIRED: Freshness.EXPIRED}
 _HIDES_AGE = {
     Freshness.STALE: {PeerState.CONNECTING},

@@ -13,7 +13,7 @@ _BOUND = 2.0  # seconds within which a gateway must stop routing to a deleted Po
 class GatewayChecks(Checks):
     def __init__(self, *run):
         super().__init__(*run)
-        self._deleted = []  # time, cluster and address of Pods
+        self._deleted = []  # for each deleted Pod: the time of deletion, its cluster and its address
 
     def before(self, gateway, response):
         if response.type_url == CLUSTER:

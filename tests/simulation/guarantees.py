@@ -26,5 +26,5 @@ NO_ERRORS = "No errors of our own"
 
 STALE_AFTER = 45.0
 SLACK = 5.0  # allows for the 1 s between checks, and for a message in flight
-HEARTBEAT_LAG = 15.0  # at worst, only every second heartbeat is saved
+HEARTBEAT_LAG = 15.0  # at worst, only one heartbeat in two is saved
 JOURNAL_LAG = HEARTBEAT_LAG + 5.0  # adds the delay before imports are written to disk

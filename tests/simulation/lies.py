@@ -33,12 +33,14 @@ from peerd.xds.core.address import encode_address
 
 @dataclass(frozen=True)
 class Lie:
-    """`change` alters a peer's response of `type_url` ("" for heartbeats), given the peer's PeerInfo.
+    """A change to a peer's response of type `type_url` ("" for heartbeats).
 
-    It returns the name of the false resource, or None if the lie does not fit this response. The *viewer* is
-    the peerd that receives the lie. It must refuse the false resource with a text that contains `reason`. If
-    there is no `reason`, the connection must end. A `harmless` lie has no effect. With `itself`, the viewer
-    mistakes the peer for its own cluster until the Gateway is edited.
+    `change` takes the response and the peer's PeerInfo, and alters the response. It returns the name of the
+    false resource, or None if the lie does not fit this response.
+
+    The *viewer* is the peerd that receives the lie. It must refuse the false resource with a text that
+    contains `reason`. If there is no `reason`, the connection must end. A `harmless` lie has no effect. If
+    `itself` is true, the viewer believes that it has dialled its own cluster, until the Gateway is edited.
     """
 
     title: str
@@ -59,7 +61,7 @@ class Lie:
 
 
 def _add(response, frame, name=""):
-    """Add the resources in *frame*. Rename the first one to *name*, if given, and return its name."""
+    """Add the resources of *frame*, and return the name of the first. *name* overrides that name."""
     message = DeltaDiscoveryResponse.FromString(frame)
     message.resources[0].name = name or message.resources[0].name
     response.resources.extend(message.resources)
@@ -67,7 +69,7 @@ def _add(response, frame, name=""):
 
 
 def _only_sync(response):
-    """Whether the response has no resource except `@sync`. Counts are sent only at the end of a sync."""
+    """Whether the response has no resource except `@sync`."""
     return all(each.name == SYNC_NAME for each in response.resources)
 
 

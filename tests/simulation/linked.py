@@ -64,7 +64,7 @@ class Mesh:
 
     async def leave(self, random):
         """Shut a cluster down permanently, or turn its automatic links off."""
-        # Wait first, because a new cluster may so far know only the cluster that will leave.
+        # Wait first: the cluster that will leave may still be the only peer of a new cluster.
         await self.settle()
         cluster = self.members.pop(random.randrange(len(self.members)))
         (replica,) = cluster.replicas
@@ -103,7 +103,7 @@ class Mesh:
             link.mend()
 
     async def lie(self, random):
-        """Let a member announce a cluster that does not exist, and then pretend to be that cluster.
+        """A member announces a cluster that does not exist, and then pretends to be that cluster.
 
         The liar also claims that another member is at the liar's own address.
         """
@@ -158,7 +158,7 @@ class Mesh:
         for cluster in self.members:
             (replica,) = cluster.replicas
             linked, live = _automatic(replica), _live(replica)
-            # Manual links stay, whatever their target is.
+            # Manual links are never removed, so only automatic links must lead to members.
             if names - {cluster.name} - live or linked - names:
                 wrong.append(f"{cluster.name} links to {sorted(linked)}, and is connected to {sorted(live)}")
         wrong += [f"{each.name} still has links" for each in self.others if _automatic(each.replicas[0])]
@@ -192,7 +192,7 @@ EVENTS = {
 
 
 def run_mesh(seed, root, ca):
-    """Run one history. Return the history and its failure, which is None if it passed."""
+    """Run one history. Return the history and its failure (None if the run passed)."""
     home, random = root / f"mesh-{seed}", Random(f"{seed}/mesh")
     holder = []
 

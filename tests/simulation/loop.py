@@ -10,15 +10,15 @@ from contextvars import Context, ContextVar, copy_context
 from functools import partial
 from heapq import heappop, heappush
 
-_DISK_SECONDS = 0.001  # the apparent duration of a thread's work
-_STEP_SECONDS = 0.000_02  # the apparent duration of a callback, so that time always moves
-_MOST_STEPS_AT_ONCE = 200_000  # more callbacks than this without a wait mean an endless loop
+_DISK_SECONDS = 0.001  # the virtual duration of a thread's work
+_STEP_SECONDS = 0.000_02  # the virtual duration of a callback, so that time always moves
+_MOST_STEPS_AT_ONCE = 200_000  # if more callbacks run without a wait, they count as an endless loop
 
 EPOCH = 1_780_000_000.0  # the wall clock at virtual time 0
 
 
 class DeadlockError(Exception):
-    """Everything waits, and there is no timer."""
+    """All tasks are waiting, and no timer will wake them."""
 
 
 class LivelockError(Exception):
@@ -26,7 +26,7 @@ class LivelockError(Exception):
 
 
 class Process:
-    """All tasks, callbacks and timers that can be paused or killed together."""
+    """A group of tasks, callbacks and timers that are paused or killed together."""
 
     def __init__(self, name):
         self.name = name
@@ -157,7 +157,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         process.paused = process.stopped = True
 
     def resume(self, process):
-        """Run *process* again, beginning with all callbacks that became due."""
+        """Resume *process*, beginning with the callbacks that became due during the pause."""
         if process.paused:
             process.rests[-1] = process.rests[-1][0], self._now
         process.paused = process.stopped = False
@@ -196,7 +196,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return future
 
     def spend(self, seconds):
-        """Add *seconds* to the apparent duration of the thread work that is now running."""
+        """Add *seconds* to the virtual duration of the work that `run_in_executor` is now running."""
         self._spent += seconds
 
     def _run_once(self):
@@ -205,7 +205,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
             self._add_due_timers()
 
     def _add_due_timers(self):
-        """Make the callbacks of due timers ready. If nothing is ready, jump to the next timer."""
+        """Queue the callback of each timer that is due. If nothing is ready, jump to the next timer."""
         ready, timetable = self._ready, self._timetable
         while timetable and timetable[0][2][1] is None:
             heappop(timetable)

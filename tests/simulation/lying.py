@@ -55,7 +55,7 @@ class Liar:
             return None
         if self.lie.replaces != self.lie.type_url:
             if all(each.name == SYNC_NAME for each in response.resources):
-                return None  # counts are sent only at the end of a sync
+                return None  # wait for a response that has services
             response.type_url = self.lie.type_url
             del response.resources[:]
         for lie in self.lies:
@@ -68,7 +68,7 @@ class Liar:
 
 
 def start_lying(world, lies, teller, viewer, random):
-    """Make *teller* send *viewer* a message of the lie's type, and put the lies into that message.
+    """Make *teller* send a suitable message to *viewer*, and put the *lies* into that message.
 
     Return None if that is not possible.
     """
@@ -92,7 +92,7 @@ def start_lying(world, lies, teller, viewer, random):
     if not service or lie.title.startswith("a sum"):
         for connection in world.fabric.between(*way):
             connection.drop()
-    # From now on, the viewer may lack the resources that it refuses.
+    # From now on, resources may be missing at the viewer, because it refuses them.
     world.truth.rerouted(viewer.cluster.name, peer, world.loop.time())
     return liar
 
@@ -103,7 +103,7 @@ def stop_lying(world, liar, teller, viewer):
     world.fabric.tampered.pop(way, None)
     world.truth.rerouted(viewer.cluster.name, peer, world.loop.time())
     if liar.lie.itself:
-        # A link that led peerd to its own cluster is dialled again only after the Gateway is edited.
+        # If peerd has reached its own cluster, it dials again only after the Gateway is edited.
         world.move(peer)
         world.reroute(peer)
     for connection in world.fabric.between(*way):
@@ -123,7 +123,7 @@ async def check_noticed(world, liar, teller, viewer):
     links = [world.fabric.link(*each) for each in (way, way[::-1])]
     quiet = not any(link.cut or link.bytes_per_second for link in links)
     alone = max(viewer.disturbed_at, viewer.ready_at, teller.disturbed_at) < now - _NOTICED_WITHIN
-    # After an address changed owner, it is unknown which host the viewer reaches.
+    # If an address has moved to another cluster, it is unknown which host the viewer reaches.
     alone = alone and not world.inherited and world.inherited_at < now
     judged = quiet and alone and viewer.running and teller.running
     if judged and world.validators.peers.noticed(viewer, teller.cluster.name, liar):

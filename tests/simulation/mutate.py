@@ -23,7 +23,7 @@ MOST_SEEDS = 200
 RESULTS = Path("build/mutation.jsonl")
 KNOWN_SURVIVORS = Path(__file__).with_name("mutation_survivors.json")
 _WHOLE = "whole"  # peerd without a mutant
-_SECONDS_A_SEED = 60  # seconds of processor time, after which a mutant counts as endless
+_SECONDS_A_SEED = 60  # seconds of processor time, after which a mutant counts as hanging
 
 
 def main(arguments=None):
@@ -96,7 +96,7 @@ def _one(which, seeds):
 
 
 def _scenarios(root, ca):
-    """Run the scenarios. If only a scenario's own assertion fails, the mutant does not count as killed."""
+    """Run the scenarios. Only a Violation kills the mutant; a scenario's own assertion does not."""
     from tests.simulation.history import Violation
     from tests.simulation.scenarios import play
     from tests.simulation.scenes import SCENARIOS

@@ -23,8 +23,8 @@ GATEWAYS = tuple(
 class Fabric:
     """Hosts, links between them, and every open connection.
 
-    *latency* is the default minimum and maximum one-way delay, in seconds. *sent* is called with each Parcel
-    that goes out, and *delivered* with each Parcel that arrives.
+    *latency* is the default range of the one-way delay, in seconds. The function *sent* is called with each
+    Parcel that goes out. The function *delivered* is called with each Parcel that arrives.
     """
 
     def __init__(self, random, latency=(0.0, 0.0), delivered=None, sent=None):

@@ -28,7 +28,7 @@ class Oracle:
         self._inputs = self._versions = None
 
     def versions(self):
-        """Return what each replica must serve: by type, the version of each resource."""
+        """Return the resource versions that each replica must serve, by replica, type and name."""
         replicas = {each.name: each for cluster in self._clusters.values() for each in cluster.replicas}
         allocated = {name: each.peerd._allocator.restore() for name, each in replicas.items()}
         inputs = [(each.changes, each.older) for each in self._clusters.values()], allocated

@@ -28,7 +28,7 @@ from tests.simulation.guarantees import (
 from tests.simulation.history import Violation
 from tests.simulation.replica import gateway_key
 
-_RESUME_BYTES = 1024  # the most bytes that a resume may send each way if nothing changed (decision D18)
+_RESUME_BYTES = 1024  # the limit in each direction when a stream resumes and nothing changed (decision D18)
 
 
 class PeerChecks(Checks):
@@ -43,7 +43,7 @@ class PeerChecks(Checks):
         self._asked = {}  # by way and heartbeat number: the send time, in virtual and wall time
         self._answered = {}  # when the last answer to a heartbeat arrived
         self._alive = {}  # when the last answered heartbeat of this stream was sent
-        self._recognised = set()  # ways whose peer has sent its PeerInfo on the current stream
+        self._recognised = set()  # each *way* whose peer has sent its PeerInfo on the current stream
         self._last_alive = {}  # like `_alive`, but only for streams with an accepted PeerInfo
         self._last_alive_wall = {}
         self._opened = {}
@@ -54,19 +54,19 @@ class PeerChecks(Checks):
         self._revisions = {}
 
     def last_alive(self, name, peer):
-        """Return when a replica sent its last heartbeat that the peer answered, or -1 if there was none."""
+        """Return the send time of a replica's last heartbeat that *peer* answered, or -1 if there is none."""
         return self._last_alive.get((name, peer), -1.0)
 
     def asked(self, name, peer):
-        """Return when a replica last sent a heartbeat to *peer*, or -1 if it never did."""
+        """Return the time when a replica last sent a heartbeat to *peer*, or -1 if it never did."""
         return max((at for key, (at, _) in self._asked.items() if key[:2] == (name, peer)), default=-1.0)
 
     def answered(self, name, peer):
-        """Return when the last answer to a heartbeat arrived at the replica's host, or -1 if none did."""
+        """Return the time when the last answer to a heartbeat reached the replica's host, or -1."""
         return self._answered.get((name, peer), -1.0)
 
     def ended(self, name, until):
-        """Note that a process ended. Only its imports up to *until* are surely on disk (decision D22)."""
+        """Record the end of a process. Imports after the time *until* may not be on disk (decision D22)."""
         for way, alive_at in self._last_alive.items():
             if way[0] == name and alive_at > until - HEARTBEAT_LAG:
                 self._last_alive_wall.pop(way, None)
@@ -204,7 +204,7 @@ class PeerChecks(Checks):
             self.check(NOTHING_TWICE, max(self._bytes[way]) <= _RESUME_BYTES, problem)
 
     def _was_recognised(self, replica, peer, info):
-        """Note that the peer's PeerInfo was accepted. From now on, answered heartbeats prove it alive."""
+        """Record an accepted PeerInfo. From now on, each answered heartbeat proves that the peer is alive."""
         way = replica.name, peer
         if way not in self._infos or self._infos[way][0] != info:
             self._infos[way] = info, replica.loop.time()
@@ -265,7 +265,7 @@ class PeerChecks(Checks):
     # -- messages ----------------------------------------------------------------------------------------
 
     def delivered(self, parcel, response):
-        """Note an answer that arrived at a replica. The dialled address shows which link it belongs to."""
+        """Record an answer that arrived at a replica. The dialled address identifies the link."""
         replica = self.replicas[parcel.target]
         peer = self.truth.dialled(replica.cluster.name, parcel.dialled)
         if peer is None or peer == replica.cluster.name:
@@ -342,7 +342,7 @@ class PeerChecks(Checks):
 
 
 def _was_sent(exported, exporters, imported, since):
-    """Return whether one of the *exporters* exported *imported* at some time from *since* on."""
+    """Return whether *imported* equals the exports of one of the *exporters*, at time *since* or later."""
     for exporter, near in product(exporters, (True, False)):
         sent = exported.get((exporter.name, near), [])
         ends = [at for at, _ in sent[1:]] + [float("inf")]

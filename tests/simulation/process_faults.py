@@ -13,7 +13,7 @@ async def ztunnel_restart(chaos, random):
 
 @fault(1)
 async def ztunnel_stall(chaos, random):
-    """Let a client read nothing until peerd ends its stream."""
+    """Let a client stop reading for a while, perhaps for so long that peerd ends the stream."""
     client, loop = random.choice(chaos.world.ztunnels), chaos.world.loop
     process = client.process
     if process.paused:
@@ -64,7 +64,7 @@ async def restart(chaos, random):
 
 @fault(1)
 async def upgrade(chaos, random):
-    """Restart a control plane as a later version, and return to the present version after a while."""
+    """Upgrade a control plane to a later version. After a while, go back to the present version."""
     replica, tampered = chaos.running(random), chaos.world.fabric.tampered
     ways = [(replica.name, other) for other in chaos.world.replicas if other != replica.name]
     if any(way in tampered for way in ways):

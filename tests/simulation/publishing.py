@@ -2,9 +2,9 @@
 
 Cluster west has no faults, and exports services to east.
 
-rig = Rig(seed, root, ca); await rig.start()
-rig.server.put(manifest) changes east, rig.west.apply(*changes) changes west.
-In the end rig.violations must be empty: it lists writes that must never happen. Then await rig.close().
+Create `rig = Rig(seed, root, ca)`, and await `rig.start()`. Change east with `rig.server.put(manifest)`, and
+west with `rig.west.apply(*changes)`. `rig.violations` lists forbidden writes, and must be empty at the end.
+Finally, await `rig.close()`.
 """
 
 import asyncio
@@ -45,7 +45,7 @@ def host(name):
 
 
 class WriteChaos(Chaos):
-    """Adds write faults to the read faults: conflicts, and answers that are lost or truncated."""
+    """Makes writes fail as well as reads. A write may get a conflict, or a lost or truncated answer."""
 
     def __init__(self, random, written):
         super().__init__(random)
@@ -121,7 +121,7 @@ class Rig:
         self._absent = {}, {}
         """For east and for west: the last time when each name was not global there."""
         self.unsettled = 0.0
-        """After a restore from a backup, two replicas may both claim the Lease until this time."""
+        """Until this time, both replicas may claim the Lease, because a backup was restored."""
         fabric = Fabric(Random(f"{seed}/network"), (0.0005, 0.08))
         common = {"fabric": fabric, "ca": ca, "seed": str(seed)}
         east = SimCluster("east", "192.0.2.1", network="east-net", root=root, replicas=0, **common)
@@ -156,7 +156,7 @@ class Rig:
     # -- what people do ----------------------------------------------------------------------------------
 
     def manifests(self):
-        """Return the manifests of east, which are applied again after the API server has lost all objects."""
+        """Return east's manifests. They are applied again after the API server has lost all objects."""
         system = kinds.namespace("istio-system")
         system["metadata"]["labels"] = {"topology.istio.io/network": "east-net"}
         gateway = kinds.remote_gateway("west", "192.0.2.2")

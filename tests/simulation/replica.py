@@ -1,4 +1,4 @@
-"""One simulated peerd: a process with a disk and a clock, which runs the same `Peerd` as `peerd serve`."""
+"""One simulated peerd: a process with a disk and a clock. It runs the same `Peerd` as `peerd serve`."""
 
 import asyncio
 import shutil
@@ -39,7 +39,7 @@ class DictSource:
         self.sent = set()  # kinds and keys of the objects that were sent to peerd
 
     async def run(self, sink):
-        await asyncio.sleep(self._random.uniform(0.0, 2.0))  # simulates the first list from an API server
+        await asyncio.sleep(self._random.uniform(0.0, 2.0))  # the time to list objects from an API server
         self._queue.clear()
         self.sent = set(self._objects)
         sink.apply(list(self._objects.values()))
@@ -60,7 +60,7 @@ class DictSource:
 
 
 class Replica:
-    """A machine of a cluster on which peerd runs; `start` runs a new process. Times are virtual seconds."""
+    """A machine that runs peerd in a cluster; `start` runs a new process. Times are virtual seconds."""
 
     def __init__(self, name, cluster, *, fabric, state, ca, seed, prepare=None):
         self.name = name
@@ -77,7 +77,7 @@ class Replica:
         self.set_back = False  # whether its clock was set back by an hour
         self.forgot = []  # the times at which the replica lost its disk
         self.lagged_at = -1.0  # when a process last ended with unsaved imports
-        self.written_until = 0.0  # when the last process ended, all imports up to this time were on disk
+        self.written_until = 0.0  # the previous process had saved all imports up to this time
         self._pauses = []  # the pauses of all earlier processes
         self._ca = ca
         self._seed = seed
@@ -150,7 +150,10 @@ class Replica:
         self.written_until = min(self.loop.time(), self.disk.troubled_since() - WRITE_LAG)
 
     async def crash(self, *, silently=False):
-        """Kill the process. *silently* is a power loss: no other host notices; unflushed data is lost."""
+        """Kill the process.
+
+        With *silently*, simulate a power loss: no other host notices, and unflushed data may be lost.
+        """
         peerd, self.peerd = self.peerd, None
         self.disturbed_at = self.loop.time()
         if peerd is None:

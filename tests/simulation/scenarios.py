@@ -23,7 +23,7 @@ SCENARIOS = []
 
 @dataclass(frozen=True)
 class Scenario:
-    """`what` says in a line what happened; `clusters` maps names to numbers of replicas."""
+    """`what` is a one-line description. `clusters` gives the number of replicas of each cluster."""
 
     name: str
     what: str
@@ -86,7 +86,7 @@ async def until(world, holds, within, what, *, step=1.0):
 
 
 async def until_heard(world, viewer, peer):
-    """Wait until *peer* answers a new heartbeat of *viewer*. Return when that heartbeat was sent."""
+    """Wait until *peer* answers a new heartbeat of *viewer*. Return the send time of that heartbeat."""
     last_alive = world.validators.peers.last_alive
     before = last_alive(viewer, peer)
     await until(world, lambda: last_alive(viewer, peer) != before, 20, f"{viewer} hears {peer}", step=0.001)

@@ -41,7 +41,7 @@ class Step:
 
 @dataclass(frozen=True)
 class Plan:
-    """The clusters and steps of a seed; `clusters` maps names to numbers of replicas."""
+    """The clusters and steps of a seed. `clusters` gives the number of replicas of each cluster."""
 
     seed: int
     clusters: dict[str, int]
@@ -80,7 +80,7 @@ def plan_of(seed):
     flat = random.sample(names, random.randint(2, count)) if random.random() < 0.2 else ()
     steps = []
     for phase in range(_PHASES):
-        # The first phase often has only faults. Then no ztunnel may receive a change.
+        # The first phase often has faults but no user actions. In that case, no ztunnel may receive a change.
         quiet = phase == 0 and random.random() < 0.5
         passed = 0.0
         while passed < _PHASE_SECONDS:

@@ -10,7 +10,7 @@ _TRIES = 400
 
 
 def shorten(plan, root, ca, tries=_TRIES):
-    """Return the numbers of the steps that remain; all of them if the seed does not fail."""
+    """Return the numbers of the steps that remain. If the seed does not fail, all steps remain."""
     everything = {step.number for step in plan.steps}
     broken = _broken(plan, root, ca, ())
     kept, size = sorted(everything), max(1, len(everything) // 2)

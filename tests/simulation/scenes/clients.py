@@ -17,7 +17,7 @@ from tests.simulation.scenarios import must, scenario, until
 from tests.simulation.truth import GLOBAL
 
 _SOON = 3.0  # seconds; peerd delays a response for at most 1 s to keep the order of types
-_LOOKS = 20.0  # seconds between two of the server's checks of open streams, plus a margin
+_LOOKS = 20.0  # seconds; longer than the interval at which the server checks its open streams
 
 
 @scenario(

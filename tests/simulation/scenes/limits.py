@@ -1,4 +1,4 @@
-"""Each limit is reached, causes a refusal with its message, and affects no other client or peer.
+"""Reaching a limit must cause a refusal with the limit's message, and affect no other client or peer.
 
 The scenarios use peerd's real limits, but lower their values so that two clusters can reach them.
 """

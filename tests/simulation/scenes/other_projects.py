@@ -1,4 +1,4 @@
-"""Published bugs of other projects. peerd must not have them."""
+"""Bugs that were reported in other projects, and that peerd must not have."""
 
 from peerd.model.resource import DELTA_METHOD
 from peerd.peering.core.session import PeerState
@@ -165,7 +165,7 @@ async def _(world):
     a = world.replicas["a"]
     await a.crash()
     a.lose_disk()
-    cut(world, "c", "a")  # only one of the two peers can send
+    cut(world, "c", "a")  # `a` still receives messages from `b`, but not from `c`
     await a.start()
     await world.pass_time(30)
     assert a.peer_state("b") is PeerState.LIVE

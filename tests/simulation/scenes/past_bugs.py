@@ -214,7 +214,7 @@ async def _(world):
 
 @scenario("imports change exports", "the ports that a peer exported depended on its imports", a=1, b=1, c=1)
 async def ports_of_neighbours(world):
-    world.unlink("c", "a")  # c imports `web` only from b, but b also imports it from a
+    world.unlink("c", "a")  # `c` imports `web` only from `b`, but `b` also imports it from `a`
     _share_network(world, "b", "c")
     await world.quiesce()
     assert has(world, "zt-c", "autogenflat.b.shop.web")

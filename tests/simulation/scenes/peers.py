@@ -1,4 +1,8 @@
-"""Rare cases of links: every peer state with every event; addresses, certificates, clocks and disks."""
+"""Rare cases of links between clusters.
+
+The scenarios combine every peer state with every event. They also cover addresses, certificates, clocks and
+disks.
+"""
 
 import msgspec
 
@@ -282,7 +286,7 @@ async def _(world):
     info = world.replicas["west"].peerd.federation.info
     unnamed = objects.remote_gateway(gateway_key("west").name, west.network, west.address)
     lies = [each for each in LIES if each.type_url == PEER_INFO and not each.reason]
-    # Lies about the sync are left out, because the sync protocol must notice them.
+    # Leave out lies about the sync. The sync protocol must notice those, not the check of the PeerInfo.
     lies = [each for each in lies if "sync" not in each.title]
     same = Lie("the viewer's own name", PEER_INFO, _of_the_same_name)
     for lie in (*lies, Lie("no PeerInfo", PEER_INFO, _of_nothing), same):
