@@ -56,7 +56,7 @@ def main(arguments=None):
 
 @contextmanager
 def scratch():
-    """Yield a directory for state and a CA directory. Both are in memory if possible."""
+    """Yield a state directory and a CA directory. Both are in memory if possible."""
     shared = Path("/dev/shm")
     root = Path(tempfile.mkdtemp(prefix="simulation-", dir=shared if shared.is_dir() else None))
     try:

@@ -33,7 +33,7 @@ class Parcel(NamedTuple):
 
 
 class Link:
-    """One direction between two hosts. As with TCP, a cut only delays messages until the link is mended."""
+    """One direction between two hosts. As with TCP, messages on a cut link wait until it is mended."""
 
     def __init__(self, latency=(0.0, 0.0), window=WINDOW):
         self.latency = latency  # minimum and maximum, in seconds
@@ -44,7 +44,7 @@ class Link:
         self._waiting = []
 
     def arrival(self, size, now, random):
-        """Return when a message of *size* bytes arrives if it is sent now."""
+        """Return the arrival time of a message of *size* bytes that is sent now."""
         start = max(now, self._free_at)
         if self.bytes_per_second:
             # Buffers are bounded, so the backlog clears quickly when the link becomes fast again.
@@ -63,7 +63,10 @@ class Link:
 
 
 class Connection:
-    """The state that all streams of one connection share. One side can lose it unnoticed by the other."""
+    """The state that all streams of one connection share.
+
+    One side can lose the connection while the other side notices nothing.
+    """
 
     def __init__(self, fabric, client, server, address):
         self.address = address  # the address that the client dialled, without port

@@ -36,7 +36,7 @@ class Unmoved:
 
 
 class ApiSource:
-    """Replaces DictSource, and reads from an API server. Each process gets a new one."""
+    """Replaces DictSource, and reads from an API server. Each process gets its own source and server."""
 
     all_chaos = []
 

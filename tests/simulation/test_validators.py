@@ -204,7 +204,7 @@ def never_announces_what_waits(patch):
 
 @breaks(MONOTONIC, LIVENESS)
 def forgets_ports(patch):
-    """The patched importer keeps only the first port of a service whose generation is odd."""
+    """If a service's generation is an odd number, the patched importer keeps only its first port."""
 
     def odd(decode, payload):
         service = decode(payload)

@@ -13,7 +13,7 @@ _NEVER = -1.0
 
 @dataclass
 class Service:
-    """`shop/<name>` of one cluster. `generation` sets a port number, and keeps growing across deletions."""
+    """`shop/<name>` of one cluster. `generation` sets a port number. A deletion does not reset it."""
 
     name: str
     scope: str = LOCAL
@@ -29,7 +29,7 @@ class Truth:
         self.services = {each: {} for each in self.clusters}
         self.links = {each: set() for each in self.clusters}
         self.expiry = {}  # by viewer and peer: seconds until the peer's imports expire
-        # (viewer, peer) pairs; whether a drained peer has endpoints depends on the other peers.
+        # (viewer, peer) pairs. A drained peer may or may not have endpoints, depending on the other peers.
         self.drained = set()
         self.expired = set()  # (viewer, peer, replica of the viewer) for each expired link
         self.generations = {}
@@ -56,7 +56,7 @@ class Truth:
     # -- what happened -----------------------------------------------------------------------------------
 
     def touch(self, cluster, names, now):
-        """Note that the Services *names* changed in *cluster* and in every cluster that imports them."""
+        """Mark the Services in *names* as changed, for *cluster* and for every cluster that links to it."""
         for name in names:
             for viewer in self.clusters:
                 if viewer == cluster or cluster in self.links[viewer]:
@@ -64,13 +64,13 @@ class Truth:
         self.look(now)
 
     def touch_peer(self, viewer, peer, now):
-        """Note that a link appeared, ended or expired, which may change any service of the peer."""
+        """Record that a link appeared, ended or expired. This may change any service of the peer."""
         for name in {*self.services[peer], *self.services[viewer]}:
             self._touched[viewer, name] = now
         self.look(now)
 
     def rerouted(self, viewer, peer, now):
-        """Note that a peer has a new address or network, which changes all endpoints imported from it."""
+        """Record that a peer has a new address or network. All endpoints imported from that peer change."""
         for name in self.generations:
             for kind in ("import", "endpoints"):
                 self._gone[kind, viewer, peer, name] = now
@@ -90,7 +90,7 @@ class Truth:
     # -- what that means ---------------------------------------------------------------------------------
 
     def exporters(self, viewer, name):
-        """Return the clusters from which *viewer* may know the global name."""
+        """Return the clusters whose export of *name* may be visible to *viewer*."""
         return [each for each in self.clusters if self._exported(viewer, each, name)]
 
     def touched_since(self, viewer, name, moment):
@@ -100,9 +100,9 @@ class Truth:
     def absent_since(self, moment, *key):
         """Return whether *key* was absent at some time since *moment*. `_absent` defines the keys.
 
-        A global name counts as present only if one cluster of its domain exported it the whole time. The
-        reason is that, if one cluster starts exporting the name and another stops, a viewer may learn of the
-        two changes in either order.
+        A global name counts as present only if the same cluster exported it the whole time, in the name's
+        domain. If one cluster starts exporting the name and another stops, a viewer may learn of the two
+        changes in either order, and so see a gap.
         """
         if key[0] == "global":
             _, viewer, name, domain = key
@@ -111,7 +111,7 @@ class Truth:
         if key[0] == "flat":
             _, viewer, peer, pod = key
             return (
-                # A new Pod may be missing, because a client may move to a replica that does not know it yet.
+                # A new Pod may be missing, because a client may move to a replica that has not seen the Pod.
                 self._created.get((peer, pod), _NEVER) >= moment
                 or self.absent_since(moment, "endpoints", viewer, peer, pod.rpartition("-")[0])
                 or self.absent_since(moment, "pod", peer, pod)

@@ -1,4 +1,4 @@
-"""Control planes of other versions: their answers have unknown fields, or lack types."""
+"""Control planes of other versions: their answers have unknown fields, or lack some resource types."""
 
 from peerd.api.envoy.discovery_pb2 import DeltaDiscoveryResponse
 from peerd.api.peering.v1 import peering_pb2 as peering

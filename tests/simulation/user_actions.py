@@ -1,4 +1,4 @@
-"""Actions of users, and of the administrators of clusters and links (faults.py)."""
+"""Actions of users, and of the administrators of clusters and links. They are registered in faults.py."""
 
 from tests.simulation.faults import NotNow, some, user_action
 from tests.simulation.truth import GLOBAL, LOCAL, SEGMENT, TAKEOVER
@@ -73,7 +73,7 @@ async def move(chaos, random):
 
 @user_action(1)
 async def relabel(chaos, random):
-    """Change the network of a cluster. Peers refuse the cluster until their Gateways are edited.
+    """Change the network of a cluster. Peers refuse the cluster until their Gateways name the new network.
 
     Clusters on the same network exchange their Pods (decision D31).
     """

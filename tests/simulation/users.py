@@ -1,4 +1,4 @@
-"""Actions of users and operators. Each changes objects and updates the truth (truth.py)."""
+"""Actions of users and operators. Each action changes objects and updates the truth (truth.py)."""
 
 from tests.simulation.replica import gateway_key
 from tests.simulation.truth import GLOBAL, SEGMENT, TAKEOVER, Service
@@ -114,7 +114,7 @@ class Users:
         self.truth.touch_peer(viewer, peer, self.loop.time())
 
     def reroute(self, peer):
-        """Write the present address and network of *peer* into every Gateway that leads to it."""
+        """Write the current address and network of *peer* into every Gateway for that peer."""
         if peer in self.inherited:
             self.inherited.discard(peer)
             self.inherited_at = self.loop.time()
@@ -123,7 +123,7 @@ class Users:
                 self._edit_gateway(viewer, peer, f"its Gateway to {peer} is brought up to date")
 
     def lengthen(self, viewer, peer, count, *, silent):
-        """Put *count* unused addresses before the right one in the Gateway to *peer*.
+        """In the Gateway for *peer*, put *count* unused addresses before the correct address.
 
         With *silent*, connections to these addresses hang instead of being refused.
         """
@@ -133,13 +133,16 @@ class Users:
         self._edit_gateway(viewer, peer, f"its Gateway to {peer} names {count} dead addresses")
 
     def drain(self, viewer, peer, weight):
-        """Set the draining weight of the Gateway to *peer*, as a percentage of its traffic (D47)."""
+        """Set the draining weight on the Gateway for *peer*. The peer's traffic drops by *weight* % (D47)."""
         self._weights[viewer, peer] = weight
         (self.truth.drained.discard if weight == "0" else self.truth.drained.add)((viewer, peer))
         self._edit_gateway(viewer, peer, f"it drains {peer} by {weight} %")
 
     def mirror(self, viewer, peer, *, says_so):
-        """Point the Gateway for *peer* at *viewer* itself. With *says_so*, its labels name *viewer* too."""
+        """Point the Gateway for *peer* at *viewer* itself.
+
+        With *says_so*, the Gateway's labels name *viewer* too.
+        """
         self.mirrors[viewer] = peer, says_so
         note = f"its Gateway to {peer} leads to itself{', and says so' if says_so else ''}"
         self._edit_gateway(viewer, peer, note)
@@ -207,14 +210,14 @@ class Users:
     def join(self, cluster, segment):
         """Move the cluster to *segment*. An empty name means the default segment.
 
-        The cluster's own global names get another domain. The set of names that it imports may change, too.
+        The cluster's own global names get another domain. The cluster may also import different names.
         """
         self.truth.segments[cluster] = segment
         self.note(cluster, f"its segment is {segment or 'the default one'}")
         if segment:
             metadata = {"name": segment, "namespace": "istio-system"}
             tree = {"metadata": metadata, "spec": {"domain": self.truth.domain(cluster)}}
-            for each in self.clusters.values():  # a cluster needs the Segment to accept names in its domain
+            for each in self.clusters.values():  # without the Segment, a cluster refuses names in this domain
                 each.apply(objects.put("Segment", tree))
         self._write_system(cluster)
 

@@ -39,7 +39,7 @@ class Validators:
             checks.watch(replica, peerd, guard)
 
     def ended(self, replica):
-        """Note that the last imports and heartbeats of a peerd may not be on its disk (decision D22)."""
+        """Record the end of a peerd. Its last imports and heartbeats may not be on disk (decision D22)."""
         now, until = replica.loop.time(), replica.written_until
         if until >= now:
             return

@@ -24,11 +24,11 @@ from tests.support import clusters as objects
 LIVENESS_SECONDS = 240.0
 """All clients must be up to date within this many seconds after the last fault.
 
-The value is the sum of the longest redial delay (60 s), the longest life of a dead stream (45 s), the longest
-delay of a small change to a summary (30 s, decision D20), and a margin.
+The value is a margin plus three maximum delays: 60 s before a redial, 45 s to detect a dead stream, and 30 s
+to announce a small change to a summary (decision D20).
 """
 
-_KEEPALIVE = 40.0  # seconds until a ztunnel's HTTP/2 pings detect a power loss of peerd's node
+_KEEPALIVE = 40.0  # seconds until a ztunnel detects, by HTTP/2 pings, that peerd's node has lost power
 _LATENCY = (0.0005, 0.08)
 _ON_DEMAND = (
     "shop/web.shop.mesh.internal",
@@ -209,7 +209,7 @@ class World(Users):
             self.fail(violation)
 
     def fail(self, failure):
-        """Keep the first violation, which `pass_time` raises."""
+        """Keep only the first violation. `pass_time` will raise it."""
         if self.failure is None:
             self.note("violation", str(failure))
             self.failure = failure

@@ -130,7 +130,7 @@ def _gateway(gateway):
 
 
 def as_istiod_knows(host, balancing):
-    """Return the traffic distribution that a name gets when istiod serves it (decision D26)."""
+    """Return the traffic distribution that *host* gets when istiod serves that host (decision D26)."""
     if balancing in {PREFER_NETWORK, PREFER_REGION}:
         return SAME_ZONE
     return SAME_NODE if balancing == LOCAL_NODE and ".svc." not in host else balancing
@@ -148,7 +148,7 @@ class Beside(Scenario):
         return str(self._settings[cluster].get("domain", "cluster.local"))
 
     def received(self, cluster, flags=None, *, without=False):
-        """Return what istiod sends to ztunnels. With *without*, istiod lacks peerd's generated objects."""
+        """Return what istiod sends to ztunnels. If *without* is true, leave out peerd's generated objects."""
         domain = self.domain(cluster)
         generated = {} if without else self.clusters[cluster].generated
         return sent_by_istiod(self.objects(cluster), generated, cluster, flags, domain)

@@ -1,4 +1,4 @@
-"""One cluster with istiod and peers, in virtual time, and the writer of its generated objects."""
+"""Runs the writer of generated objects in virtual time, for one cluster that has an istiod and peers."""
 
 import random
 

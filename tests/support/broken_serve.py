@@ -34,7 +34,7 @@ def nobody_answers(cluster: str) -> None:
 
 
 def wrong_ca(cluster: str) -> None:
-    """West signs with an intermediate of another root."""
+    """West signs with an intermediate CA that was issued by a different root."""
     if cluster != "west":
         return
     from peerd.identity import ca_create
@@ -47,7 +47,7 @@ def wrong_ca(cluster: str) -> None:
 
 
 def wrong_network(cluster: str) -> None:
-    """West's system namespace and east's Gateway for west name different networks."""
+    """The network label of west's system namespace differs from the one on east's Gateway for west."""
     if cluster != "west":
         return
     path = Path(str(_flag("--source")).removeprefix("dir:")) / "cluster.yaml"

@@ -1,4 +1,4 @@
-"""The PeerInfo of a control plane, with a few changed fields."""
+"""Builds `Card` and `Overview` objects with default values. Tests can override single fields."""
 
 import msgspec
 

@@ -125,7 +125,7 @@ def no_dns_capture(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
 
 @asynccontextmanager
 async def unready_ztunnel(pair: CheckedPair) -> AsyncIterator[None]:
-    """ztunnel's Pod has not been ready for ten minutes, as a kubelet would report it."""
+    """The status of ztunnel's Pod says that the Pod has been unready for ten minutes."""
     admin = pair.east.api.admin
     since = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - 600))
     condition = {

@@ -83,7 +83,7 @@ class CheckedPair:
         kubeconfig.write(self.kubeconfig, {**contexts, "reader": self.east.api.access(self._reader())})
 
     def _reader(self) -> str:
-        """Return a token that may only list Gateways and Services of east."""
+        """Return a token whose only right is to list east's Gateways and Services."""
         admin = self.east.api.admin
         groups, resources = ["gateway.networking.k8s.io", ""], ["gateways", "services"]
         rules = [{"apiGroups": groups, "resources": resources, "verbs": ["list"]}]

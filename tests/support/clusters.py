@@ -58,7 +58,7 @@ class Cluster(Seen):
         assert broken == []
 
     def _record(self):
-        """Return a change for each takeover that differs from the last call, as a running peerd would."""
+        """Return the changes to takeovers since the last call, as a running peerd would."""
         before, self._recorded = self._recorded, dict(self.takeovers)
         gone = [TakeoverChange(name, None) for name in before.keys() - self.takeovers.keys()]
         new = [item for item in sorted(self.takeovers.items()) if before.get(item[0]) != item[1]]
@@ -92,7 +92,7 @@ class Cluster(Seen):
         return record
 
     def workloads_of(self, service):
-        """Return the Workloads of the Service with that resource name, by uid."""
+        """Return the Workloads of a Service, sorted by uid. *service* is the resource name."""
         workloads = [record for record in self.addresses.values() if isinstance(record, Workload)]
         members = [
             record for record in workloads if any(entry.service == service for entry in record.services)
@@ -129,7 +129,7 @@ def withdrawals(key, before, now=({}, {})):
 
 
 def put(kind, tree):
-    """Return the change for a new or changed object, from its manifest (`metadata` needs a name)."""
+    """Return an `ObjectChange` that creates or updates an object. The manifest needs `metadata.name`."""
     obj = msgspec.convert(tree, KINDS_BY_NAME[kind].type)
     return ObjectChange(kind, obj.key, obj)
 

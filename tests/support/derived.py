@@ -1,4 +1,4 @@
-"""Derives a few objects that are written as YAML, for tests that look at the records."""
+"""Runs the derivation on a few objects written in YAML, so that tests can check the resulting records."""
 
 import textwrap
 

@@ -1,4 +1,4 @@
-"""The files of one Envoy without a cluster: certificates and a bootstrap."""
+"""Certificates and a bootstrap file for an Envoy that runs without Kubernetes."""
 
 import asyncio
 import json

@@ -24,7 +24,7 @@ class Request:
     user: str
     verb: str
     group: str
-    resource: str  # `pods`, `pods/status`; empty if the path is no resource
+    resource: str  # `pods`, `pods/status`; empty if the path does not name a resource
     namespace: str
     name: str
     path: str

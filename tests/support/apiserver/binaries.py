@@ -24,8 +24,8 @@ class Binaries:
 def find() -> Binaries:
     """Find kube-apiserver and etcd in envtest's `KUBEBUILDER_ASSETS`, else in the build of `make apiserver`.
 
-    In both cases the CRDs come from that build, unless `PEERD_CRDS` names another directory. Set this
-    variable if Go is not installed. Raises MissingError.
+    In both cases the CRDs come from that build, unless `PEERD_CRDS` names another directory. Set
+    `PEERD_CRDS` if Go is not installed. Raises MissingError.
     """
     build_directory = built()
     crds = Path(os.environ["PEERD_CRDS"]) if os.environ.get("PEERD_CRDS") else build_directory / "crds"

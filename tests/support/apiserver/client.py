@@ -53,7 +53,7 @@ class Client:
     def request(
         self, method: str, path: str, body: object = None, content_type: str = "application/json"
     ) -> Any:
-        """Return the decoded answer. Raises ApiFailure, or OSError if there is no answer."""
+        """Return the decoded answer. Raises ApiFailure for a refusal, and OSError if no answer comes."""
         text = None if body is None else json.dumps(body)
         headers = {**self._headers, **({"Content-Type": content_type} if body is not None else {})}
         with self._lock:

@@ -22,7 +22,7 @@ WANTED = {(kind.group, kind.name) for kind in KINDS} | _CHARTS
 
 
 def files(directory: Path) -> list[Path]:
-    """Return MULTICLUSTER and the CRD files in *directory*, in OWN and in the output of `make helm`."""
+    """Return all CRD files: those in *directory*, OWN and the output of `make helm`, then MULTICLUSTER."""
     folders = (directory, OWN, built() / "crds")
     return [path for folder in folders for path in sorted(folder.glob("*.yaml"))] + [MULTICLUSTER]
 

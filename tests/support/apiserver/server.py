@@ -128,7 +128,7 @@ class ApiServer:
                 process.send_signal(number)
 
     def forget_everything(self) -> None:
-        """Empty the etcd of a stopped server. Resource versions start again, and uids change."""
+        """Empty the etcd of a stopped server. Resource versions restart from the beginning; uids change."""
         assert self._etcd is None
         shutil.rmtree(self.root / "etcd")
         self._baseline = frozenset()
@@ -258,8 +258,8 @@ class ApiServer:
     ) -> str:
         """Return a real token. A missing ServiceAccount is created, but its namespace must exist.
 
-        The default audience is the API server itself. *pod* binds the token to a created Pod. The API server
-        requires at least 600 *seconds*.
+        The default audience is the API server itself. *pod* binds the token to a Pod that already exists.
+        *seconds* is the token's lifetime; the API server requires at least 600.
         """
         manifest = kube_object("ServiceAccount", account, namespace)
         if self.admin.get(manifest) is None:

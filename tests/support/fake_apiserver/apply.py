@@ -31,7 +31,7 @@ class ApplyConflict(Exception):  # noqa: N818 (a normal API answer)
 
 
 def apply(held, patch, manager, subresource, *, force):
-    """Return the object after *manager* applied *patch*.
+    """Apply *patch* as *manager*, and return the resulting object.
 
     Fields that the manager no longer sets are removed, unless another manager owns them.
     """

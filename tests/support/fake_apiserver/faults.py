@@ -31,7 +31,7 @@ class Scripted(Faults):
         self._mangling: list[tuple[str, Callable[[bytes], list[bytes | Exception | float]]]] = []
 
     def answer(self, path, with_, times=1):
-        """Answer the next *times* requests for *path* with *with_*: a response, an exception, or a delay."""
+        """Plan the next *times* answers for *path*. *with_* is a response, an exception, or a delay."""
         self._answers += [(path, with_)] * times
 
     def line(self, path, becomes):
@@ -117,7 +117,7 @@ class Chaos(Faults):
                 return Response(int(fault), status(int(fault), "Failure", "by chance"))
 
     async def mangle(self, _path, lines):
-        held = None  # a line that is sent after the next one
+        held = None  # a line that is held back until the next line has been sent
         sent = []
         async for line in lines:
             ends = b"initial-events-end" in line

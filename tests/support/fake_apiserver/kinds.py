@@ -1,4 +1,4 @@
-"""All kinds that peerd uses, and the manifests that every cluster has."""
+"""All kinds that peerd uses, and helpers that build common manifests."""
 
 from peerd.model.kube.kinds import KINDS
 from tests.support.fake_apiserver.server import FakeApiServer
