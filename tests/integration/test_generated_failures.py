@@ -40,7 +40,7 @@ class KilledError(Exception):
 
 
 def interrupt(api, *, before=lambda _number, _method: None, after=lambda _number, _method: None):
-    """Call *before* before each request, and *after* after it.
+    """Wrap each request of *api* in two hooks: *before* runs first, and *after* runs last.
 
     Both get the request's number, counted from 0, and its method. Either function can raise an error.
     """
@@ -82,7 +82,7 @@ async def test_history_without_failures(either_api):
     assert (len(either_api.requests), len(either_api.writes)) == (REQUESTS, WRITES)
 
 
-# Only the failure LOST also runs on the real API server, because only then does the request reach the server.
+# Only LOST is also tested on the real API server. With the other failures, the request never reaches it.
 @pytest.mark.parametrize(
     ("either_api", "failure"),
     [*(("in memory", each) for each in FAILURES), ("real", LOST)],

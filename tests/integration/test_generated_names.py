@@ -34,7 +34,7 @@ async def test_every_peer_has_an_entry_whatever_it_is_called(either_api):
 
 
 async def test_names_that_could_collide_stay_distinct(either_api):
-    """The names of these namespaces, services and clusters would be equal if they were simply joined."""
+    """Simply joining the cluster, namespace and service names would give different objects the same name."""
     rig = Rig(either_api)
     rig.api.namespace("shop-cart")
     rig.east.apply([namespace("shop-cart")])

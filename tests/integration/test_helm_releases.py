@@ -92,7 +92,7 @@ def test_an_istiods_class_is_neither_taken_nor_deleted(api_server, releases):
 
 
 def test_a_second_release_is_refused_by_name(api_server, releases):
-    """helm names an object that belongs to the first release, and changes nothing."""
+    """helm's error names an object that belongs to the first release. The cluster stays unchanged."""
     releases.run("install", "peerd", str(CHARTS / "peerd"), values={"clusterId": "east"})
     api_server.admin.create(kube_object("Namespace", "second"))
     before = _objects(api_server)
@@ -119,7 +119,7 @@ def test_values_may_be_combined(charts_cluster, seed):
 
 @pytest.mark.parametrize("mode", ["standalone", "beside", "both"])
 def test_every_pod_may_run_where_pods_are_restricted(api_server, mode):
-    """Pods of the control plane, the uninstall Job and gateways meet the `restricted` Pod Security level."""
+    """All Pods (control plane, uninstall Job and gateways) meet the `restricted` Pod Security level."""
     tight = {"pod-security.kubernetes.io/enforce": "restricted"}
     space = kube_object("Namespace", "tight", labels=tight)
     api_server.admin.create(space)

@@ -54,7 +54,7 @@ def open_to_all(scratch):
 def image():
     """Return the image's /opt/peerd as a read-only directory, built by the Dockerfile's own step.
 
-    That step takes a minute. If only peerd's code has changed, the new code is copied into a cached image.
+    That step takes a minute. If nothing but peerd's code changed, that code is copied into a cached image.
     """
     with tempfile.TemporaryDirectory(prefix="image-") as scratch:
         root = Path(scratch)

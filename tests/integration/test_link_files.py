@@ -12,7 +12,7 @@ OF_THE_CHART = ("app.kubernetes.io/", "helm.sh/")
 
 
 def rendered(values, namespace="istio-system"):
-    """Return the Gateway of the chart, without the chart's labels and empty annotations."""
+    """Return the Gateway of the chart, after removing empty annotations and the chart's labels."""
     (gateway,) = template("peering", values, namespace=namespace)
     metadata = gateway["metadata"]
     metadata["labels"] = {k: v for k, v in metadata["labels"].items() if not k.startswith(OF_THE_CHART)}

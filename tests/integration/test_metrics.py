@@ -43,7 +43,7 @@ def scrape(cluster):
 
 @pytest.fixture
 async def clusters(two_api_servers, mesh):
-    """Return east and west, linked with each other. East has two replicas, and west's gateway answers."""
+    """Return east and west, linked both ways. East has two replicas, and west's gateway is reachable."""
     east, west = await mesh.pair(two_api_servers)
     async with mesh.gateway_of_west(f"spiffe://cluster.local/ns/{SYSTEM}/sa/peer-west-istio-remote") as port:
         east.link(west, hbone=port)

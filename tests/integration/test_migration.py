@@ -49,7 +49,7 @@ class Moving(BesideCluster):
         await self.start("east-0")
 
     def seen_through_istiod(self):
-        """Return the endpoints that istiod would send now, by host. Each is a network and a capacity."""
+        """Return the endpoints that istiod would send now, by host, as (network, capacity) pairs."""
         objects = [
             msgspec.convert({**tree, "kind": kind}, KINDS_BY_NAME[kind].type)
             for version, kind in _READ
@@ -132,7 +132,7 @@ async def test_from_standalone_to_beside_and_back(clusters):
 
 
 def _capacity(client, service):
-    """Return how many endpoints a client of peerd has for a service. Remote ones count with their weight."""
+    """Return how many endpoints a client of peerd has for a service. A remote one of weight n counts as n."""
     return sum(each.capacity or 1 for each in client.endpoints(service))
 
 
@@ -162,7 +162,7 @@ async def test_from_remote_secrets(clusters):
 
 
 async def test_from_istiod_as_xds_server_and_back(clusters):
-    """istiod serves the same data before the ztunnels move to peerd, and after they move back."""
+    """After the ztunnels move to peerd and back, istiod serves the same data as before."""
     east, _ = clusters
     east.istiod.flags({})
     east.istiod.rolled_out()

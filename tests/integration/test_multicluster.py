@@ -37,7 +37,7 @@ async def running(module_api_servers, tmp_path_factory):
 
 @pytest_asyncio.fixture(loop_scope="module")
 async def pair(running):
-    """Return the clusters without links. Afterwards, delete the objects that the test made."""
+    """Return both clusters, not linked. Afterwards, delete the objects that the test made."""
     yield running
     for cluster in running:
         await cluster.disconnect()
@@ -99,7 +99,7 @@ async def test_two_separate_clusters_become_a_pair(pair, tmp_path):
 
 
 async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
-    """`unlink` lists the names before it asks for confirmation. A ztunnel then loses exactly these."""
+    """Before `unlink` asks for confirmation, it lists exactly the hostnames that a ztunnel will lose."""
     east, west = pair
     files = [write_kubeconfig(tmp_path / f"{each.name}.yaml", {each.name: each.api}) for each in pair]
     config = ":".join(map(str, files))
@@ -175,7 +175,7 @@ async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
     await peerd(*link, config=config)
 
     async def hand_over(address=""):
-        """Run the helm command that `link` prints. *address* makes the link in the values file wrong."""
+        """Run the helm command that `link` prints. If given, *address* replaces the link's address."""
         done = await peerd(*link, "-o", "values", f"--dir={tmp_path / 'links'}", config=config)
         values = tmp_path / "links" / "east.yaml"
         if address:

@@ -1,4 +1,4 @@
-"""Two whole peerds on one network, and a global name that survives its Service and a restart."""
+"""Two whole peerds on one network, and a global name that survives its Service's deletion and a restart."""
 
 import pytest
 

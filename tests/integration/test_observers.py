@@ -34,7 +34,7 @@ class Watched(Cluster):
 
 
 async def test_kiali_and_the_page_have_what_they_need(tmp_path, certificates):
-    """Kiali needs /ready on a separate port, a version with three numbers, and /debug/syncz."""
+    """Kiali needs /debug/syncz, a version with three numbers, and /ready on a separate port."""
 
     async def answer(_request):
         return web.FileResponse(RECORDED)

@@ -113,7 +113,7 @@ async def test_a_root_is_trusted_only_for_its_own_trust_domain(pair, root):
 async def test_two_trust_domains_peer_where_each_knows_the_others_root(pair, root):
     """The dialler reads the peer's trust domain from the Gateway.
 
-    The server takes it from its list of accepted trust domains (D14).
+    The server takes the dialler's trust domain from a list of accepted domains (D14).
     """
     east, west = pair
     other = new_root()

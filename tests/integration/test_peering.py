@@ -1,4 +1,4 @@
-"""Two clusters' peering over real sockets and mutual TLS."""
+"""Peering between two clusters, over real sockets and mutual TLS."""
 
 import asyncio
 
@@ -276,7 +276,7 @@ async def test_our_certificate_refused_by_the_peer_is_named_as_the_likely_cause(
 
 
 async def test_a_refusal_names_the_presented_identity(cluster):
-    """The log of the refusing side names the identities that it would accept."""
+    """The side that refuses also logs which identities it would accept."""
     east = cluster("east")
     east.tls.material = east.authority.leaf("spiffe://cluster.local/ns/shop/sa/reviews")
     west = cluster("west")
@@ -347,7 +347,7 @@ async def test_the_second_of_two_addresses_is_tried(pair):
 
 
 async def test_a_name_is_resolved_anew_for_each_dial(cluster):
-    """DNS changes when the peer moves. The old address is dead, and the name leads to the new one."""
+    """The peer has moved: its old address is dead, and its DNS name now resolves to the new address."""
     east, west = cluster("east"), cluster("west")
     answers = [["127.0.0.9"], ["127.0.0.1"]]
 
@@ -369,7 +369,7 @@ async def test_the_newest_stream_of_an_instance_wins_and_other_instances_stay_co
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
     channel = east.connect(*_target(west))
     stream = await channel.open(DELTA_METHOD, Hello("east", "another").metadata())
-    await stream.send(b"")  # the server admits the stream, and then refuses this request without a type
+    await stream.send(b"")  # the server admits the stream, then refuses this request, which has no type
     with pytest.raises(StreamClosed):
         await stream.receive()
     assert east.row(key).status.state is PeerState.LIVE
@@ -434,7 +434,7 @@ async def test_heartbeats_alone_keep_a_peer_live(cluster):
 async def test_imports_survive_a_restart_and_are_there_before_any_peer_answers(root, cluster, tmp_path):
     """The restored imports are input to the first derivation (D13, D22).
 
-    When the link resumes, the peer does not send them again.
+    When the link resumes, the peer does not send these imports again.
     """
     authority = Authority("east", root)
     west = cluster("west")

@@ -15,7 +15,7 @@ from tests.support.helm.made import by_name, dry_run
 PEERING = yaml.safe_load((CHARTS / "peering" / "values.yaml").read_text())
 SYSTEM = "istio-system"
 
-# EASTWEST has the values that a gateway requires. OTHER_EASTWEST changes each other value.
+# EASTWEST has the values that a gateway requires. OTHER_EASTWEST changes all remaining values.
 EASTWEST = {"create": True, "cluster": "east", "network": "east-net"}
 OTHER_EASTWEST: dict[str, Any] = {
     "name": "edge",

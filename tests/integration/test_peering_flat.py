@@ -97,7 +97,7 @@ async def test_endpoints_of_segment_services_are_for_that_segment(pair):
 
 
 async def test_a_bad_workload_is_refused_by_name_and_the_rest_is_used(pair):
-    """The workload names a service outside its namespace (D23). The peer that sent it sees the reason."""
+    """The workload names a service in another namespace (D23). Its sender is told why it was refused."""
     east, west, key = pair
     hijack = pod(7, namespace="shop")
     hijack = renamed(hijack, services=(renamed(hijack.services[0], service="shop/bank.bank.mesh.internal"),))

@@ -52,7 +52,7 @@ def _quick_retries(monkeypatch):
 
 @pytest.fixture
 def small_limits(monkeypatch):
-    """Lower the limits, so a peer may have `MOST` resources per type and a few hundred refused resources."""
+    """Lower a peer's limits to `MOST` resources per type and a few hundred refused resources."""
     monkeypatch.setattr(imports, "PEER_RESOURCES", PEER_RESOURCES._replace(value=MOST))
     monkeypatch.setitem(imports._LIMITS, ADDRESS, PEER_WORKLOADS._replace(value=MOST))
     monkeypatch.setattr(subscription, "PEER_REFUSED_BYTES", PEER_REFUSED_BYTES._replace(value=1 << 18))
@@ -314,7 +314,7 @@ async def test_a_flood_of_changes_waits_in_its_own_stream():
         start, first = loop.time(), sent
         for _ in range(5):
             await healthy(east, west)
-        # The limit of 2,000 changes a second equals 20 messages a second. The extra 100 messages allow for
-        # the initial burst and for flow-control windows.
+        # The limit of 2,000 changes per second equals 20 messages per second. The extra 100 messages allow
+        # for the initial burst and for flow-control windows.
         assert sent - first <= 20 * (loop.time() - start) + 100
         east.dialer.configure([(key, None)])

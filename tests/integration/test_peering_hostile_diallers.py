@@ -65,7 +65,7 @@ async def end_of(stream):
 async def test_a_dialler_that_breaks_the_protocol_is_told_why(clusters, message, code, words):
     west, east, other = clusters
     channel, stream = await dial(west, other, Hello("other", "one"))
-    with suppress(StreamClosed):  # a large message is refused before it was sent completely
+    with suppress(StreamClosed):  # a large message is refused while it is still being sent
         await stream.send(message)
     closed = await end_of(stream)
     assert (closed.code, words in closed.message) == (code, True), closed.message

@@ -18,7 +18,7 @@ async def test_a_reconnect_with_nothing_changed_costs_a_kibibyte_each_way():
     root = Authority("root")
     authority = Authority(WEST, root)
     east = PeeringCluster(EAST, Authority("east", root), instance="peerd-0123abcd")
-    # The replicas of a cluster share only their lineage. So does a replica before and after a restart.
+    # The replicas of a cluster share only their lineage. A restarted replica also keeps only the lineage.
     one, two, again = (PeeringCluster(WEST, authority, instance=f"peerd-0000000{n}") for n in range(3))
     for each in (one, two, again):
         each.info = renamed(each.info, version="v" * 40)

@@ -54,7 +54,7 @@ async def test_bytes_go_both_ways_and_a_refusal_is_reported(api_server):
 
 
 async def test_a_debug_page_is_read_without_a_token(api_server):
-    """The account only needs rights on Pods. A refused page and a missing right are reported."""
+    """The account only needs rights on Pods. Errors say if a page is refused or a right is missing."""
     api_server.admin.create(kube_object("Namespace", "istio-system"))
     server = await asyncio.start_server(_page, "127.0.0.1", 0)
     ports = {("istio-system/peerd-0", 8080): server.sockets[0].getsockname()[1]}

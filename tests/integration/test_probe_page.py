@@ -79,14 +79,14 @@ async def test_each_probe_is_a_new_dial(pair, certificates, monkeypatch):
 
 
 async def test_a_peer_that_has_moved_is_dialled_where_it_says_that_it_is(pair, monkeypatch):
-    """peerd tries the addresses that the peer announces only if the Gateway's address does not answer.
+    """If the Gateway's address does not answer, and only then, peerd tries the peer's announced addresses.
 
     The Gateway's address comes first because there may be a NAT between the clusters.
     """
     east, west = pair
     assert east.peerd is not None
     dials = east.peerd._dials
-    # Peers may not announce addresses of this machine, but all clusters of this test run here.
+    # peerd refuses announced addresses of its own machine, but all clusters of this test run on one machine.
     monkeypatch.setattr(dials, "_resolve_announced", dials._resolve)
     monkeypatch.setattr(peer_dials, "PAUSE", 0.0)
     (nobody,) = unused_ports(1)

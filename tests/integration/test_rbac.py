@@ -1,7 +1,7 @@
 """peerd runs with exactly the rights of manifests/base: it uses each of them, and none is missing.
 
-test_beside.py tests manifests/beside. If peerd needs a new right, add the verb to the manifests, and add a
-step that uses it to this file.
+test_beside.py tests manifests/beside. If peerd needs a new right, add the verb to the manifests. Then
+extend this file with a step that uses the verb.
 """
 
 import asyncio

@@ -33,7 +33,7 @@ async def east(api_server, mesh):
 
 
 async def test_all_replicas_serve_what_one_recorded(east):
-    """The addresses come from the status of the ServiceEntry, whether generated or a user's."""
+    """The addresses come from the ServiceEntry's status, whether peerd or a user created the entry."""
     clients = await _two_clients(east)
     served = await _served(east, clients, NAME)
     assert served == _recorded(generated(east.api)[ENTRY], "reviews.shop.mesh.internal")

@@ -44,7 +44,7 @@ else:
 class Mesh:
     """Three linked clusters. Operators have contexts for east and west, but none for north.
 
-    `lifetime` is the time for which peerd assumes that workloads use a certificate. Once all workloads have
+    peerd assumes that workloads use a certificate for `lifetime` seconds. Once all workloads have
     renewed their certificates, a test sets `lifetime` to 0 instead of waiting for a day.
     """
 
@@ -171,7 +171,7 @@ def api_servers(clusters):
 
 
 async def test_a_new_root_cuts_nobody_off(three):
-    """A step is refused while it would cut a cluster off. The message names each cluster and its problem."""
+    """A step is refused if it would cut a cluster off. The message names each cluster and its problem."""
     north, workloads = three.clusters["north"], three.workloads
     old_issuer = north.peerd.federation.info.trust.issuer
     async with traffic(workloads):

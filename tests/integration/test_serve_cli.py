@@ -91,9 +91,9 @@ def refused(cluster, **changed):
     "flag", ["xds-addr", "peer-addr", "http-addr", "gateway-addr", "insecure-plaintext-addr"]
 )
 def test_a_port_in_use_is_named_with_its_flag(cluster, flag):
-    """This holds for every listener, also for those that are first used much later."""
+    """Every listener is checked at start-up, even one that is not used until much later."""
     with socket.socket() as taken:
-        # Use this flag's own port. A port that the system chooses now may belong to another flag.
+        # Use this flag's own port. If the system chose a free port, it might choose another flag's port.
         taken.bind(("127.0.0.1", cluster.ports[flag.removeprefix("insecure-").removesuffix("-addr")]))
         taken.listen()
         value = f"127.0.0.1:{taken.getsockname()[1]}"
@@ -220,7 +220,7 @@ async def test_bad_objects_are_named_and_the_rest_is_served(cluster, ztunnel):
 
 
 async def test_debug_needs_no_token_over_loopback(cluster):
-    """A port-forward arrives over loopback. Requests from pages of other sites are refused (D42)."""
+    """A port-forward arrives over loopback. A browser's cross-site requests are refused (D42)."""
     await cluster.start()
     await cluster.until_ready(60)
     url = f"http://127.0.0.1:{cluster.ports['http']}/debug/peers"

@@ -1,4 +1,4 @@
-"""Two clusters on real API servers with two replicas each: sharing, failures, and a new lease holder."""
+"""Two clusters, each with a real API server and two replicas: sharing, failures, and a new lease holder."""
 
 import asyncio
 import time
@@ -44,7 +44,7 @@ class Pair:
     # -- what is seen in east --------------------------------------------------------------------------------
 
     async def until_known(self, name, *, remote=1):
-        """Wait until both clients know the name, with this many workloads behind gateways."""
+        """Wait until both clients know the service *name*, with *remote* workloads behind gateways."""
         await self._all(lambda each: name in each.services and len(each.remote(name)) == remote, name)
 
     async def until_unknown(self, name):
@@ -59,7 +59,7 @@ class Pair:
         return {each["type"]: each for each in stored.get("status", {}).get("conditions", ())}
 
     async def says(self, tree, kind, *, status="", text="", seconds=30.0):
-        """Wait until a condition of an object in east has this status and text; return it."""
+        """Wait until condition *kind* of east's object *tree* has *status* and *text*, then return it."""
 
         def right():
             condition = self.conditions(tree).get(kind, {})
@@ -116,7 +116,7 @@ def what_it_holds(client):
 
 
 def settled(pair):
-    """Return whether both clients have the same resources, with all of west's Pods, and get no messages."""
+    """Return whether both clients are idle and have the same resources, which count all of west's Pods."""
     one, other = pair.watchers.values()
     capacities = [each.capacity for name in (REVIEWS, RATINGS) for each in one.remote(name)]
     last = max(client.messages[-1].at for client in (one, other))

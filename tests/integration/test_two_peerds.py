@@ -22,7 +22,7 @@ IDENTITY = "spiffe://cluster.local/ns/shop/sa/reviews"
 
 @pytest.fixture
 async def clusters(tmp_path, certificates):
-    """East and west, linked but not started. East has a local `web`, west a global `reviews` with 4 Pods."""
+    """East and west, linked but not started. East has a local `web`. West has a global `reviews` (4 Pods)."""
     ports = unused_ports(2)
     east = Cluster("east", tmp_path / "east", certificates, ports[0])
     west = Cluster("west", tmp_path / "west", certificates, ports[1])
@@ -91,7 +91,7 @@ async def test_ztunnel_gets_all_fields_of_a_service_that_only_a_peer_has(cluster
 
 
 async def test_ztunnel_gets_the_identity_of_the_peers_gateway(clusters):
-    """ztunnel checks the identity in the outer tunnel against the gateway's Workload before it sends data."""
+    """Before ztunnel sends data, it checks the outer tunnel's identity against the gateway's Workload."""
     _, _, client = await peered(clusters)
     gateways = [each for each in client.workloads.values() if each.addresses == (bytes((127, 0, 0, 1)),)]
     assert {(each.network, each.namespace, each.service_account) for each in gateways} == {
@@ -195,7 +195,7 @@ async def test_a_part_that_starts_late_and_fails_ends_peerd(clusters):
 
 
 async def test_a_part_that_fails_while_others_still_start_ends_peerd(clusters, tmp_path):
-    """`finished` reports a source that cannot work, however early it failed."""
+    """`finished` raises the error of a broken source, no matter how early the source failed."""
 
     class Broken:
         async def run(self, _sink):

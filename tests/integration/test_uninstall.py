@@ -16,7 +16,7 @@ from tests.support.operated import peerd
 
 LABELS = {GENERATED_LABEL: GENERATED_VALUE}
 KEPT = ("istio-ca-secret", "istio-ca-root-cert", "istio-ca-crl")
-"""The objects that remain after an uninstall without --purge, apart from CRDs."""
+"""Without --purge, an uninstall keeps these objects and the CRDs."""
 OUTSIDE = {
     "hosts": ["api.example.com"],
     "ports": [{"number": 443, "name": "tls", "protocol": "TLS"}],
@@ -36,7 +36,7 @@ def control_plane(name, replicas):
 
 
 def everything(server):
-    """Return all objects except Events, without the fields that every write changes."""
+    """Return all objects except Events. Omit the fields that change with every write."""
     by_path = {}
     for path, tree in server.admin.everything():
         if tree.get("kind") == "Event" or "/events/" in path or "/leases/apiserver-" in path:

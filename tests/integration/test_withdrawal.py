@@ -210,7 +210,7 @@ async def test_a_large_peer_gets_its_new_locality_in_several_batches(cluster):
 
 
 async def test_an_old_gateway_is_removed_at_once_if_another_gateway_takes_its_address(cluster):
-    """A ztunnel finds a gateway by its address, so two Workloads must never share one."""
+    """A ztunnel finds a gateway by its address, so two Workloads must never share an address."""
     other = [remote_gateway("other", "large-net", each, data=15009) for each in ("127.0.0.9", "127.0.0.1")]
     cluster.source.sink.apply([other[0]])
     await cluster.quiet()
@@ -224,7 +224,7 @@ async def test_an_old_gateway_is_removed_at_once_if_another_gateway_takes_its_ad
 
 @pytest.mark.parametrize("addresses", [["127.0.0.2"], ["127.0.0.2", "127.0.0.3"], ["127.0.0.2", "127.0.0.1"]])
 async def test_a_large_peer_moves_in_several_batches_and_endpoints_always_have_a_gateway(cluster, addresses):
-    """With two addresses, the gateway moves again before all endpoints were updated for its first move."""
+    """The gateway moves to each of *addresses* in turn. A second move begins before the first is complete."""
     collection = cluster.peerd.store.collection(ADDRESS)
     served = {
         name: decode_address(decode_frame(collection.get(name).frame).payload) for name in collection.names()

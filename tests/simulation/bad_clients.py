@@ -31,7 +31,7 @@ _HELLO = Hello("stranger", "stranger-1", "", "none").metadata()
 
 @dataclass(frozen=True)
 class BadClient:
-    """How a client behaves, and the status that must end its stream in time (None: it must stay open)."""
+    """A client's behaviour, and the status that must end its stream. With None, the stream must stay open."""
 
     name: str
     port: int
@@ -67,7 +67,7 @@ async def _refuses_all(stream):
 
 
 async def _settled(stream, type_url):
-    """ACK responses until the type's `@sync`. Return its digest, and the last payload before it."""
+    """Acknowledge responses until the type's `@sync` arrives. Return its digest and the previous payload."""
     payload = b""
     while (message := await stream.receive()) is not None:
         response = parse_delta_response(message)

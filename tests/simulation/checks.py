@@ -4,7 +4,7 @@ from tests.simulation.history import Violation
 
 
 class Checks:
-    """Compares a run with the users' actions (truth.py), since all clients were last up to date."""
+    """Compares a run with what users did (truth.py) after the last time that all clients were up to date."""
 
     def __init__(self, history, truth, replicas):
         self.history = history
@@ -19,7 +19,7 @@ class Checks:
             raise Violation(guarantee, problem)
 
     def undisturbed(self, client, since):
-        """Return whether a client was connected to a running peerd without interruption from *since* on."""
+        """Return whether a client has stayed connected to a running peerd from the time *since* until now."""
         replica = self.replicas.get(client.at)
         return (
             replica is not None

@@ -11,7 +11,7 @@ _LOCAL_BOUND = 2.0  # seconds within which a ztunnel must get a local change, ev
 class ClientChecks(Checks):
     def __init__(self, *run):
         super().__init__(*run)
-        self._expected = []  # time, cluster and Pod, and whether it is present
+        self._expected = []  # (time, cluster, Pod, whether the Pod is present)
 
     # -- responses ---------------------------------------------------------------------------------------
 
@@ -90,7 +90,7 @@ class ClientChecks(Checks):
             now = replica.loop.time()
             for peer in peers:
                 wait = self.truth.expiry.get((cluster, peer), 0)
-                # peerd waits by the wall clock, so the wait may end at any time after that clock was set.
+                # peerd waits by the wall clock, so a jump of that clock may end the wait at any time.
                 over = now - replica.forgot_at >= wait or replica.skewed_at > replica.forgot_at
                 if wait and over:
                     given_up = True
@@ -124,7 +124,7 @@ class ClientChecks(Checks):
     # -- time passes -------------------------------------------------------------------------------------
 
     def expect(self, cluster, pod, *, present, now):
-        """Note that a Pod was made or deleted: ztunnels of the same cluster must learn it soon."""
+        """Record that a Pod was created or deleted. The ztunnels of its cluster must get this change soon."""
         self._expected.append((now, cluster, pod, present))
 
     def look(self, now, clients):

@@ -65,7 +65,7 @@ class Client:
 
 
 class SimZtunnel(Client):
-    """Follows workloads and policies, or only the names in *on_demand* and their dependencies."""
+    """Subscribes to policies, and to all addresses or only those in *on_demand* with their dependencies."""
 
     longest_pause = 15.0  # wire-contract §1.4
 
@@ -130,7 +130,7 @@ class SimZtunnel(Client):
 
 
 class SimGateway(Client):
-    """The Envoy of an east-west gateway: it follows its listeners, Envoy clusters and their endpoints."""
+    """The Envoy of an east-west gateway: it subscribes to listeners, Envoy clusters and endpoints."""
 
     longest_pause = 30.0
 
@@ -141,7 +141,7 @@ class SimGateway(Client):
             metadata={"NAMESPACE": "istio-system", GATEWAY_NAME: EASTWEST, BIND_ADDRESS: ANY_IPV4},
         )
         self.held = {each: {} for each in (CLUSTER, ENDPOINT, LISTENER, ROUTE)}
-        self.clusters = {}  # by authority: the name of the cluster's endpoint resource
+        self.clusters = {}  # Envoy cluster name (an authority) -> name of its endpoint resource
         self.endpoints = {}
 
     def fresh(self):
