@@ -12,6 +12,7 @@ from typing import Any
 import click
 
 from peerd.model import forms
+from peerd.model.address import parse_number
 from peerd.model.config import SETTINGS, ServeConfig, Setting
 from peerd.model.forms import ConfigError
 from peerd.transport.address import check_target, split_address
@@ -157,10 +158,10 @@ def _read_address(setting: Setting, text: str, origin: str) -> str:
 
 
 def _read_seconds(setting: Setting, text: str, origin: str) -> int:
-    if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 300):
+    if not (seconds := parse_number(text, 300)):
         problem = "is not a number of seconds from 1 to 300"
         raise ConfigError(origin, text, problem, f"write it as {setting.metavar}")
-    return int(text)
+    return seconds
 
 
 def _check_source(config: ServeConfig) -> None:

@@ -23,6 +23,7 @@ from peerd.kube.objects import Ref, live_object
 from peerd.kube.pace import keep_working
 from peerd.kube.resources import AUTOSCALER, CONFIG_MAP, DEPLOYMENT, SERVICE, Resource
 from peerd.kube.writer import Writer
+from peerd.model.address import parse_number
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.publish.gateway_conditions import GatewayFacts, service_addresses
@@ -31,7 +32,6 @@ log = structlog.get_logger("peerd.gateways")
 
 _LOOK = 5.0  # seconds between two checks of parameters and addresses
 # `replicas` has 32 bits. The annotation REPLICAS_LEFT may hold a larger number, because users can set it.
-_COUNT_DIGITS = 9
 
 
 class GatewayController:
@@ -236,7 +236,7 @@ def _replicas_left(name: str, objects: Mapping[Resource, Sequence[Mapping[str, A
     noted = (deployment["metadata"].get("annotations") or {}).get(REPLICAS_LEFT, "")
     if any(each["metadata"]["name"] == name for each in objects[AUTOSCALER]):
         return int(deployment["spec"].get("replicas", 0))
-    return int(noted) if noted.isdecimal() and len(noted) <= _COUNT_DIGITS else 0
+    return parse_number(noted, (1 << 31) - 1) or 0  # parameters can set the annotation to any text
 
 
 def _check_account(gateway: Gateway, other: str) -> None:

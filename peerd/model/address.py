@@ -16,6 +16,15 @@ def parse_ip(text: str) -> bytes | None:
         return None
 
 
+def parse_number(text: str, most: int = 65_535) -> int | None:
+    """Return the number if *text* has only ASCII digits and is at most *most*, by default the last port."""
+    digits = text.lstrip("0") or text[:1]
+    # Check the length first, because `int` raises an error for thousands of digits.
+    if not (digits.isascii() and digits.isdigit() and len(digits) <= len(str(most))):
+        return None
+    return int(digits) if int(digits) <= most else None
+
+
 def is_loopback(address: bytes | None) -> bool:
     return address is not None and ipaddress.ip_address(address).is_loopback
 
@@ -44,10 +53,10 @@ def parse_address_key(text: str) -> NetworkAddress | None:
     """Return the address whose `key()` is *text*, or None."""
     network, slash, rest = text.partition("/")
     host, cidr, length = rest.partition("/")
-    address = parse_ip(host)
-    if not slash or address is None or (cidr and not (length.isascii() and length.isdigit())):
+    address, bits = parse_ip(host), parse_number(length)
+    if not slash or address is None or (cidr and bits is None):
         return None
-    return NetworkAddress(network, address, int(length) if cidr else None)
+    return NetworkAddress(network, address, bits)
 
 
 class NamespacedHostname(Record, frozen=True, order=True):

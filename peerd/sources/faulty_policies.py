@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from peerd.model.address import parse_ip
+from peerd.model.address import parse_ip, parse_number
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.kinds import AUTHORIZATION_POLICY, PEER_AUTHENTICATION
 from peerd.sources.validation import Fault, FaultKind, Path
@@ -177,7 +177,7 @@ def _value_check(name: str, key: str) -> tuple[Callable[[str], bool], str]:
 
 
 def _is_port(text: object) -> bool:
-    return isinstance(text, str) and text.isascii() and text.isdigit() and int(text) <= 65_535
+    return isinstance(text, str) and parse_number(text) is not None
 
 
 def _is_block(text: str) -> bool:

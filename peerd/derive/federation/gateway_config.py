@@ -29,6 +29,7 @@ from peerd.model.address import (
     Scope,
     Workload,
     WorkloadStatus,
+    parse_number,
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
@@ -55,9 +56,7 @@ def exposed_port(gateway: Gateway) -> int | None:
     value = gateway.metadata.labels.get(labels.EXPOSE_ISTIOD)
     if value is None:
         return 0
-    if not (value.isascii() and value.isdigit() and len(value) < 6 and 0 < int(value) < 65_536):
-        return None
-    return int(value)
+    return parse_number(value) or None
 
 
 def listeners(gateway: Gateway) -> dict[str, GatewayListener]:

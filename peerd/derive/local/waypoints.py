@@ -16,6 +16,7 @@ from peerd.model.address import (
     NamespacedHostname,
     NetworkAddress,
     WeightedWaypoint,
+    parse_number,
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.gateway import Gateway, GatewayClass, Listener
@@ -80,8 +81,7 @@ def inbound_binding(gateway: Gateway, gateway_class: GatewayClass | None) -> App
     protocol, _, port = text.partition("/")
     if protocol not in {"NONE", "PROXY"} or "/" in port:
         return None
-    number = int(port) if port.isascii() and port.isdigit() and len(port) <= 10 else 0
-    return ApplicationTunnel(ApplicationTunnelProtocol[protocol], number if number < 1 << 32 else 0)
+    return ApplicationTunnel(ApplicationTunnelProtocol[protocol], parse_number(port, (1 << 32) - 1) or 0)
 
 
 def attachment(gateway: Gateway, tunnel: ApplicationTunnel | None) -> tuple[str, LabelSelector | None]:
@@ -291,13 +291,7 @@ def _if_serves(binding: Binding, traffic: set[str], clients: str) -> Binding:
 
 def _weight(text: str) -> int | None:
     """Parse a canary weight as istiod does (Go's Atoi). Return 0 if it is absent, None if it is invalid."""
-    if not text:
-        return 0
-    digits = text.removeprefix("+")
-    if not (digits.isascii() and digits.isdigit() and len(digits) <= 9):
-        return None
-    number = int(digits)
-    return number if number <= 100 else None
+    return parse_number(text.removeprefix("+"), 100) if text else 0
 
 
 def binding_diagnostics(where: str, *bindings: Binding) -> tuple[Diagnostic, ...]:

@@ -7,7 +7,7 @@ choice. A DENY rule loses only its HTTP attributes, as in istiod, and so it deni
 from collections.abc import Iterable
 
 from peerd.derive.problems import error, warning
-from peerd.model.address import parse_ip
+from peerd.model.address import parse_ip, parse_number
 from peerd.model.authorization import (
     Action,
     AddressBlock,
@@ -304,8 +304,8 @@ def _accounts(values: Iterable[str], namespace: str) -> tuple[ServiceAccountMatc
 def _ports(values: Iterable[str], place: _Place) -> tuple[int, ...]:
     ports = []
     for value in values:
-        if value.isascii() and value.isdigit() and int(value) <= 65_535:
-            ports.append(int(value))
+        if (port := parse_number(value)) is not None:
+            ports.append(port)
         else:
             place.warn(f"{value!r} is not a port and is left out", "write a number from 1 to 65535")
     return tuple(ports)
@@ -331,7 +331,7 @@ def _block(value: str) -> AddressBlock | None:
     full = 8 * len(address)
     if not slash:
         return AddressBlock(address, full)
-    # Go accepts only plain digits without leading zeros.
-    if not (bits.isascii() and bits.isdigit()) or (len(bits) > 1 and bits.startswith("0")):
+    length = parse_number(bits, full)
+    if length is None or str(length) != bits:  # Go refuses leading zeros
         return None
-    return AddressBlock(address, int(bits)) if int(bits) <= full else None
+    return AddressBlock(address, length)

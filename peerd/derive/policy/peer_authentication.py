@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from enum import StrEnum
 
 from peerd.derive.problems import error, warning
+from peerd.model.address import parse_number
 from peerd.model.authorization import (
     Action,
     Authorization,
@@ -194,12 +195,10 @@ def _mode(mutual: MutualTls) -> MtlsMode:
 
 def _port_modes(policy: PeerAuthentication) -> dict[int, MtlsMode]:
     return {
-        int(port): _mode(mutual) for port, mutual in policy.spec.port_level_mtls.items() if _is_port(port)
+        port: _mode(mutual)
+        for text, mutual in policy.spec.port_level_mtls.items()
+        if (port := parse_number(text))
     }
-
-
-def _is_port(text: str) -> bool:
-    return text.isascii() and text.isdigit() and 1 <= int(text) <= 65_535
 
 
 def _problems(policy: PeerAuthentication, root_namespace: str) -> Iterable[Diagnostic]:
@@ -208,7 +207,7 @@ def _problems(policy: PeerAuthentication, root_namespace: str) -> Iterable[Diagn
     modes = {"spec.mtls.mode": spec.mtls.mode}
     for port, mutual in spec.port_level_mtls.items():
         field = f"spec.portLevelMtls[{port}]"
-        if _is_port(port):
+        if parse_number(port):
             modes[f"{field}.mode"] = mutual.mode
         else:
             yield error(name, field, f"{port!r} is not a port", "write a number from 1 to 65535")

@@ -171,7 +171,9 @@ def test_an_invalid_ip_block_is_ignored_and_reported(text):
     assert repr(text) in problem.message
 
 
-@pytest.mark.parametrize("text", ["http", "", "-1", "+80", "65536", "8_0", "８０"])
+@pytest.mark.parametrize(
+    "text", ["http", "", "-1", "+80", "65536", "8_0", "８０", pytest.param("9" * 5000, id="long")]
+)
 def test_an_invalid_port_is_ignored_and_reported(text):
     record, (problem,) = convert({"rules": [{"to": [{"operation": {"notPorts": [text, "80"]}}]}]})
     assert record.rules[0].clauses[0].matches == (Match(not_destination_ports=(80,)),)

@@ -211,6 +211,7 @@ def test_invalid_fields_and_fields_without_an_effect_are_reported():
     assert problems(selecting("", {"80": "ON"})) == [("spec.portLevelMtls[80].mode", place)]
     assert problems(selecting("", {"http": "STRICT"})) == [("spec.portLevelMtls[http]", place)]
     assert problems(selecting("", {"65536": "STRICT"})) == [("spec.portLevelMtls[65536]", place)]
+    assert problems(selecting("", {"9" * 5000: "STRICT"}))[0][0].startswith("spec.portLevelMtls[999")
     assert problems(authentication("", {"80": "STRICT"})) == [("spec.portLevelMtls", place)]
     assert problems(selecting("STRICT", namespace=ROOT)) == [
         ("spec.selector", f"PeerAuthentication/{ROOT}/pa")
