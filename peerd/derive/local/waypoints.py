@@ -294,8 +294,9 @@ def _weight(text: str) -> int | None:
     return parse_number(text.removeprefix("+"), 100) if text else 0
 
 
-def binding_diagnostics(where: str, *bindings: Binding) -> tuple[Diagnostic, ...]:
-    fix = "fix the label or the waypoint; until then, traffic bypasses the waypoint"
-    return tuple(
-        warning(where, binding.field, binding.problem, fix) for binding in bindings if binding.problem
+def binding_diagnostics(where: str, primary: Binding, canary: Binding) -> tuple[Diagnostic, ...]:
+    fixes = (
+        (primary, "fix the label or the waypoint; until then, traffic bypasses the waypoint"),
+        (canary, "fix the canary or its weight; until then, the primary waypoint gets all traffic"),
     )
+    return tuple(warning(where, each.field, each.problem, fix) for each, fix in fixes if each.problem)

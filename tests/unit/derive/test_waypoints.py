@@ -205,7 +205,9 @@ def test_an_invalid_canary_is_reported_and_not_used(labels, weight):
     notes = f"istio.io/use-waypoint-canary-weight: {weight}"
     seen = derive(world(service_labels=labels, service_notes=notes))
     assert (service(seen, KEY).weighted_waypoints, service(seen, KEY).waypoint) == ((), ADDRESS)
-    assert [problem.object for problem in diagnostics(seen)] == ["Service/shop/s"]
+    (problem,) = diagnostics(seen)
+    assert problem.object == "Service/shop/s"
+    assert "the primary waypoint gets all traffic" in problem.fix
 
 
 @pytest.mark.parametrize(
