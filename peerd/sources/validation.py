@@ -275,7 +275,9 @@ def _parse_word(value: Any, words: tuple[str, ...]) -> _Parsed | None:
         return _Parsed(value)
     text = str(value).strip().lower() if type(value) in {str, bool} else None  # YAML parses True as a boolean
     match = next((word for word in words if word.lower() == text), None)
-    return None if match is None else _Parsed(match, f"is {value!r} and is read as text", f'write "{match}"')
+    if match is None:
+        return None
+    return _Parsed(match, f'is {value!r} and is read as "{match}"', f'write "{match}"')
 
 
 _PORT_NAME = re.compile(r"(?=.*[a-z])[a-z0-9]+(-[a-z0-9]+)*", re.ASCII)
