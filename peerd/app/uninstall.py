@@ -91,7 +91,8 @@ class Uninstall:
         if others:
             raise StillRunningError(
                 f"Deployment/{self._namespace}/{others[0]['metadata']['name']} is another peerd of this"
-                " cluster and uses the same generated objects; uninstall that peerd, or omit --deployment"
+                " cluster and uses the same generated objects; to remove only this peerd, run"
+                " `helm uninstall --no-hooks` or delete its Deployment"
             )
         deployment = next((tree for tree in deployments if tree["metadata"]["name"] == name), None)
         if deployment is None:
