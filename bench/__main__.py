@@ -31,7 +31,8 @@ def run(arguments: list[str]) -> int:
             print(f"{name:<{width}}  {line}")
         return 0
     if len(arguments) != 1 or arguments[0] not in benchmarks:
-        print(f"no benchmark {' '.join(arguments)!r}; there are: {', '.join(benchmarks)}", file=sys.stderr)
+        known = ", ".join(benchmarks)
+        print(f"no benchmark {' '.join(arguments)!r}; the benchmarks are: {known}", file=sys.stderr)
         return 2
     code = importlib.import_module(f"bench.{arguments[0].replace('-', '_')}").main()
     return int(code)

@@ -30,7 +30,7 @@ _PROBLEMS = {
     ),
     errno.EACCES: (
         "this user may not listen on that port",
-        "choose a port from 1024 on, or give the process CAP_NET_BIND_SERVICE",
+        "choose port 1024 or higher, or give the process CAP_NET_BIND_SERVICE",
     ),
 }
 _NO_SUCH_FAMILY = {errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT}

@@ -108,8 +108,8 @@ class OwnCluster:
             yield Diagnostic(
                 f"Namespace/{self._config.system_namespace}",
                 f"rules ({refusal.right})",
-                f"the API server refuses {refusal.right} to peerd{where}; work that needs this right is not"
-                " done",
+                f"the API server does not allow peerd to {refusal.right}{where}; peerd cannot do the work"
+                " that needs this right",
                 f"grant it to ServiceAccount {self._config.peer_service_account}; see the ClusterRole and"
                 " the Roles in the chart or in manifests/base",
                 Severity.WARNING,

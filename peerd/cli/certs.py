@@ -187,8 +187,8 @@ def verify(directories: tuple[Path, ...], trust_domain: str) -> None:
                 name = pem.name_of(bundle.signing_roots[0])
                 raise BundleError(
                     f"{other_directory}/root-cert.pem: lacks the root of {directory}, {name!r}."
-                    " Two clusters can peer only if each trusts the other's root. Give both clusters a CA"
-                    " under one root (`peerd certs cluster`), or add the other root"
+                    " Two clusters can peer only if each trusts the other's root. Give both clusters CAs"
+                    " that are signed by the same root (`peerd certs cluster`), or add the other root"
                     " (`peerd certs rotate --add-root`)"
                 )
 

@@ -73,7 +73,7 @@ def check(
     for option, names in (("--only", only), ("--skip", skip)):
         for name in names:
             if name not in IDS:
-                fail(f"{option} {name}: is not a check; there are {', '.join(IDS)}")
+                fail(f"{option} {name}: is not a check; the checks are {', '.join(IDS)}")
     wanted = [name for name in only or IDS if name not in skip]
     if not wanted:
         fail("--skip: leaves no check; name fewer")

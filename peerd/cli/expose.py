@@ -46,7 +46,7 @@ def expose(
     Run the command again to correct a gateway that somebody has changed.
     """
     if directory and not generate:
-        fail("--dir: is for --generate")
+        fail("--dir: can be used only with --generate")
     from peerd.operate import expose as work  # imported late: these libraries take half a second to import
     from peerd.operate.clusters import Cluster
     from peerd.operate.files import File

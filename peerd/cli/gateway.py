@@ -117,11 +117,15 @@ _EXAMPLE = """
     default="",
     show_default=False,
     metavar="JSON",
-    help="Trust domains and their root certificates, as a map of names to PEM. --trust wins over it.",
+    help="A JSON object that maps each trust domain to its root certificates (PEM)."
+    " If --trust names the same trust domain, the roots from --trust are used.",
 )
 @click.option("--pod", default="gateway", type=Text(forms.WORD), help="The name of this replica.")
 @click.option(
-    "--ip", default="127.0.0.1", type=IpAddresses(2), help="The address of this replica, or two: IPv4,IPv6."
+    "--ip",
+    default="127.0.0.1",
+    type=IpAddresses(2),
+    help="The IP address of this replica. To give two addresses, write IPv4,IPv6.",
 )
 @click.option(
     "--bind",
@@ -156,7 +160,8 @@ _EXAMPLE = """
     "--drain-notice-seconds",
     default=5.0,
     type=Seconds(),
-    help="How long the gateway still accepts connections after SIGTERM, until load balancers notice.",
+    help="How long the gateway still accepts connections after SIGTERM."
+    " This gives load balancers time to notice that it is stopping.",
 )
 @click.option(
     "--drain-seconds", default=30.0, type=Seconds(), help="How long open tunnels may go on after that."

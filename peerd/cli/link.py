@@ -78,7 +78,7 @@ def link(
     contexts, pairs = choose_pairs(contexts, source, target, other=peers, option="--peer")
     output = "yaml" if generate else output
     if directory and not output:
-        fail("--dir: is for -o yaml and -o values")
+        fail("--dir: can be used only with -o yaml or -o values")
     # Imported late: these libraries take half a second to import.
     from peerd.operate.clusters import Cluster
     from peerd.operate.files import files

@@ -54,7 +54,7 @@ def unlink(
     """
     contexts, pairs = choose_pairs(contexts, source, target, other=gone, option="--cluster")
     if directory and not generate:
-        fail("--dir: is for --generate")
+        fail("--dir: can be used only with --generate")
     # Imported late: these libraries take half a second to import.
     from peerd.operate.clusters import Cluster
     from peerd.operate.files import deletions

@@ -108,7 +108,7 @@ def check_impersonation(caller: Caller, wanted: str, trusted: Collection[str], p
             f"{where} runs as {pod.service_account!r}, the token says {identity.service_account!r}"
         )
     if not pod.node:
-        raise ImpersonationRefusedError(f"{where} is on no node yet")
+        raise ImpersonationRefusedError(f"{where} is not assigned to a node yet")
     if not pods.runs(pod.node, target.namespace, target.service_account):
         raise ImpersonationRefusedError(
             f"no Pod of {target.namespace}/{target.service_account} runs on node {pod.node!r}"

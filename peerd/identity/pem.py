@@ -56,7 +56,7 @@ def readable_revocation_lists(text: bytes) -> tuple[tuple[x509.CertificateRevoca
 def _read_all(text: bytes, label: bytes, name: str, load: Callable[[bytes], _Loaded]) -> tuple[_Loaded, ...]:
     begun, ended = text.count(b"-----BEGIN " + label + b"-----"), text.count(b"-----END " + label + b"-----")
     if begun != ended:
-        raise PemError(f"a {name} is cut short: {begun} begin and {ended} end")
+        raise PemError(f"a {name} is cut short: found {begun} BEGIN and {ended} END lines")
     loaded = []
     for number, (_, body) in enumerate(_blocks(text, label), start=1):
         try:

@@ -78,7 +78,7 @@ def check_peer(
     """
     if len(uris) != 1:
         names = ", ".join(uris) or "none"
-        raise PeerRefusedError(f"its certificate must name exactly one URI, and names {names}")
+        raise PeerRefusedError(f"its certificate must contain exactly one URI, but it contains {names}")
     try:
         identity = parse_spiffe_id(uris[0])
     except ValueError as error:

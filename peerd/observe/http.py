@@ -158,7 +158,7 @@ class HttpServer:
             return _json(sorted(self._views))
         view = self._views.get(name)
         if view is None:
-            return text(HTTPStatus.NOT_FOUND, f"no such page; there are {', '.join(sorted(self._views))}")
+            return text(HTTPStatus.NOT_FOUND, f"no such page; the pages are {', '.join(sorted(self._views))}")
         try:
             value = view(dict(parse_qsl(query)))
             return await asyncio.to_thread(_json, await value) if inspect.isawaitable(value) else _json(value)

@@ -84,7 +84,8 @@ def read_card(name: str, raw: bytes) -> tuple[Card, tuple[str, ...]]:
     how = "make one with `peerd multicluster card`"
     if not isinstance(tree, dict) or tree.get("kind") != KIND:
         kind = tree.get("kind") if isinstance(tree, dict) else None
-        raise NotDoneError(f"{name}: is {f'a {kind}' if kind else 'empty or something else'}, no card; {how}")
+        problem = f"is a {kind}, not a card" if kind else "is empty or is not a card"
+        raise NotDoneError(f"{name}: {problem}; {how}")
     version = str(tree.get("apiVersion"))
     if version != API_VERSION:
         newer = re.fullmatch(rf"{re.escape(_GROUP)}/v(\d{{1,9}})", version)

@@ -100,7 +100,10 @@ def check(side: Side, card: Card) -> None:
     if set(trusted) & set(card.certificates.roots):
         return
     if card.trust_domain == side.overview.trust_domain:
-        fix = "give both a CA under one root (`peerd certs cluster`), or add the root (`peerd certs rotate`)"
+        fix = (
+            "give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
+            " or add the other cluster's root (`peerd certs rotate`)"
+        )
     else:
         fix = f"add it to caCertificates of the mesh configuration, with trustDomains [{card.trust_domain}]"
     raise NotDoneError(f'cluster "{side.name}" does not trust the root of cluster "{card.cluster}"; {fix}')

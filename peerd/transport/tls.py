@@ -180,8 +180,8 @@ def refusal(error: ssl.SSLCertVerificationError, material: TlsMaterial, issuer: 
     else:
         reason = f"it was issued under {issuer!r}, which this cluster does not trust"
     return (
-        f"{reason}; trusted here: {ours}. Give both clusters a CA under one root (`peerd certs cluster`),"
-        " or let each trust the other's root (`peerd certs rotate --add-root`)"
+        f"{reason}; trusted here: {ours}. Give both clusters CAs that are signed by the same root"
+        " (`peerd certs cluster`), or let each trust the other's root (`peerd certs rotate --add-root`)"
     )
 
 

@@ -240,7 +240,7 @@ async def move_node_port(east, in_east, west, there):
     there.run(helm)
     output = await check(west, there)
     assert f"Connected to east via {node}" in output
-    assert "Address Drift Check: links have the present addresses" in output
+    assert "Address Drift Check: links use the current addresses" in output
 
     in_east.run("kubectl delete service istio-eastwest --namespace istio-system")
     await asyncio.to_thread(east.until, lambda: port() not in {"", old}, "the gateway has another node port")

@@ -398,7 +398,7 @@ async def test_incompatible_versions_are_refused_with_the_versions_of_both_sides
     with pytest.raises(StreamClosed) as closed:
         await stream.receive()
     assert closed.value.code is StatusCode.FAILED_PRECONDITION
-    assert "cluster east speaks version 7, 8, this cluster 1" in closed.value.message
+    assert "cluster east supports version 7, 8, but this cluster supports version 1" in closed.value.message
     await channel.close()
 
 

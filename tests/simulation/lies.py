@@ -230,7 +230,12 @@ LIES = (
         _workload("lie-service_account", service_account="Not_DNS"),
         "not a DNS",
     ),
-    Lie("a workload on another network", _W, _workload("lie-network", network="nowhere"), "not the peer's"),
+    Lie(
+        "a workload on another network",
+        _W,
+        _workload("lie-network", network="nowhere"),
+        "differs from the peer's",
+    ),
     Lie("a workload on a network of its own", _W, _workload("lie-"), "not on ours"),
     Lie("a wrong heartbeat", "", _heartbeat),
     Lie("garbage for a heartbeat", "", _heartbeat),

@@ -69,4 +69,4 @@ def test_the_runner_lists_every_benchmark_and_knows_no_other(capsys):
     assert runner.run([]) == 0
     assert "startup  " in capsys.readouterr().out
     assert runner.run(["nonsense"]) == 2
-    assert "no benchmark 'nonsense'; there are:" in capsys.readouterr().err
+    assert "no benchmark 'nonsense'; the benchmarks are:" in capsys.readouterr().err

@@ -43,7 +43,7 @@ def check_template(pattern: str) -> str:
     rest = _PLACEHOLDER.sub("x", pattern)
     if "{" in rest or "}" in rest:
         known = "{service}, {namespace}, {labels['…']} and {annotations['…']}"
-        return f"{pattern!r} has an unknown placeholder; there are {known}"
+        return f"{pattern!r} has an unknown placeholder; you can use {known}"
     return "" if is_host(rest) else f"{pattern!r} does not make a host name"
 
 

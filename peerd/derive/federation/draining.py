@@ -29,8 +29,8 @@ def check_draining(gateway: Gateway) -> tuple[Diagnostic, ...]:
         return ()
     problem = f"{text!r} is not a number from 0 to 100, so nothing is drained"
     fix = (
-        "write 0 to stop draining, 1 to 99 to move that percentage of traffic away,"
-        " or 100 for no new connections"
+        "write 0 to stop draining, 1 to 99 to move that percentage of traffic away from the cluster,"
+        " or 100 to send no new connections to it"
     )
     return (warning(name_of("Gateway", gateway), f"metadata.annotations[{ANNOTATION}]", problem, fix),)
 

@@ -175,7 +175,7 @@ def _conflicts(
             yield warning(
                 f"{own.source}/{own.namespace}/{own.name}",
                 field,
-                f"Conflict: {own.host} has {expected} in cluster {oldest.cluster}, where it is oldest,"
+                f"Conflict: {own.host} has {expected} in cluster {oldest.cluster} (the oldest definition),"
                 f" but {differing}",
                 "use the same value in all clusters; the oldest one wins",
             )

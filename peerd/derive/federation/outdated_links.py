@@ -67,7 +67,7 @@ def find_outdated(
         message = f"{old_names} does not answer; cluster {info.cluster} announces {new_names}, which answers"
     used = link.data
     if not data:
-        message += "; peerd connects there until this is corrected"
+        message += "; peerd still tries the old address until this is corrected"
     elif beside_istiod:
         message += "; istiod uses the old address until this is corrected"
     elif answering:

@@ -213,7 +213,8 @@ class RemoteEndpoints:
                     where,
                     "metadata.annotations[gateway.istio.io/trust-domain]",
                     f"cluster {cluster} has trust domain {trust_domain}, and this cluster has"
-                    f" {mesh.identity_domain}: its ztunnels refuse our requests",
+                    f" {mesh.identity_domain}, so the ztunnels of {cluster} refuse requests"
+                    " from this cluster",
                     "use one trust domain; only control planes and gateways can connect across trust domains",
                 )
             )
@@ -223,8 +224,8 @@ class RemoteEndpoints:
                     warning(
                         where,
                         "metadata.labels[topology.istio.io/network]",
-                        f"neither this cluster nor {cluster} names its network, so it is unknown whether"
-                        " its Pods can be reached, and they are not used",
+                        f"neither this cluster nor {cluster} has a network name, so peerd does not know"
+                        f" whether the Pods of {cluster} can be reached; it does not use them",
                         "label both system namespaces with a network; use the same network if Pods can"
                         " reach each other",
                     )

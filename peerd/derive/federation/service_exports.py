@@ -77,7 +77,7 @@ def _without_effect(where: str, export: ServiceExport, service: Service) -> Iter
         fix = "a call to the global name reaches any Pod; to reach a specific Pod, give it its own Service"
         yield warning(where, "metadata.name", text, fix)
     if service.spec.session_affinity == "ClientIP":
-        text = "the mesh does not keep a client at one endpoint"
+        text = "the mesh does not always send a client to the same endpoint"
         yield warning(where, "spec.sessionAffinity (Service)", text, "do not rely on it")
     for field, value in (
         ("spec.exportedLabels", export.spec.exported_labels),

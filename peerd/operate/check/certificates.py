@@ -98,7 +98,8 @@ def _trusts(here: ClusterFacts, other: ClusterFacts) -> Iterator[Finding]:
         ROOTS_KEY if shared else "data.mesh: caCertificates",
         reason=f"SHA-256 of its key: {theirs['root']}",
         works="calls inside each cluster",
-        fix="give both a CA under one root (`peerd certs cluster`), or add the root (`peerd certs rotate`)"
+        fix="give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
+        " or add the other cluster's root (`peerd certs rotate`)"
         if shared
         else f"add that root with trustDomains [{domain}]",
     )

@@ -122,7 +122,10 @@ def _fix(here: ClusterFacts, mesh: Mesh, link: Link, dial: Tree) -> str:
             look = f"; see {_show_gateway(peer)}" if peer is not None else ""
             return f"allow connections from this cluster's Pods to {link.peer}'s gateway at {address}{look}"
         case Step.TLS:
-            return "give both clusters a CA under one root; `peerd certs verify DIR DIR` says what differs"
+            return (
+                "give both clusters CAs that are signed by the same root;"
+                " `peerd certs verify DIR DIR` says what differs"
+            )
         case Step.ANSWER:
             return f"let {link.peer} trust the root of this cluster, and see the log of {link.peer}'s peerd"
         case _:

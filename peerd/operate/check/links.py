@@ -237,7 +237,7 @@ def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
                     fix=relink(here, mesh, link),
                 )
             )
-    yield Line(summary(findings, "links have the present addresses of the gateways"), tuple(findings))
+    yield Line(summary(findings, "links use the current addresses of the gateways"), tuple(findings))
 
 
 control = partial(dial_findings, plane="controlPlane")

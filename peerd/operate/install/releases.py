@@ -61,7 +61,7 @@ def releases(wanted: Description) -> tuple[Release, ...]:
     unknown = sorted(str(name) for name in wanted.values if name not in {each.name for each in planned})
     if unknown:
         names = ", ".join(each.name for each in planned)
-        plan.problems.append(f"values.{unknown[0]}: is not a release of this mode; they are {names}")
+        plan.problems.append(f"values.{unknown[0]}: is not a release of this mode; the releases are {names}")
     if plan.problems:
         raise InvalidDescriptionError(*plan.problems)
     return tuple(planned)

@@ -47,7 +47,7 @@ class HeartbeatClient:
         sequence = decode_heartbeat(message)
         sent = self._sent_at.pop(sequence, None)
         if sent is None:
-            raise PeerProtocolError(f"heartbeat {sequence} answers nothing that was sent")
+            raise PeerProtocolError(f"unexpected answer to heartbeat {sequence}")
         # Answers come in order, so older heartbeats will never be answered.
         self._sent_at = {number: at for number, at in self._sent_at.items() if number > sequence}
         self.round_trip = round_trip = now - sent

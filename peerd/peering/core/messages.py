@@ -117,8 +117,8 @@ def incompatible(hello: Hello) -> str:
         return ""
     theirs, ours = ", ".join(hello.versions), ", ".join(VERSIONS)
     return (
-        f"peering protocol: cluster {hello.cluster} speaks version {theirs}, this cluster {ours}; they have"
-        " none in common, so upgrade the older one"
+        f"peering protocol: cluster {hello.cluster} supports version {theirs}, but this cluster supports"
+        f" version {ours}; they have no version in common, so upgrade the older peerd"
     )
 
 

@@ -109,8 +109,9 @@ def check_info(peer: RemotePeer, info: PeerInfo, local: LocalCluster) -> None:
         raise PeerRefusedError(f"the peer's segment domain {segment!r} is not valid for global services")
     if segment not in peer.domains:
         raise PeerRefusedError(
-            f"the peer's services are below {segment!r}, allowed here are {', '.join(sorted(peer.domains))};"
-            " create its Segment in our system namespace, too, or list the domain in annotation"
+            f"the peer's services use the domain {segment!r}, but this cluster allows only"
+            f" {', '.join(sorted(peer.domains))}; create the peer's Segment in this cluster's system"
+            " namespace, too, or list the domain in annotation"
             " peering.peerd.io/segment-domains of the Gateway"
         )
 
@@ -301,7 +302,7 @@ def _workload_name_error(name: str, workload: Workload, info: PeerInfo, local: L
     if workload.namespace == local.system_namespace:
         return f"workloads of the system namespace {local.system_namespace} are never imported"
     if (workload.trust_domain or "cluster.local") != info.trust_domain:
-        return f"its trust domain is not the peer's, {info.trust_domain}"
+        return f"its trust domain differs from the peer's trust domain {info.trust_domain}"
     if not _DNS.fullmatch(workload.service_account or "default"):
         return "its service account is not a DNS name"
     return ""
@@ -309,7 +310,7 @@ def _workload_name_error(name: str, workload: Workload, info: PeerInfo, local: L
 
 def _network_error(workload: Workload, info: PeerInfo, local: LocalCluster) -> str:
     if workload.network != info.network:
-        return f"its network is not the peer's, {info.network}"
+        return f"its network differs from the peer's network {info.network}"
     if local.network is not None and local.network != info.network:
         return f"it is on network {info.network}, not on ours: it is reached through a gateway"
     if workload.network_gateway is not None or workload.application_tunnel is not None:

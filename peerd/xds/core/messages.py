@@ -224,7 +224,7 @@ def _node(node: discovery.Node) -> Node:
     if size > NODE_METADATA_BYTES.value:
         hit(NODE_METADATA_BYTES)
         raise LimitExceededError(
-            f"the node's metadata have {size} bytes, the limit is {NODE_METADATA_BYTES.value};"
+            f"the node's metadata is {size} bytes long, but the limit is {NODE_METADATA_BYTES.value};"
             " remove some ISTIO_META_… settings from the client"
         )
     try:

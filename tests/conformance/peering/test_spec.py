@@ -232,7 +232,11 @@ async def test_workloads_are_for_a_dialler_on_the_same_network(west, dial):
 @pytest.mark.parametrize(
     ("metadata", "code", "words"),
     [
-        ({"peering-versions": "2,3"}, 9, "cluster east speaks version 2, 3, this cluster 1"),
+        (
+            {"peering-versions": "2,3"},
+            9,
+            "cluster east supports version 2, 3, but this cluster supports version 1",
+        ),
         ({"peering-versions": ""}, 3, "peering-versions"),
         ({"peering-cluster": ""}, 3, "peering-cluster"),
         ({"peering-instance": ""}, 3, "peering-instance"),

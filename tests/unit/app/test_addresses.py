@@ -46,7 +46,7 @@ def test_a_port_without_rights_is_reported():
     error = OSError(errno.EACCES, os.strerror(errno.EACCES))
     assert str(address_error("--xds-addr", ":443", error)) == (
         "--xds-addr :443: this user may not listen on that port;"
-        " choose a port from 1024 on, or give the process CAP_NET_BIND_SERVICE"
+        " choose port 1024 or higher, or give the process CAP_NET_BIND_SERVICE"
     )
 
 

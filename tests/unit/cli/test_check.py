@@ -11,7 +11,7 @@ from peerd.cli.check import _shows_symbols, check
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["--only", "peers,perrs"], "--only perrs: is not a check; there are env, licence"),
+        (["--only", "peers,perrs"], "--only perrs: is not a check; the checks are env, licence"),
         (["--only", "peers", "--skip", "peers"], "--skip: leaves no check"),
         (["--wait", "soon"], "--wait soon: is not a duration"),
         (["--kubeconfig", "missing"], "kubeconfig missing"),

@@ -15,9 +15,9 @@ from peerd.cli.main import main
         ("link --contexts east,east", "--contexts: name two clusters or more"),
         ("link --from east", "--from and --to belong together; give both"),
         ("link --from east --to west --contexts north,south", "leave out --contexts and --peer"),
-        ("link --contexts east,west --dir links", "--dir: is for -o yaml and -o values"),
+        ("link --contexts east,west --dir links", "--dir: can be used only with -o yaml or -o values"),
         ("link --contexts east,west --wait 2days", "--wait 2days: is not a duration .* write 90s, 2m or 1h"),
-        ("expose --dir gateways", "--dir: is for --generate"),
+        ("expose --dir gateways", "--dir: can be used only with --generate"),
         ("expose --namespace My_Space", "--namespace My_Space: is not the name of a namespace"),
         (
             "unlink --context east",

@@ -161,7 +161,7 @@ def test_a_link_by_node_port_follows_the_peer_and_its_own_address_is_reported():
     """Requests use the announced address, but after a restart peerd would dial the removed node."""
     east = East(info(OLD, port=31508), info(NEW, port=31508), annotations=BY_NODE_PORT)
     assert east.used == {f"{NEW}:31508"}
-    assert east.link_problems == [f"{MOVED}; peerd connects there until this is corrected"]
+    assert east.link_problems == [f"{MOVED}; peerd still tries the old address until this is corrected"]
 
 
 def test_a_node_port_that_is_created_again_is_outdated():
@@ -169,7 +169,7 @@ def test_a_node_port_that_is_created_again_is_outdated():
     infos = info(OLD, port=31508), info(), info(OLD, port=31509, control=31513)
     east = East(*infos, annotations=BY_NODE_PORT)
     moved = f"the gateway of cluster west is no longer at {OLD}:15012 but at {OLD}:31513"
-    assert east.link_problems == [f"{moved}; peerd connects there until this is corrected"]
+    assert east.link_problems == [f"{moved}; peerd still tries the old address until this is corrected"]
 
 
 NODES = [f"203.0.113.{number}" for number in range(100, 100 + TOLD_NODES.value)]

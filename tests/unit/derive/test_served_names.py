@@ -32,7 +32,7 @@ def test_a_conflict_is_reported_even_if_only_peers_have_the_name():
     cluster = linked(east(remote_gateway("north", "north")), west())
     newer = service("reviews", GLOBAL, ports=(81,), created="2026-02-01T00:00:00Z")
     cluster.pull("north", Cluster("north", [system("north"), newer]))
-    expected = "has 80/TCP in cluster west, where it is oldest, but 81/TCP in cluster north"
+    expected = "has 80/TCP in cluster west (the oldest definition), but 81/TCP in cluster north"
     assert expected in served(cluster).conflict
 
 

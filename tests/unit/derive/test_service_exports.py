@@ -77,7 +77,10 @@ def test_the_name_has_the_ports_of_all_clusters_and_the_oldest_wins_a_conflict()
     (offered,) = [entry.ports for entry in workload.services if entry.service == EXPORTED]
     assert [port.service_port for port in offered] == [9000]
     (message,) = east.problems(PLACE)
-    assert "has 80/TCP in cluster east, where it is oldest, but 8080/TCP, 9000/TCP in cluster west" in message
+    assert (
+        "has 80/TCP in cluster east (the oldest definition), but 8080/TCP, 9000/TCP in cluster west"
+        in message
+    )
 
 
 def test_a_headless_service_in_one_cluster_is_a_conflict_only_for_service_exports():
@@ -88,7 +91,9 @@ def test_a_headless_service_in_one_cluster_is_a_conflict_only_for_service_export
     east.apply([EXPORT])
     east.pull("west", cluster("west", headless, EXPORT))
     (message,) = east.problems(PLACE)
-    assert "a cluster IP in cluster east, where it is oldest, but no cluster IP in cluster west" in message
+    assert (
+        "a cluster IP in cluster east (the oldest definition), but no cluster IP in cluster west" in message
+    )
 
 
 @pytest.mark.parametrize(
@@ -117,7 +122,7 @@ def test_settings_without_an_effect_are_reported():
     assert [message[:30] for message in east.problems(PLACE)] == [
         "is not copied to ServiceImport",
         "the Service is headless, but i",
-        "the mesh does not keep a clien",
+        "the mesh does not always send ",
     ]
     export = east.exports["shop/reviews"]
     assert (export.headless, export.affinity_seconds) == (True, 10)

@@ -54,8 +54,8 @@ def of_version_6():
             "revocation list 1 of 1 cannot be parsed",
             (),
         ),
-        (GOOD + GOOD[:100], "a revocation list is cut short: 2 begin and 1 end", ("08",)),
-        (GOOD[:100] + GOOD, "a revocation list is cut short: 2 begin and 1 end", ("08",)),
+        (GOOD + GOOD[:100], "a revocation list is cut short: found 2 BEGIN and 1 END lines", ("08",)),
+        (GOOD[:100] + GOOD, "a revocation list is cut short: found 2 BEGIN and 1 END lines", ("08",)),
         (of_version_6(), "revocation list 1 of 1 cannot be parsed: 5 is not a valid CRL version", ()),
     ],
 )

@@ -113,7 +113,10 @@ def start_of(name):
         ({"root-cert.pem": OTHER_ROOT}, "cert-chain.pem nor in root-cert.pem"),
         ({"ca-cert.pem": start_of("ca-cert.pem")}, "ca-cert.pem: a certificate is cut short"),
         ({"ca-key.pem": start_of("ca-key.pem")}, "ca-key.pem: the private key is cut short"),
-        ({"root-cert.pem": OTHER_ROOT + OTHER_ROOT[:200]}, "a certificate is cut short: 2 begin and 1 end"),
+        (
+            {"root-cert.pem": OTHER_ROOT + OTHER_ROOT[:200]},
+            "a certificate is cut short: found 2 BEGIN and 1 END lines",
+        ),
         ({"root-cert.pem": b""}, "root-cert.pem: is empty"),
         ({"root-cert.pem": b"hello"}, "root-cert.pem: holds no PEM certificate"),
         (

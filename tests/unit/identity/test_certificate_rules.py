@@ -51,7 +51,7 @@ def test_a_ztunnel_may_request_identities_of_pods_on_its_node():
             "has uid '', the token says ''",
         ),
         (ZTUNNEL, REVIEWS, Pods(service_account="istiod"), "runs as 'istiod', the token says 'ztunnel'"),
-        (ZTUNNEL, REVIEWS, Pods(node=""), "is on no node yet"),
+        (ZTUNNEL, REVIEWS, Pods(node=""), "is not assigned to a node yet"),
         (ZTUNNEL, "spiffe://td/ns/shop/sa/ratings", Pods(), "no Pod of shop/ratings runs on node 'n1'"),
         (ZTUNNEL, "spiffe://td/ns/other/sa/reviews", Pods(), "no Pod of other/reviews runs on node 'n1'"),
     ],

@@ -58,7 +58,7 @@ def test_an_encrypted_key_is_reported(options):
         ),
         (pem.write_key(ONE.key), "but a block 'PRIVATE KEY'"),
         (b"hello", "holds no PEM certificate$"),
-        (BOTH[:-60], "cut short: 2 begin and 1 end"),
+        (BOTH[:-60], "cut short: found 2 BEGIN and 1 END lines"),
     ],
 )
 def test_other_files_are_named(content, message):

@@ -16,7 +16,7 @@ def test_an_accepted_control_plane_passes():
 @pytest.mark.parametrize(
     ("uris", "reason"),
     [
-        ((), "must name exactly one URI, and names none"),
+        ((), "must contain exactly one URI, but it contains none"),
         ((str(WEST), str(EAST)), "exactly one URI"),
         (("https://west/peerd",), "cannot be an identity"),
         (("spiffe://west/peerd",), "cannot be an identity"),

@@ -93,7 +93,7 @@ async def test_authorised_caller_gets_debug_views_as_json(served):
     token = "Authorization: Bearer good"
     assert await get(served, "/debug", token) == (200, '[\n  "peers",\n  "syncz"\n]\n')
     assert await get(served, "/debug/peers", token) == (200, '[\n  {\n    "state": "live"\n  }\n]\n')
-    assert await get(served, "/debug/x", token) == (404, "no such page; there are peers, syncz\n")
+    assert await get(served, "/debug/x", token) == (404, "no such page; the pages are peers, syncz\n")
     asked = await get(served, "/debug/peers?search=a%20b&search=%C3%BC+c&empty=&=", token)
     assert json.loads(asked[1]) == [{"state": "live", "search": "ü c"}]
     assert served.authorised[0] == ("Bearer good", "127.0.0.1")

@@ -10,7 +10,7 @@ from tests.support.checked_facts import cluster, mesh, metadata, one, overview, 
 REFUSED = {
     "object": "Namespace/istio-system",
     "field": "rules (update leases.coordination.k8s.io)",
-    "message": "the API server refuses update leases.coordination.k8s.io to peerd",
+    "message": "the API server does not allow peerd to update leases.coordination.k8s.io",
     "fix": "grant it to ServiceAccount peerd",
 }
 

@@ -111,7 +111,7 @@ metadata: {name: gloo-extensions-config}
         ({"values": {"ztunnel": 3}}, "values.ztunnel: is not a mapping; write Helm values below it"),
         (
             {"values": {"istiod": {}}},
-            "values.istiod: is not a release of this mode; they are istio-base, peerd",
+            "values.istiod: is not a release of this mode; the releases are istio-base, peerd",
         ),
         (
             {"values": {"ztunnel": {"network": "west-net"}}},

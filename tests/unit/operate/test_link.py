@@ -22,7 +22,7 @@ def test_clusters_that_can_never_connect_are_refused():
         check(side(), card("east"))
     strange = Certificates((), (Certificate("c" * 64, "cluster.local"),))
     with pytest.raises(
-        NotDoneError, match='"east" does not trust the root of cluster "west"; give both a CA'
+        NotDoneError, match='"east" does not trust the root of cluster "west"; give both clusters CAs'
     ):
         check(side(certificates=strange), card())
 

@@ -49,9 +49,9 @@ def test_an_unrequested_or_repeated_answer_is_a_protocol_error():
     client = HeartbeatClient(0.0)
     message = client.due(0.0) or b""
     client.receive(message, 1.0)
-    with pytest.raises(PeerProtocolError, match="heartbeat 1 answers nothing"):
+    with pytest.raises(PeerProtocolError, match="unexpected answer to heartbeat 1"):
         client.receive(message, 2.0)
-    with pytest.raises(PeerProtocolError, match="heartbeat 9 answers nothing"):
+    with pytest.raises(PeerProtocolError, match="unexpected answer to heartbeat 9"):
         client.receive(encode_heartbeat(9), 2.0)
     with pytest.raises(PeerProtocolError, match="not a Heartbeat"):
         client.receive(b"\xff", 2.0)

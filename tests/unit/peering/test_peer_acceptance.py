@@ -56,7 +56,7 @@ def test_our_own_trust_domain_may_change():
 @pytest.mark.parametrize(
     ("uris", "words"),
     [
-        ((), "exactly one URI, and names none"),
+        ((), "exactly one URI, but it contains none"),
         ((str(OWN), WORKLOAD), "exactly one URI"),
         ((WORKLOAD, str(OWN)), "exactly one URI"),
         ((WORKLOAD,), "is not a control plane of a peer"),

@@ -154,7 +154,7 @@ def test_a_hello_survives_encoding_as_metadata():
 
 def test_one_common_version_is_enough():
     assert incompatible(Hello("east", "one", versions=("1", "2"))) == ""
-    assert "upgrade the older one" in incompatible(Hello("east", "one", versions=("2",)))
+    assert "upgrade the older peerd" in incompatible(Hello("east", "one", versions=("2",)))
 
 
 def test_the_sync_marker_is_a_resource_with_a_reserved_name():

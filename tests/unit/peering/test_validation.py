@@ -185,7 +185,7 @@ def test_the_peer_must_have_the_identity_that_the_gateway_expects():
     check_certificate(REMOTE, PeerCertificate((GOOD_URI,), "ab", 0))
     for certificate, words in [
         (None, "no certificate"),
-        (PeerCertificate((), "ab", 0), "exactly one URI, and names none"),
+        (PeerCertificate((), "ab", 0), "exactly one URI, but it contains none"),
         (PeerCertificate(("spiffe://x/ns/istio-system/sa/peerd",), "ab", 0), "expected spiffe://west.local"),
         (PeerCertificate((GOOD_URI, "spiffe://west.local/ns/shop/sa/reviews"), "ab", 0), "exactly one URI"),
     ]:
@@ -217,7 +217,7 @@ def test_a_peer_with_our_cluster_and_lineage_is_ourselves():
         ({"segment_domain": "cluster.local"}, "not valid for global services"),
         ({"segment_domain": ""}, "not valid for global services"),
         ({"segment_domain": "a b"}, "not valid for global services"),
-        ({"segment_domain": "com"}, "below 'com', allowed here are mesh.internal"),
+        ({"segment_domain": "com"}, "domain 'com', but this cluster allows only mesh.internal"),
         ({"segment_domain": "local"}, "peering.peerd.io/segment-domains of the Gateway"),
     ],
 )
@@ -282,9 +282,9 @@ def test_a_uid_that_is_too_long_is_refused_and_counted():
         ({"namespace": "shop/x"}, "not a DNS"),
         ({"namespace": "shop.example"}, "not a DNS"),
         ({"namespace": "istio-system"}, "system namespace istio-system"),
-        ({"trust_domain": ""}, "trust domain is not the peer's, west.local"),
+        ({"trust_domain": ""}, "differs from the peer's trust domain west.local"),
         ({"service_account": "a/../b"}, "service account"),
-        ({"network": "another"}, "network is not the peer's"),
+        ({"network": "another"}, "network differs from the peer's"),
         ({"network_gateway": GatewayAddress(NamespacedHostname("x", "y"), 15008)}, "reached directly"),
         ({"tunnel_protocol": TunnelProtocol.NONE}, "HBONE"),
         ({"addresses": ()}, "no address"),

@@ -42,7 +42,7 @@ def test_the_size_of_node_metadata_is_limited():
     much = Node(ID, "", {"LABEL": "x" * (NODE_METADATA_BYTES.value - 100)})
     assert parse_delta_request(delta_request(ADDRESS, node=much)).node == much
     more = Node(ID, "", {"LABEL": "x" * NODE_METADATA_BYTES.value})
-    with pytest.raises(LimitExceededError, match=r"metadata have .* the limit is 65536"):
+    with pytest.raises(LimitExceededError, match=r"metadata is .* the limit is 65536"):
         parse_delta_request(delta_request(ADDRESS, node=more))
     assert hits(NODE_METADATA_BYTES) == before + 1
 

@@ -28,7 +28,7 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Service/shop/reviews:
-      - 'Conflict: reviews.shop.mesh.internal has 80/TCP, 90/TCP in cluster east, where it is oldest, but 80/TCP
+      - 'Conflict: reviews.shop.mesh.internal has 80/TCP, 90/TCP in cluster east (the oldest definition), but 80/TCP
         in cluster west'
   east:
     services:
@@ -59,5 +59,5 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Service/shop/reviews:
-      - 'Conflict: reviews.shop.mesh.internal has 80/TCP, 90/TCP in cluster east, where it is oldest, but 80/TCP
+      - 'Conflict: reviews.shop.mesh.internal has 80/TCP, 90/TCP in cluster east (the oldest definition), but 80/TCP
         in cluster west'

@@ -27,10 +27,10 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Service/shop/reviews:
-      - 'Conflict: reviews.shop.mesh.internal has Any in cluster west, where it is oldest, but PreferClose in cluster
-        east'
-      - 'Conflict: reviews.shop.mesh.internal has scope global in cluster west, where it is oldest, but scope segment
-        in cluster east'
+      - 'Conflict: reviews.shop.mesh.internal has Any in cluster west (the oldest definition), but PreferClose in
+        cluster east'
+      - 'Conflict: reviews.shop.mesh.internal has scope global in cluster west (the oldest definition), but scope
+        segment in cluster east'
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -60,7 +60,7 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Service/shop/reviews:
-      - 'Conflict: reviews.shop.mesh.internal has Any in cluster west, where it is oldest, but PreferClose in cluster
-        east'
-      - 'Conflict: reviews.shop.mesh.internal has scope global in cluster west, where it is oldest, but scope segment
-        in cluster east'
+      - 'Conflict: reviews.shop.mesh.internal has Any in cluster west (the oldest definition), but PreferClose in
+        cluster east'
+      - 'Conflict: reviews.shop.mesh.internal has scope global in cluster west (the oldest definition), but scope
+        segment in cluster east'

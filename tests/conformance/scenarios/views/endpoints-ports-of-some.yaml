@@ -28,7 +28,7 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Service/shop/reviews:
-      - 'Conflict: reviews.shop.mesh.internal has 80/TCP, 90/TCP in cluster west, where it is oldest, but 80/TCP
+      - 'Conflict: reviews.shop.mesh.internal has 80/TCP, 90/TCP in cluster west (the oldest definition), but 80/TCP
         in cluster north'
   north:
     services:

@@ -35,4 +35,5 @@ start:
     - NetworkGateway/west/198.51.100.10/15008 is spiffe://west.local/ns/istio-system/sa/eastwest
     told:
       Gateway/istio-system/west:
-      - 'cluster west has trust domain west.local, and this cluster has cluster.local: its ztunnels refuse our requests'
+      - cluster west has trust domain west.local, and this cluster has cluster.local, so the ztunnels of west refuse
+        requests from this cluster

@@ -31,5 +31,5 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Gateway/istio-system/west:
-      - neither this cluster nor west names its network, so it is unknown whether its Pods can be reached, and they
-        are not used
+      - neither this cluster nor west has a network name, so peerd does not know whether the Pods of west can be
+        reached; it does not use them

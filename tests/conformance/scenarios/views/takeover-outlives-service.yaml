@@ -129,7 +129,7 @@ it asks once more, and is deleted:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Service/shop/reviews:
-      - 'Conflict: reviews.shop.mesh.internal has no distribution in cluster east, where it is oldest, but PreferNetwork
+      - 'Conflict: reviews.shop.mesh.internal has no distribution in cluster east (the oldest definition), but PreferNetwork
         in cluster west'
 deleted:
   east:
