@@ -121,7 +121,7 @@ async def test_flapping_of_the_only_serving_peer_causes_no_write(either_api):
 
 
 async def test_deleting_a_peer_deletes_only_its_objects(either_api):
-    """peerd deletes the peer's WorkloadEntries, and the ServiceEntries of names that only this peer serves."""
+    """peerd deletes the peer's WorkloadEntries, and the ServiceEntries of names that only it serves."""
     rig = Rig(either_api)
     shared, own = west_with(3), west_with(3, "west", "ratings")
     own.apply([service("reviews", GLOBAL), _pod("reviews", 1)])
