@@ -18,7 +18,9 @@ from peerd.app.peerd import Peerd
 from peerd.model.config import ServeConfig
 from peerd.sources.choose import choose
 
-_GC_THRESHOLDS = (2_500, 3, 2_500)  # with these values, pauses are short and full collections are rare
+# With these values, pauses are short and full collections are very rare. So an object that lives long, such
+# as a connection, must not be part of a reference cycle when it ends.
+_GC_THRESHOLDS = (2_500, 3, 2_500)
 _SWITCH_SECONDS = 0.001  # how long a thread that writes to disk may block the event loop; the default is 5 ms
 # The first garbage collection runs this long after peerd is ready, so that waiting ztunnels are served first.
 _GC_AFTER_SECONDS = 5.0

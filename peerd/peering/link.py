@@ -184,24 +184,27 @@ class PeerLink:
         targets = await self.targets.find()
         failure: StreamClosed | PeerRefusedError | None = None
         failed_at = ""
-        for target in targets:
-            self._address, self._announced = str(target), target.announced
-            channel = self._connect(target.host, target.port)
-            try:
+        try:
+            for target in targets:
+                self._address, self._announced = str(target), target.announced
+                channel = self._connect(target.host, target.port)
                 try:
-                    stream = await self._open(channel)
-                except (StreamClosed, PeerRefusedError) as error:
-                    # An error at one of the Gateway's own addresses is the best one to report.
-                    if failure is None or target.announced is None:
-                        failure, failed_at = error, self._address
-                    continue
-                await self._run_connection(channel, stream)
-            finally:
-                await channel.close()
-            return
-        self._address = failed_at
-        if failure is not None:
-            raise failure
+                    try:
+                        stream = await self._open(channel)
+                    except (StreamClosed, PeerRefusedError) as error:
+                        # An error at one of the Gateway's own addresses is the best one to report.
+                        if failure is None or target.announced is None:
+                            failure, failed_at = error, self._address
+                        continue
+                    await self._run_connection(channel, stream)
+                finally:
+                    await channel.close()
+                return
+            self._address = failed_at
+            if failure is not None:
+                raise failure
+        finally:
+            del failure  # its traceback has this frame, which would form a reference cycle
 
     async def _open(self, channel: Channel) -> ClientStream:
         if self._dials.locked():
@@ -234,6 +237,7 @@ class PeerLink:
         try:
             await first_of(self._tasks)
         finally:
+            self._tasks = []
             if self._tellers is not None:
                 self._tellers.gone(self._key)
             closed(self._clock.time())

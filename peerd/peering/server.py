@@ -86,7 +86,9 @@ class _Session(DeltaStream):
             pod_name=hello.instance,
             issuer_key_sha256=certificate.issuer_key_sha256,
         )
-        self.connection = service.registry.add(caller, stream.remote, self.since, self._type_views)
+        self.connection = service.registry.add(
+            caller, stream.remote, self.since, lambda: _type_views(server, service.clock)
+        )
         self.introduction = None if hello.member is None else _proven(hello.member, hello, certificate)
         """The peer's description of itself, if it links automatically."""
 
@@ -119,12 +121,13 @@ class _Session(DeltaStream):
         if self._clock.monotonic() - self.last_alive > self._service.heartbeat_rules.stale_after:
             self.end(self._service.silence())
 
-    def _type_views(self) -> tuple[TypeView, ...]:
-        return tuple(
-            msgspec.structs.replace(view, type_url=_SHOWN[view.type_url])
-            for view in type_views(self.machine.statuses(), self._clock)
-            if view.type_url in _SHOWN
-        )
+
+def _type_views(server: DeltaServer, clock: Clock) -> tuple[TypeView, ...]:
+    return tuple(
+        msgspec.structs.replace(view, type_url=_SHOWN[view.type_url])
+        for view in type_views(server.statuses(), clock)
+        if view.type_url in _SHOWN
+    )
 
 
 class PeerService:

@@ -65,6 +65,14 @@ class StreamClosed(Exception):  # noqa: N818 (a close is not always an error)
         self.code = code
         self.message = message
 
+    def copy(self) -> "StreamClosed":
+        """Return the same status without a traceback.
+
+        An object that stores a status must raise a copy. Otherwise the traceback would form a reference cycle
+        with that object, and the connection's buffers would stay until a full garbage collection.
+        """
+        return StreamClosed(self.code, self.message)
+
 
 @dataclass(frozen=True, slots=True)
 class PeerCertificate:

@@ -234,7 +234,7 @@ class Http2Channel:
                 StatusCode.UNAVAILABLE, f"{target} cannot be reached: {str(error) or type(error).__name__}"
             ) from None
         if connection.failure is not None:
-            raise connection.failure
+            raise connection.failure.copy()
         return connection
 
     def _protocol(self) -> Http2Connection:

@@ -162,7 +162,7 @@ class Http2Connection(asyncio.Protocol):
         Raises StreamClosed if the connection has ended, or if the server allows no more streams.
         """
         if self.failure is not None:
-            raise self.failure
+            raise self.failure.copy()
         if len(self.streams) >= self.far_settings.get(frames.MAX_CONCURRENT_STREAMS, MAX_NUMBER):
             raise StreamClosed(StatusCode.UNAVAILABLE, f"{self.remote} allows no more streams")
         self._last_id = (self._last_id + 1) | 1

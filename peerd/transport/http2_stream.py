@@ -77,10 +77,10 @@ class Http2Stream:
     async def receive(self, shortcut: Shortcut | None = None) -> bytes | None:
         while (message := self._message()) is None:
             if self._closed is not None:
-                raise self._closed
+                raise self._closed.copy()
             if self._far_end_done:
                 if self._status is not None:
-                    raise self._status
+                    raise self._status.copy()
                 if self._buffer:
                     raise StreamClosed(StatusCode.INTERNAL, "the stream ended within a message")
                 return None
@@ -271,13 +271,14 @@ class Http2Stream:
         # Prefer the server's status: the refused data may be just the body of an HTTP error response.
         reason = self._status or StreamClosed(code, message)
         self._reset(Code.CANCEL, reason)
-        raise reason
+        raise reason.copy()
 
     async def _write(self, data: bytes | memoryview) -> None:
         pieces = 0
         while data:
             if self._ended_here:
-                raise (self._closed or self._status or StreamClosed(StatusCode.CANCELLED, "it has ended"))
+                reason = self._closed or self._status or StreamClosed(StatusCode.CANCELLED, "it has ended")
+                raise reason.copy()
             size = min(len(data), self._send_window, self._connection.send_window, _PIECE)
             if size <= 0 or self._connection.socket_full:
                 self._sender = asyncio.get_running_loop().create_future()

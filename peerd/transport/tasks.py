@@ -20,9 +20,12 @@ async def first_of(tasks: Sequence[asyncio.Task[None]]) -> None:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-    for task in tasks:
-        if task in done:
-            task.result()
+    try:
+        for task in tasks:
+            if task in done:
+                task.result()
+    finally:
+        del tasks, done, task  # the error's traceback has this frame, which would form a reference cycle
 
 
 async def run_in_turns(steps: Generator[None, None, T]) -> T:

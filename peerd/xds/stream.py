@@ -99,15 +99,16 @@ class DeltaStream:
             if self._ending is None or reader is None:
                 raise
             reader.uncancel()
-            raise self._ending from self._ending.__cause__
+            raise self._ending.copy() from self._ending.__cause__
         finally:
-            self._reader = None
+            self._reader = reader = None  # a cancelled task refers to this frame
             if self._timer is not None:
                 self._timer.cancel()
             writer.cancel()
             with suppress(asyncio.CancelledError):
                 await writer
             self.machine.close()
+            self._ending = self._ending and self._ending.copy()  # its traceback refers to this stream
 
     def wake(self) -> None:
         """Send the next response, if there is one and the writer is idle; never raises."""

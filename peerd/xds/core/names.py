@@ -102,6 +102,12 @@ class Names:
             subscription.tokens -= tokens
             self._interest.leave(subscription.type_url, tokens, self._stream)
 
+    def close(self, subscriptions: Iterable[Subscription]) -> None:
+        """Call this once, when the stream ends."""
+        for subscription in subscriptions:
+            self.forget(subscription)
+        del self._stream  # break the reference cycle
+
     def forget(self, subscription: Subscription) -> None:
         """Forget all names, because a wildcard subscription begins or the stream ends."""
         self._interest.leave(subscription.type_url, subscription.tokens, self._stream)

@@ -253,8 +253,7 @@ class DeltaServer:
         return has_news
 
     def close(self) -> None:
-        for subscription in self._ordered:
-            self._by_name.forget(subscription)
+        self._by_name.close(self._ordered)
 
     @property
     def reviewable(self) -> bool:
