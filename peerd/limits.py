@@ -250,8 +250,7 @@ MEMBER_BYTES = Limit("member_bytes", 4 * _KIB, "bytes",
     "The description of one cluster has its identity and up to eight addresses.")
 VIEW_NEIGHBOURS = Limit("view_neighbours", 200, "clusters",
     "Neighbours with problems are listed first. The rest are only counted.",
-    "A cluster shows its links to the operators of other clusters. The list of links takes 10 KB for each"
-    " cluster.")
+    "A cluster shows its links to the operators of other clusters. A list of 200 links takes about 10 KB.")
 VIEW_CHARACTERS = Limit("view_characters", 200, "characters",
     "The text is cut.",
     "Applies to the reason that another cluster gives for a broken link.")

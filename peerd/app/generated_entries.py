@@ -131,7 +131,7 @@ class GeneratedEntries(Allocator):
         self._allocations.allocate()  # this replica may have acquired the Lease meanwhile
 
     def allow_imports(self, allowed: bool) -> None:  # noqa: FBT001 (the only argument)
-        """Note whether the API server has the kind ServiceImport. Call it periodically."""
+        """Record whether the API server has the kind ServiceImport. Call it periodically."""
         self._objects.allow_imports(allowed)
         if not self._logged_no_imports and self._objects.lacks_imports:
             self._logged_no_imports = True

@@ -77,7 +77,7 @@ class _State:
             self.replaced = False
 
     def failed(self, failure: str, now: float, others: Iterable["_State"]) -> None:
-        """Note a failure. *others* has one state for each other address of the same gateway."""
+        """Record a failure. *others* has one state for each other address of the same gateway."""
         self.asked, self.successes = True, 0
         self.failures += 1
         if not self.reached or self.failures >= _FAILURES:

@@ -49,7 +49,7 @@ class Holders:
         self.complete = True
 
     def note(self, caller: Caller, identity: str, now: float, seconds: float) -> None:
-        """Note a new certificate, which replaces the holder's last one for the same identity."""
+        """Record a new certificate, which replaces the holder's last one for the same identity."""
         noted = self.longest
         if seconds > MAX_TTL_FOR_OTHERS and (seconds > noted.seconds or now + seconds > noted.until):
             # Add an hour, so that `longest` does not change with every long-lived certificate.

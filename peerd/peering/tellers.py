@@ -23,7 +23,7 @@ class Tellers:
         self._random = random
 
     def connected(self, peer: ObjectKey) -> bool:
-        """Note that *peer* is connected, and return whether to ask it. This may be called repeatedly."""
+        """Record that *peer* is connected, and return whether to ask it. This may be called repeatedly."""
         if peer not in self._connected:
             self._connected.add(peer)
             # With this probability, each cluster is asked by about the same number of members, however large

@@ -149,7 +149,7 @@ class ClusterAllocations:
     # -- wanted addresses --------------------------------------------------------------------------------
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note the pool from which each host needs an address. None means that the host needs no address."""
+        """Record the pool from which each host needs an address. None means that the host needs none."""
         changes: list[AllocationChange] = []
         for host, pool in hosts:
             if pool is not None:

@@ -102,7 +102,7 @@ class DiskAllocations:
         return exhausted(self._waiting)
 
     def want(self, hosts: Iterable[tuple[str, str | None]]) -> None:
-        """Note the pool from which each host needs an address. None means that the host needs no address."""
+        """Record the pool from which each host needs an address. None means that the host needs none."""
         for host, pool in hosts:
             if pool is None:
                 self._waiting.pop(host, None)

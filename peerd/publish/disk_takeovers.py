@@ -35,7 +35,7 @@ class DiskTakeovers:
         return [TakeoverChange(service, takeover) for service, takeover in sorted(self._takeovers.items())]
 
     def want(self, changes: Iterable[tuple[str, Takeover | None]]) -> None:
-        """Note the takeover of each service (`Commit.takeovers`). None deletes the service's takeover."""
+        """Record the takeover of each service (`Commit.takeovers`). None deletes the service's takeover."""
         for service, takeover in changes:
             if self._takeovers.get(service) == takeover:
                 continue

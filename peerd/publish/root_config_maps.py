@@ -133,7 +133,7 @@ class RootConfigMaps:
         self._compare(key)
 
     def listed(self, name: str) -> None:
-        """Note that all ConfigMaps called *name* were listed, so other namespaces have no such ConfigMap."""
+        """Record that all ConfigMaps called *name* were listed, so other namespaces have none."""
         if name not in self._listed:
             self._listed.add(name)
             self._compare_all()

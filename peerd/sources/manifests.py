@@ -211,7 +211,7 @@ def _unknown_kind_fix(tree: dict[Any, Any], kind_name: str) -> str:
     if kind_name in KINDS_BY_NAME:
         kind = KINDS_BY_NAME[kind_name]
         version = f"{kind.group}/{kind.versions[0]}".lstrip("/")
-        return f"write apiVersion: {version}, if you mean the {kind_name} of that API"
+        return f"write apiVersion: {version}, if you mean the {kind_name} that peerd knows"
     spec = tree.get("spec")
     if isinstance(spec, dict) and ("template" in spec or "jobTemplate" in spec):
         return "write its Pods, each with a status.podIP, because no controller creates Pods from files"

@@ -101,14 +101,15 @@ class DeltaStream:
             reader.uncancel()
             raise self._ending.copy() from self._ending.__cause__
         finally:
-            self._reader = reader = None  # a cancelled task refers to this frame
+            self._reader = reader = None  # a cancelled task would form a reference cycle with this frame
             if self._timer is not None:
                 self._timer.cancel()
             writer.cancel()
             with suppress(asyncio.CancelledError):
                 await writer
             self.machine.close()
-            self._ending = self._ending and self._ending.copy()  # its traceback refers to this stream
+            # Drop the error's traceback, which would form a reference cycle with this stream.
+            self._ending = self._ending and self._ending.copy()
 
     def wake(self) -> None:
         """Send the next response, if there is one and the writer is idle; never raises."""

@@ -1,8 +1,8 @@
 """The disk of a replica: it can be full, fail or be slow, and it forgets unflushed data in a power loss.
 
 The files are real, so the writes of a killed process remain. This module tracks unflushed data. A power loss
-removes that data, except for a random part, which counts as having reached the disk. As on Linux, data is
-lost if its flush fails, and a later flush does not save it.
+keeps a random part of that data, and removes the rest. As on Linux, data is lost if its flush fails, and a
+later flush does not save it.
 """
 
 import errno

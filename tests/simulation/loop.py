@@ -1,6 +1,6 @@
 """An event loop in virtual time: nothing really waits, and the same seed always runs the same steps.
 
-If no callback is ready, the time jumps to the next timer. Work for a thread runs at once, and its result
+If no callback is ready, the time jumps to the next timer. A call to `to_thread` runs at once; its result
 arrives a little later. Each callback belongs to the *process* that scheduled it (a context variable). So the
 loop can pause a process (like SIGSTOP) or kill it, without any help from the process's code.
 """

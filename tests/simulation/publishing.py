@@ -187,7 +187,7 @@ class Rig:
         return {key.name for kind, key in self.west.objects if kind == "Service"}
 
     def look(self):
-        """Note which names are not global in each cluster. Call this after each change."""
+        """Record which names are not global in each cluster. Call this after each change."""
         for absent, wanted in zip(self._absent, (self.shared_here(), self.shared_there()), strict=True):
             absent.update(dict.fromkeys({"a", "b", "c", "d"} - wanted, self.loop.time()))
 

@@ -78,7 +78,7 @@ class Entrances(Record, frozen=True):
     used: tuple[tuple[DataPlaneAddress, bool], ...] = ()
     spare: tuple[tuple[DataPlaneAddress, bool], ...] = ()  # probed as possible replacements
     announced: tuple[DataPlaneAddress, ...] = ()  # sent by the peer; may replace the link's addresses
-    refused: tuple[str, ...] = ()  # announced addresses that we would use, but they cannot belong to the peer
+    refused: tuple[str, ...] = ()  # announced, but not used because they cannot belong to the peer
     outdated: OutdatedLink | None = None
     record: GatewayRecord = GatewayRecord()  # for the Gateway's status
 

@@ -134,7 +134,7 @@ class Weights:
         return service if share == 100 else msgspec.structs.replace(service, offered=share)
 
     def _is_served_elsewhere(self, ctx: Context, imported: Import, remote: RemoteCapacity) -> bool:
-        """Return whether we, or a peer that is neither stale nor fully drained, serve the same name."""
+        """Return whether we or another peer serve this name. Stale and fully drained peers do not count."""
         if self._is_fresh(ctx, imported.key, remote):
             return True
         return self._serves(ctx, imported.service.resource_name, imported.key, to_all=remote is self._remote)

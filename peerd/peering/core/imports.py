@@ -187,7 +187,7 @@ def withdrawals(peer: ObjectKey, names: Iterable[tuple[str, str]]) -> list[Chang
 
 
 def _parts(record: ImportedRecord | None) -> int:
-    """Estimate the size of a service after derivation.
+    """Estimate how many parts derivation will make for a service.
 
     Each entry in `capacity` becomes an endpoint, which lists every port under every name of the service.
     """

@@ -14,7 +14,7 @@ class Follower(Protocol):
     """A stream that follows single names."""
 
     def affected(self, type_url: str, token: str) -> None:
-        """Note that a resource with this *token* (its name, an alias or a group) changed."""
+        """Record that a resource with this *token* (its name, an alias or a group) changed."""
 
 
 class Change(Protocol):
@@ -91,7 +91,7 @@ class Names:
                 self._interest.follow(subscription.type_url, token, self._stream)
 
     def ask(self, subscription: Subscription, name: str) -> None:
-        """Note that the client subscribes to *name*. The client gets an answer, then every change."""
+        """Record that the client subscribes to *name*. The client gets an answer, then every change."""
         subscription.subscribed.add(name)
         subscription.keys[name] = None
         self.follow(subscription, (name,))

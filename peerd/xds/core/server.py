@@ -150,7 +150,7 @@ class DeltaServer:
         return self._resuming.compare()
 
     def affected(self, type_url: str, token: str) -> None:
-        """Note that a resource with a followed *token* changed; `Interest` calls this."""
+        """Record that a resource with a followed *token* changed; `Interest` calls this."""
         self._idle_at = -1
         self._subscriptions[type_url].dirty.add(token)
 

@@ -233,14 +233,14 @@ class Subscription:
             self._again = ()
 
     def written(self, nonce: str, now: float) -> None:
-        """Note that the transport has sent the whole response. The client's ACK may have arrived earlier."""
+        """Record that the whole response was sent. The client's ACK may have arrived earlier."""
         self._sent_at = now
         outstanding = self.outstanding.get(nonce)
         if outstanding is not None:
             outstanding.written = now
 
     def acknowledge(self, nonce: str, now: float) -> bool:
-        """Note the ACK of *nonce*, which also covers earlier responses. Return False for a stale nonce."""
+        """Record the ACK of *nonce*, which also covers earlier responses. Return False for a stale nonce."""
         if not self._answer(nonce):
             return False
         self._acked, self._acked_at = nonce, now
@@ -249,7 +249,7 @@ class Subscription:
         return True
 
     def reject(self, nonce: str, error: str, now: float) -> bool:
-        """Note the NACK of *nonce* (wire-contract §1.4). Return False for a stale nonce."""
+        """Record the NACK of *nonce* (wire-contract §1.4). Return False for a stale nonce."""
         self.settled()
         if not self._answer(nonce):
             return False
@@ -263,7 +263,7 @@ class Subscription:
         return True
 
     def repeat(self, names: Iterable[str]) -> None:
-        """Note that the next response repeats *names*.
+        """Record that the next response repeats *names*.
 
         The client's ACK or NACK of that response replaces earlier rejections of these names.
         """

@@ -63,7 +63,7 @@ def test_todays_dialler_understands_what_the_recorded_server_says(version):
     replayed = Replayed()
     replayed.importer.set_network("west-net")
     first = load(version, "first")
-    # The recorded dialler refused one update, so it resumed without that update.
+    # Remove the update that was refused in the recording. The next streams assume that it was not applied.
     del first[next(at for at, (_, message) in enumerate(first) if b"not today" in message) - 1]
     assert replayed.stream(first).in_sync
     assert replayed.names(FEDERATED_SERVICE) == {"shop/reviews", "shop/details"}
