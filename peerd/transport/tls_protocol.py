@@ -216,7 +216,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
     def _fail(self, error: Exception) -> None:
         """Drop the connection after an error. No TLS alert is sent, so the far end does not learn why."""
-        self._failure = self._failure or error
+        self._failure = self._failure or error.with_traceback(None)  # avoid a reference cycle
         self.abort()
 
     def _stop_timer(self) -> None:
@@ -242,4 +242,5 @@ async def connect(
     except BaseException:
         done.cancel()  # otherwise asyncio would log the exception of `done`, which nobody awaits now
         tls.abort()
+        del done, tls  # both hold the error, whose traceback has this frame: a reference cycle
         raise

@@ -76,3 +76,18 @@ async def test_both_ends_of_a_link_are_freed(ending):
     finally:
         await east.stop()
         await west.stop()
+
+
+async def test_a_connection_whose_handshake_fails_is_freed():
+    east, west = (
+        PeeringCluster(name, Authority(name, Authority(f"{name} root"))) for name in ("east", "west")
+    )
+    try:
+        await east.start()
+        await west.start()
+        key = east.link(west)
+        await east.until(lambda: east.row(key).attempts > 0)
+        await all_freed()
+    finally:
+        await east.stop()
+        await west.stop()
