@@ -34,6 +34,7 @@ Allowed = Callable[[Caller, str], bool]
 # How often to check for slow clients. This is often enough, because an ACK is overdue only after 30 s. More
 # frequent checks would cost as much as a push.
 _SWEEP_SECONDS = 5.0
+_SWEEP_BATCH = 100  # check this many streams (2 ms), then let other tasks run
 _LARGE_ANSWER = 64 * 1024  # first answers below this many bytes do not count against `FirstAnswers`
 
 
@@ -222,8 +223,8 @@ class AdsService:
     async def _sweep(self) -> None:
         for turn in itertools.count():
             await asyncio.sleep(self._sweep_seconds)
-            for stream in list(self._streams):
-                if stream.machine.withholding:
+            for count, stream in enumerate(list(self._streams), 1):
+                if count % _SWEEP_BATCH == 0 or stream.machine.withholding:
                     # Let other tasks run: there may be 1,000 streams, each with thousands of names to check.
                     await asyncio.sleep(0)
                 if stream in self._streams:
