@@ -20,7 +20,8 @@ from peerd.sources.choose import choose
 
 # With these values, pauses are short and full collections are very rare. So an object that lives long, such
 # as a connection, must not be part of a reference cycle when it ends.
-_GC_THRESHOLDS = (2_500, 3, 2_500)
+_GC_THRESHOLDS = (2_500, 3, 100_000)
+_YOUNG_CHECK_SECONDS = 1.0
 _SWITCH_SECONDS = 0.001  # how long a thread that writes to disk may block the event loop; the default is 5 ms
 # The first garbage collection runs this long after peerd is ready, so that waiting ztunnels are served first.
 _GC_AFTER_SECONDS = 5.0
@@ -97,6 +98,19 @@ async def _tune(peerd: Peerd) -> None:
     _return_large_blocks()
     await asyncio.sleep(_GC_AFTER_SECONDS)
     freeze_objects()
+    while True:
+        await asyncio.sleep(_YOUNG_CHECK_SECONDS)
+        collect_young_objects()
+
+
+def collect_young_objects() -> None:
+    """Collect the young generations if they have grown large.
+
+    Python counts new objects minus freed ones. With thousands of connections, new objects replace old ones,
+    so this count stays low while the young generation grows. One collection would then take 70 ms or more.
+    """
+    if len(gc.get_objects(0)) > _GC_THRESHOLDS[0]:
+        gc.collect(1)
 
 
 def freeze_objects() -> None:

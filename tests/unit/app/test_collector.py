@@ -6,7 +6,7 @@ from operator import gt, mul
 
 import pytest
 
-from peerd.app.run import freeze_objects
+from peerd.app.run import collect_young_objects, freeze_objects
 
 
 @pytest.fixture(autouse=True)
@@ -37,3 +37,13 @@ def test_cycles_are_still_collected():
     cycle.append(cycle)
     del cycle
     assert gc.collect() >= 1
+
+
+def test_young_objects_that_replace_old_ones_are_collected():
+    waiting = [[[]] for _ in range(20_000)]
+    freeze_objects()
+    for each in waiting:
+        each[0] = []
+    assert len(gc.get_objects(0)) > 10_000, "Python starts no collection by itself"
+    collect_young_objects()
+    assert len(gc.get_objects(0)) + len(gc.get_objects(1)) < 100
