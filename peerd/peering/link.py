@@ -204,7 +204,7 @@ class PeerLink:
             if failure is not None:
                 raise failure
         finally:
-            del failure  # its traceback has this frame, which would form a reference cycle
+            del failure  # the error would form a reference cycle with this frame
 
     async def _open(self, channel: Channel) -> ClientStream:
         if self._dials.locked():
@@ -237,7 +237,7 @@ class PeerLink:
         try:
             await first_of(self._tasks)
         finally:
-            self._tasks = []
+            self._tasks = []  # ended tasks would keep the whole session in memory
             if self._tellers is not None:
                 self._tellers.gone(self._key)
             closed(self._clock.time())

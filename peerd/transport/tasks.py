@@ -25,7 +25,7 @@ async def first_of(tasks: Sequence[asyncio.Task[None]]) -> None:
             if task in done:
                 task.result()
     finally:
-        del tasks, done, task  # the error's traceback has this frame, which would form a reference cycle
+        del tasks, done, task  # a task holds the error, so it would form a reference cycle with this frame
 
 
 async def run_in_turns(steps: Generator[None, None, T]) -> T:

@@ -242,5 +242,5 @@ async def connect(
     except BaseException:
         done.cancel()  # otherwise asyncio would log the exception of `done`, which nobody awaits now
         tls.abort()
-        del done, tls  # both hold the error, whose traceback has this frame: a reference cycle
+        del done, tls  # they hold the error, so they would form a reference cycle with this frame
         raise
