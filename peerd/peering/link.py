@@ -181,38 +181,42 @@ class PeerLink:
 
     async def _connect_once(self) -> None:
         self._address, self._was_connected = "", False
-        targets = await self.targets.find()
-        failure: StreamClosed | PeerRefusedError | None = None
-        failed_at = ""
+        channel, stream = await self._open_any(await self.targets.find())
+        try:
+            await self._run_connection(channel, stream)
+        finally:
+            await channel.close()
+
+    async def _open_any(self, targets: Sequence[Target]) -> tuple[Channel, ClientStream]:
+        """Open the data stream at the first of *targets* that answers. There must be at least one target."""
+        failures: list[tuple[str, Exception]] = []
         try:
             for target in targets:
                 self._address, self._announced = str(target), target.announced
-                channel = self._connect(target.host, target.port)
                 try:
-                    try:
-                        stream = await self._open(channel)
-                    except (StreamClosed, PeerRefusedError) as error:
-                        # An error at one of the Gateway's own addresses is the best one to report.
-                        if failure is None or target.announced is None:
-                            failure, failed_at = error, self._address
-                        continue
-                    await self._run_connection(channel, stream)
-                finally:
-                    await channel.close()
-                return
-            self._address = failed_at
-            if failure is not None:
-                raise failure
+                    return await self._open(target)
+                except (StreamClosed, PeerRefusedError) as error:
+                    # An error at one of the Gateway's own addresses is the best one to report.
+                    if not failures or target.announced is None:
+                        failures.append((self._address, error))
+            self._address = failures[-1][0]
+            raise failures[-1][1]
         finally:
-            del failure  # the error would form a reference cycle with this frame
+            failures.clear()  # the errors would form a reference cycle with this frame
 
-    async def _open(self, channel: Channel) -> ClientStream:
-        if self._dials.locked():
-            hit(PEER_DIALS)
-        async with self._dials:
-            stream = await channel.open(DELTA_METHOD, self._hello.metadata())
-        check_certificate(self._remote, stream.certificate)
-        return stream
+    async def _open(self, target: Target) -> tuple[Channel, ClientStream]:
+        """Open the data stream at *target*. If that succeeds, the caller must close the channel."""
+        channel = self._connect(target.host, target.port)
+        try:
+            if self._dials.locked():
+                hit(PEER_DIALS)
+            async with self._dials:
+                stream = await channel.open(DELTA_METHOD, self._hello.metadata())
+            check_certificate(self._remote, stream.certificate)
+        except BaseException:
+            await channel.close()
+            raise
+        return channel, stream
 
     async def _run_connection(self, channel: Channel, stream: ClientStream) -> None:
         heartbeat_stream = await channel.open(HEARTBEAT_METHOD, self._hello.metadata())
@@ -334,13 +338,11 @@ class PeerLink:
     async def _answers_at(self, target: Target) -> bool:
         if str(target) == self.targets.refused:
             return False
-        channel = self._connect(target.host, target.port)
         try:
-            await self._open(channel)
+            channel, _ = await self._open(target)
         except (StreamClosed, PeerRefusedError):
             return False
-        finally:
-            await channel.close()
+        await channel.close()
         return True
 
     async def _put(self, delivery: Delivery) -> dict[str, str]:
