@@ -6,7 +6,7 @@ extra entries in `status.addresses`, with types that other programs ignore.
 
 from collections.abc import Iterable
 
-from peerd.model.address import parse_ip
+from peerd.model.address import parse_ip, parse_number
 from peerd.model.federation import Answers, DataPlaneAddress, GatewayHistory, GatewayRecord, HostPort
 from peerd.model.gateway_history import host_port, host_port_text
 
@@ -34,16 +34,17 @@ def read_record(entries: Iterable[Entry]) -> GatewayRecord:
     current: list[DataPlaneAddress] = []
     previous: list[HostPort] = []
     for kind, value in entries:
-        text, _, control_port = value.partition(",")
-        host, _, port = text.rpartition(":")
+        text, _, control_text = value.partition(",")
+        host, _, port_text = text.rpartition(":")
+        port, control_port = parse_number(port_text), parse_number(control_text)
         host = host.removeprefix("[").removesuffix("]")
-        if kind not in {_CURRENT, _PREVIOUS} or not host or not _is_port(port):
+        if kind not in {_CURRENT, _PREVIOUS} or not host or port is None:
             continue
         if kind == _PREVIOUS:
-            previous.append(host_port(host, int(port)))
-        elif _is_port(control_port):
+            previous.append(host_port(host, port))
+        elif control_port is not None:
             type_ = "Hostname" if parse_ip(host) is None else "IPAddress"
-            current.append(DataPlaneAddress(type_, host, int(port), int(control_port)))
+            current.append(DataPlaneAddress(type_, host, port, control_port))
     return GatewayRecord(tuple(current), tuple(previous))
 
 
@@ -53,7 +54,3 @@ def recorded_history(record: GatewayRecord, link: tuple[str, ...]) -> GatewayHis
         return GatewayHistory()
     answering = tuple(host_port(each.value, each.port) for each in record.current)
     return GatewayHistory(link, record.previous, Answers(answering))
-
-
-def _is_port(text: str) -> bool:
-    return text.isascii() and text.isdigit() and len(text) < 6 and int(text) < 65_536
