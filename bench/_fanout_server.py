@@ -14,7 +14,7 @@ from typing import Any
 
 from bench._processes import Command, forget_peak, serve, usage
 from peerd.app.parts import SystemClock
-from peerd.app.run import freeze_objects
+from peerd.app.run import collect_young_objects, freeze_objects
 from peerd.model.identity import Caller, CallerKind
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD, Resource, ResourceChange
 from peerd.transport.base import Stream
@@ -202,12 +202,15 @@ class Control:
                 self._stage = Bare(parse=kind == "parsing")
         self._tls = tls
         self._churn: asyncio.Task[None] | None = None
+        self._collecting: asyncio.Task[None] | None = None
 
     async def handle(self, command: Command) -> Command:
         match command["op"]:
             case "start":
                 address = await self._stage.start(self._tls)
-                freeze_objects()  # as `peerd serve` does once it is ready
+                # `peerd serve` does the same once it is ready.
+                freeze_objects()
+                self._collecting = asyncio.ensure_future(collect_young_objects())
                 return {"address": address}
             case "fill":
                 await self._stage.fill(command["count"])

@@ -98,19 +98,19 @@ async def _tune(peerd: Peerd) -> None:
     _return_large_blocks()
     await asyncio.sleep(_GC_AFTER_SECONDS)
     freeze_objects()
-    while True:
-        await asyncio.sleep(_YOUNG_CHECK_SECONDS)
-        collect_young_objects()
+    await collect_young_objects()
 
 
-def collect_young_objects() -> None:
-    """Collect the young generations if they have grown large.
+async def collect_young_objects() -> None:
+    """Until cancelled, collect the young generations whenever they have grown large.
 
     Python counts new objects minus freed ones. With thousands of connections, new objects replace old ones,
     so this count stays low while the young generation grows. One collection would then take 70 ms or more.
     """
-    if len(gc.get_objects(0)) > _GC_THRESHOLDS[0]:
-        gc.collect(1)
+    while True:
+        await asyncio.sleep(_YOUNG_CHECK_SECONDS)
+        if len(gc.get_objects(0)) > _GC_THRESHOLDS[0]:
+            gc.collect(1)
 
 
 def freeze_objects() -> None:

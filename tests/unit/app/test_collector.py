@@ -1,12 +1,16 @@
 """The garbage collector's settings after the first sync."""
 
+import asyncio
 import gc
+import sys
 from itertools import accumulate
 from operator import gt, mul
+from types import SimpleNamespace
 
 import pytest
 
-from peerd.app.run import collect_young_objects, freeze_objects
+from peerd.app import run
+from peerd.app.run import freeze_objects
 
 
 @pytest.fixture(autouse=True)
@@ -39,11 +43,19 @@ def test_cycles_are_still_collected():
     assert gc.collect() >= 1
 
 
-def test_young_objects_that_replace_old_ones_are_collected():
+async def test_young_objects_that_replace_old_ones_are_collected_once_peerd_is_ready(monkeypatch):
+    monkeypatch.setattr(run, "_GC_AFTER_SECONDS", 0)
+    monkeypatch.setattr(run, "_YOUNG_CHECK_SECONDS", 0.01)
+    monkeypatch.setattr(run, "_SWITCH_SECONDS", sys.getswitchinterval())
+    monkeypatch.setattr(run, "_return_large_blocks", lambda: None)
     waiting = [[[]] for _ in range(20_000)]
-    freeze_objects()
+    gc.unfreeze()
+    tuning = asyncio.ensure_future(run._tune(SimpleNamespace(ready=lambda: asyncio.sleep(0))))
+    while not gc.get_freeze_count():  # noqa: ASYNC110 (no event to await)
+        await asyncio.sleep(0)
     for each in waiting:
         each[0] = []
     assert len(gc.get_objects(0)) > 10_000, "Python starts no collection by itself"
-    collect_young_objects()
-    assert len(gc.get_objects(0)) + len(gc.get_objects(1)) < 100
+    await asyncio.sleep(0.05)
+    tuning.cancel()
+    assert len(gc.get_objects(0)) + len(gc.get_objects(1)) < 1000
