@@ -21,7 +21,6 @@ from peerd.limits import API_ANSWER_BYTES, API_LINE_BYTES, hit
 
 _RELOAD_SECONDS = 1.0  # the shortest time between two reads of the credentials
 _CONNECT_SECONDS = 10.0
-_BUFFER_BYTES = 64 << 10  # aiohttp's default of 2 MiB does not fit into the processor's cache
 _PODS = "/api/v1/pods"
 _HEADERS = {
     "Accept": "application/json",
@@ -308,13 +307,7 @@ class HttpTransport:
 
         async def send() -> aiohttp.ClientResponse:
             return await self._credentials.request(
-                method,
-                path,
-                params=query,
-                headers=headers,
-                data=body or None,
-                timeout=limits,
-                read_bufsize=_BUFFER_BYTES,
+                method, path, params=query, headers=headers, data=body or None, timeout=limits
             )
 
         try:
