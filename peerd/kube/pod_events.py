@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 
 import msgspec
-from google.protobuf.message import DecodeError
+from google.protobuf.message import DecodeError, Message
 
 from peerd.api.kubernetes import pods_pb2 as pb
 from peerd.kube.messages import Event, MalformedResponseError, ObjectVersion, read_event
@@ -26,6 +26,8 @@ _ANNOTATIONS = frozenset(each.encode_name.encode() for each in msgspec.structs.f
 # Pods of one Deployment have equal labels, ports and owners, so each such value is decoded and stored only
 # once.
 _recent = lru_cache(maxsize=1 << 12)
+
+_Containers = tuple[core.Container, ...]
 
 
 def read_pod_event(message: bytes) -> Event:
@@ -76,7 +78,7 @@ def read_status(raw: bytes) -> bytes:
 
 
 def _pod(pod: pb.Pod) -> core.Pod:
-    meta, spec, status = pod.metadata, pod.spec, pod.status
+    meta = pod.metadata
     # Copying a repeated field with `[:]` is faster than iterating over it.
     # In an encoded message, the first string (such as an annotation's key) begins at the third byte, after
     # its tag and length.
@@ -95,49 +97,52 @@ def _pod(pod: pb.Pod) -> core.Pod:
             _annotations(annotations),
             _owners(tuple(meta.ownerReferences[:])),
         ),
-        core.PodSpec(
-            spec.nodeName,
-            spec.serviceAccountName,
-            spec.hostNetwork,
-            _containers(_ports_and_policies(spec.containers[:])),
-            _containers(_ports_and_policies(spec.initContainers[:])) if spec.initContainers else (),
-        ),
-        core.PodStatus(
-            _text(status.phase),
-            _text(status.podIP),
-            tuple([core.PodIP(str(each[2 : 2 + each[1]], "utf-8", "replace")) for each in status.podIPs[:]]),
-            _conditions(tuple(map(_type_and_status, status.conditions[:]))),
-        ),
+        _spec(pod.spec),
+        _status(pod.status),
     )
 
 
-def _ports_and_policies(containers: list[pb.Container]) -> tuple[tuple[tuple[bytes, ...], str], ...]:
-    return tuple([(tuple(each.ports[:]), each.restartPolicy) for each in containers])
+def _spec(spec: pb.PodSpec) -> core.PodSpec:
+    node = spec.nodeName
+    spec.ClearField("nodeName")
+    return core.PodSpec(node, *_shared_spec(_known_fields(spec)))
+
+
+def _status(status: pb.PodStatus) -> core.PodStatus:
+    ip = _text(status.podIP)
+    ips = tuple([core.PodIP(str(each[2 : 2 + each[1]], "utf-8", "replace")) for each in status.podIPs[:]])
+    status.ClearField("podIP")
+    status.ClearField("podIPs")
+    phase, conditions = _shared_status(_known_fields(status))
+    return core.PodStatus(phase, ip, ips, conditions)
+
+
+def _known_fields(message: Message) -> bytes:
+    """Encode the fields that peerd reads, as the key of a cache. That is faster than reading each field."""
+    message.DiscardUnknownFields()
+    return message.SerializeToString()
 
 
 @_recent
-def _containers(containers: tuple[tuple[tuple[bytes, ...], str], ...]) -> tuple[core.Container, ...]:
-    return tuple([core.Container(_ports(ports), restart_policy) for ports, restart_policy in containers])
+def _shared_spec(encoded: bytes) -> tuple[str, bool, _Containers, _Containers]:
+    spec = pb.PodSpec.FromString(encoded)
+    containers = tuple(map(_container, spec.containers))
+    return spec.serviceAccountName, spec.hostNetwork, containers, tuple(map(_container, spec.initContainers))
 
 
-def _ports(ports: tuple[bytes, ...]) -> tuple[core.ContainerPort, ...]:
-    decoded = map(pb.ContainerPort.FromString, ports)
-    return tuple(
-        [core.ContainerPort(each.containerPort, _text(each.name), _text(each.protocol)) for each in decoded]
-    )
-
-
-def _type_and_status(condition: bytes) -> bytes:
-    """Cut an encoded condition down to its type and status, because its timestamps change often."""
-    end = 4 + condition[1]
-    is_short = condition[1] < 128 and condition[end - 1] < 128  # a length below 128 is encoded in one byte
-    return condition[: end + condition[end - 1]] if is_short else condition
+def _container(container: pb.Container) -> core.Container:
+    ports = [
+        core.ContainerPort(each.containerPort, _text(each.name), _text(each.protocol))
+        for each in container.ports
+    ]
+    return core.Container(tuple(ports), container.restartPolicy)
 
 
 @_recent
-def _conditions(conditions: tuple[bytes, ...]) -> tuple[core.Condition, ...]:
-    decoded = map(pb.PodCondition.FromString, conditions)
-    return tuple([core.Condition(_text(each.type), _text(each.status)) for each in decoded])
+def _shared_status(encoded: bytes) -> tuple[str, tuple[core.Condition, ...]]:
+    status = pb.PodStatus.FromString(encoded)
+    conditions = [core.Condition(_text(each.type), _text(each.status)) for each in status.conditions]
+    return _text(status.phase), tuple(conditions)
 
 
 @_recent

@@ -114,9 +114,9 @@ class Container(_message.Message):
     __slots__ = ("ports", "restartPolicy")
     PORTS_FIELD_NUMBER: _ClassVar[int]
     RESTARTPOLICY_FIELD_NUMBER: _ClassVar[int]
-    ports: _containers.RepeatedScalarFieldContainer[bytes]
+    ports: _containers.RepeatedCompositeFieldContainer[ContainerPort]
     restartPolicy: str
-    def __init__(self, ports: _Optional[_Iterable[bytes]] = ..., restartPolicy: _Optional[str] = ...) -> None: ...
+    def __init__(self, ports: _Optional[_Iterable[_Union[ContainerPort, _Mapping]]] = ..., restartPolicy: _Optional[str] = ...) -> None: ...
 
 class PodSpec(_message.Message):
     __slots__ = ("containers", "serviceAccountName", "nodeName", "hostNetwork", "initContainers")
@@ -153,10 +153,10 @@ class PodStatus(_message.Message):
     PODIP_FIELD_NUMBER: _ClassVar[int]
     PODIPS_FIELD_NUMBER: _ClassVar[int]
     phase: str
-    conditions: _containers.RepeatedScalarFieldContainer[bytes]
+    conditions: _containers.RepeatedCompositeFieldContainer[PodCondition]
     podIP: str
     podIPs: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, phase: _Optional[str] = ..., conditions: _Optional[_Iterable[bytes]] = ..., podIP: _Optional[str] = ..., podIPs: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    def __init__(self, phase: _Optional[str] = ..., conditions: _Optional[_Iterable[_Union[PodCondition, _Mapping]]] = ..., podIP: _Optional[str] = ..., podIPs: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class Pod(_message.Message):
     __slots__ = ("metadata", "spec", "status")

@@ -23,13 +23,38 @@ def test_text_that_is_not_utf_8_is_read_as_from_json():
     assert (parsed.annotations.redirection, parsed.owner_references[0].name) == ("\ufffd\ufffd", "web\ufffd")
 
 
+def test_ports_and_conditions_that_are_not_utf_8_are_read_as_from_json():
+    meta = pb.ObjectMeta(name="web-1", namespace="shop")
+    spec = pb.PodSpec(containers=[pb.Container(ports=[pb.ContainerPort.FromString(b"\x0a\x02a\xff")])])
+    status = pb.PodStatus(conditions=[pb.PodCondition.FromString(b"\x0a\x02b\xff")])
+    pod = read(pb.Pod(metadata=meta, spec=spec, status=status))
+    assert (pod.spec.containers[0].ports[0].name, pod.status.conditions[0].type) == ("a\ufffd", "b\ufffd")
+
+
+def test_pods_that_differ_only_in_node_address_and_unread_fields_share_their_containers_and_conditions():
+    def replica(number):
+        unread = b"\xfa\x07\x01%c" % number  # like the random name of the token's volume, or a timestamp
+        container, condition = pb.Container.FromString(unread), pb.PodCondition.FromString(unread)
+        return pb.Pod(
+            metadata=pb.ObjectMeta(name=f"web-{number}", namespace="shop"),
+            spec=pb.PodSpec(nodeName=f"node-{number}", containers=[container]),
+            status=pb.PodStatus(podIP=f"10.0.0.{number}", conditions=[condition]),
+        )
+
+    first, second = read(replica(1)), read(replica(2))
+    assert (second.spec.node_name, second.status.pod_ip) == ("node-2", "10.0.0.2")
+    assert first.spec.containers is second.spec.containers
+    assert first.status.conditions is second.status.conditions
+
+
 def test_conditions_of_every_length_are_read():
     """A readiness gate may have a name of 317 characters."""
     meta = pb.ObjectMeta(name="web-1", namespace="shop")
     times = b"\x1a\x00\x22\x02\x08\x05"
     for length in (5, 127, 128, 200, 255, 317):
         gate = "x" * length
-        condition = pb.PodCondition(type=gate, status="True").SerializeToString() + times
+        condition = pb.PodCondition(type=gate, status="True")
+        condition.MergeFromString(times)
         (parsed,) = read(pb.Pod(metadata=meta, status=pb.PodStatus(conditions=[condition]))).status.conditions
         assert (parsed.type, parsed.status) == (gate, "True")
 
