@@ -128,8 +128,8 @@ class Claims:
 
     def _at(self, ctx: Context, namespace: str, created: str, address: bytes) -> str:
         for pod in ctx.find(self._own.pods, address):
-            if pod.shape[0] != namespace:
-                return f"Pod {pod.shape[0]}/{pod.name}"
+            if pod.shape.namespace != namespace:
+                return f"Pod {pod.shape.namespace}/{pod.name}"
         if ctx.find(self._own.nodes, address):
             return "a Node"
         return self._far_gateway(ctx, created, address) or self._machine(ctx, namespace, created, address)

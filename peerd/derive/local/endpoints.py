@@ -27,9 +27,17 @@ from peerd.model.address import (
 )
 from peerd.model.record import Record
 
-# A Pod's namespace, its labels, and its named TCP ports. The ports are pairs of name and number, in the order
-# in which they are searched.
-PodShape = tuple[str, labels.Labels, tuple[tuple[str, int], ...]]
+
+class PodShape(Record, frozen=True, cache_hash=True):
+    """The fields that the Pods of a Deployment have in common."""
+
+    namespace: str
+    labels: labels.Labels
+    ports: tuple[tuple[str, int], ...]  # the name and number of each named TCP port
+
+    def port_numbers(self) -> dict[str, int]:
+        """If two containers have a port of the same name, the first one is used."""
+        return dict(reversed(self.ports))
 
 
 class Routes(Record, frozen=True):
@@ -152,13 +160,12 @@ class Endpoints:
         return Routes(None if binding.waypoint is None else binding.waypoint.address, None, binding.problem)
 
     def _pod(self, ctx: Context, shape: PodShape) -> PodContext:
-        namespace, frozen, ports = shape
+        namespace, frozen = shape.namespace, shape.labels
         if not ctx.ask(self.mesh.selected, namespace):
             return PodContext(selected=False)
         mesh = self.mesh.of(ctx)
         all_labels = dict(frozen)
-        # If two containers have a port of the same name, the first one is used.
-        named = dict(reversed(ports))
+        named = shape.port_numbers()
         routes = self.routes(ctx, namespace, all_labels)
         services = tuple(pod_ports(info, named) for info in self.services(ctx, namespace, frozen))
         return PodContext(

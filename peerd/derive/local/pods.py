@@ -125,8 +125,7 @@ def is_ready(pod: Pod) -> bool:
 
 
 def pod_shape(pod: Pod) -> PodShape:
-    """Return the fields that the Pods of a Deployment have in common."""
-    return (pod.metadata.namespace, labels.freeze(pod.metadata.labels), named_ports(pod))
+    return PodShape(pod.metadata.namespace, labels.freeze(pod.metadata.labels), named_ports(pod))
 
 
 def pod_facts(
@@ -198,7 +197,7 @@ class Pods:
         return Workload(
             uid,
             pod.name,
-            pod.shape[0],
+            pod.shape.namespace,
             pod.addresses,
             context.network,
             TunnelProtocol.HBONE if hbone else TunnelProtocol.NONE,
@@ -237,7 +236,7 @@ class Pods:
                 continue
             info = ctx.get(self._endpoints.hostnames.table, f"{reference.namespace}/{host}")
             if info is not None and info.source == SERVICE:
-                added.append(reference.ports or pod_ports(info, dict(reversed(pod.shape[2]))))
+                added.append(reference.ports or pod_ports(info, pod.shape.port_numbers()))
         for entry in self._endpoints.global_services.expand(ctx, tuple(added)):
             by_name[entry.service] = entry
         return tuple(by_name[key] for key in sorted(by_name))
