@@ -24,8 +24,8 @@ class KnownObjects:
     objects again.
 
     A list is always trusted, even if its versions are lower than the known ones, because the cluster may have
-    been restored from a backup. While a list is read, `add_listed` records each listed object, and `missing`
-    returns the known objects that have not been listed.
+    been restored from a backup. While a list is read, `missing` returns the known objects that have not been
+    passed to `add_listed`.
 
     *events* counts objects that were added (`add`), changed (`update`) and deleted (`delete`).
     """
@@ -33,7 +33,7 @@ class KnownObjects:
     def __init__(self, events: Counter[str] | None = None) -> None:
         self._events: Counter[str] = Counter() if events is None else events
         self._numbers: dict[ObjectKey, int] = {}
-        self._listed: set[ObjectKey] | None = None  # None: no list is being read
+        self._missing: dict[ObjectKey, None] = {}  # ordered, so that a simulation replays exactly
         self.version = ""
         """The version from which a watch continues; empty if a list must come first."""
 
@@ -43,12 +43,12 @@ class KnownObjects:
     # -- lists -------------------------------------------------------------------------------------------
 
     def begin_list(self) -> None:
-        self._listed = set()
+        self._missing = dict.fromkeys(self._numbers)
         self.version = ""
 
     def add_listed(self, head: ObjectVersion) -> News:
-        assert self._listed is not None  # noqa: S101 (between `begin_list` and `end_list`)
-        self._listed.add(head.key)
+        if self._missing:
+            self._missing.pop(head.key, None)
         number, known = _number(head), self._numbers.get(head.key)
         if known == number:
             return News.KNOWN
@@ -58,29 +58,25 @@ class KnownObjects:
 
     def remove_listed(self, key: ObjectKey) -> None:
         """Record that an object was deleted while the list was still being read."""
-        assert self._listed is not None  # noqa: S101 (between `begin_list` and `end_list`)
-        self._listed.discard(key)
+        if key in self._numbers:
+            self._missing[key] = None
 
     @property
     def missing(self) -> list[ObjectKey]:
         """Known objects that are not in the list so far."""
-        listed = self._listed if self._listed is not None else self._numbers.keys()
-        # Every listed object is known, so equal sizes mean that none is missing.
-        if len(listed) == len(self._numbers):
-            return []
-        return [key for key in self._numbers if key not in listed]
+        return list(self._missing)
 
     def end_list(self, version: str) -> None:
         """End a complete list and forget the objects that were not in it. *version* is the list's version."""
-        for key in self.missing:
+        for key in self._missing:
             del self._numbers[key]
             self._events["delete"] += 1
-        self._listed = None
+        self._missing = {}
         self.version = version
 
     def require_list(self) -> None:
         """Continue with a new list, not with a watch. Known objects are kept until that list ends."""
-        self._listed = None
+        self._missing = {}
         self.version = ""
 
     # -- watches -----------------------------------------------------------------------------------------
