@@ -21,6 +21,7 @@ from peerd.limits import API_ANSWER_BYTES, API_LINE_BYTES, hit
 
 _RELOAD_SECONDS = 1.0  # the shortest time between two reads of the credentials
 _CONNECT_SECONDS = 10.0
+_PIECE_BYTES = 64 << 10  # reading a stream in larger pieces doubles the page faults of a start
 _PODS = "/api/v1/pods"
 _HEADERS = {
     "Accept": "application/json",
@@ -284,7 +285,7 @@ class HttpTransport:
                 body = read_status(body) if split is _frames else body
                 raise ApiError(f"watch {path}", Response(response.status, body, _retry_after(response)))
             try:
-                async for events in split(response.content.iter_any(), path):
+                async for events in split(response.content.iter_chunked(_PIECE_BYTES), path):
                     yield events
             finally:
                 _abort(response)
