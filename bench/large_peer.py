@@ -1,7 +1,8 @@
-"""One peer with 20,000 services: what its changes cost, and how long they delay a change from another peer.
+"""One large peer: what its changes cost, and how long they delay a change from another peer.
 
+First the peer has 20,000 services. Then it is on our own network, and has 100 services with 50,000 endpoints.
 The benchmark runs peerd's derivation, store and allocator in this process. The bars are relative to the time
-that the same run needs to import the 20,000 services.
+that the same run needs to import everything from the peer.
 """
 
 import asyncio
@@ -22,8 +23,9 @@ from peerd.app.pipeline import Pipeline
 from peerd.app.run import freeze_objects
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.world import World
-from peerd.limits import PEER_RESOURCES
-from peerd.model.changes import Change, ImportChange, PeerChange
+from peerd.limits import PEER_RESOURCES, PEER_WORKLOADS
+from peerd.model.address import Port, ServicePorts, TunnelProtocol, Workload
+from peerd.model.changes import Change, ImportChange, ImportedWorkloadChange, PeerChange
 from peerd.model.federation import Freshness
 from peerd.model.kube.kinds import GATEWAY
 from peerd.model.mesh import Settings
@@ -36,12 +38,28 @@ from peerd.xds.core.store import ResourceStore
 
 peers = import_module("bench.global")  # `global` is a keyword, so `import` cannot name it
 LARGE, SMALL = 0, 1
+FLAT_SERVICES = 100
 _capacities = count(10)
 
 
 def imported(peer: int, number: int, healthy: int = 3) -> ImportChange:
     service = peers.federated(peers.DISTINCT, peer, number, healthy=healthy)
     return ImportChange(peers.key(peer), service.resource_name, service)
+
+
+def endpoint(number: int) -> ImportedWorkloadChange:
+    info, service = peers.view(LARGE).info, peers.federated(peers.DISTINCT, LARGE, number % FLAT_SERVICES)
+    workload = Workload(
+        uid=f"{info.cluster}//Pod/shop/web-{number}",
+        name=f"web-{number}",
+        namespace="shop",
+        addresses=(b"\x0a" + number.to_bytes(3),),
+        network=info.network,
+        tunnel_protocol=TunnelProtocol.HBONE,
+        cluster_id=info.cluster,
+        services=(ServicePorts(f"shop/{service.global_host}", (Port(80, 8080),)),),
+    )
+    return ImportedWorkloadChange(peers.key(LARGE), workload.uid, workload)
 
 
 async def cpu_of(pipeline: Pipeline, changes: Sequence[Change], batch: int) -> float:
@@ -66,7 +84,8 @@ async def delay_by(pipeline: Pipeline, change: Change) -> float:
     return delay
 
 
-async def measure(figures: Figures, state: Path) -> None:
+async def measure(figures: Figures, state: Path, *, flat: bool) -> None:
+    prefix, network = ("flat-", peers.view(LARGE).info.network) if flat else ("", "")
     clock = SystemClock()
     allocator = DiskAllocator(
         DiskAllocations(Table(state / "allocations"), choose_allocation, clock),
@@ -74,15 +93,17 @@ async def measure(figures: Figures, state: Path) -> None:
         retry=lambda: pipeline.submit(()),
     )
     store = ResourceStore((ADDRESS, AUTHORIZATION), "bench")
-    pipeline: Pipeline = Pipeline(World(Settings()), store, clock, allocator.record)
+    pipeline: Pipeline = Pipeline(World(Settings(network=network)), store, clock, allocator.record)
     running = asyncio.create_task(pipeline.run())
     for peer in (LARGE, SMALL):
         pipeline.submit([put(GATEWAY, peers.gateway(peer)), PeerChange(peers.key(peer), peers.view(peer))])
-    services = [imported(LARGE, number) for number in range(PEER_RESOURCES.value)]
+    services = [imported(LARGE, number) for number in range(FLAT_SERVICES if flat else PEER_RESOURCES.value)]
+    endpoints = [endpoint(number) for number in range(PEER_WORKLOADS.value if flat else 0)]
     freeze_objects()
-    base = await cpu_of(pipeline, [imported(SMALL, 0), *services], IMPORT_BATCH)
-    figures.figure("import-cpu", base, "s")
-    figures.figure("resources", store.gathered, "resources", at_least=2 * len(services))
+    base = await cpu_of(pipeline, [imported(SMALL, 0), *services, *endpoints], IMPORT_BATCH)
+    figures.figure(f"{prefix}import-cpu", base, "s")
+    expected = len(services) + len(endpoints or services)  # on another network, one endpoint per service
+    figures.figure(f"{prefix}resources", store.gathered, "resources", at_least=expected)
 
     gateway = peers.gateway(LARGE)
     drained = gateway.replace(b'"annotations":{', b'"annotations":{"solo.io/draining-weight":"50",')
@@ -92,14 +113,20 @@ async def measure(figures: Figures, state: Path) -> None:
         ("drained", put(GATEWAY, drained)),
         ("other-address", put(GATEWAY, drained.replace(b"198.18.", b"198.19."))),
     ):
-        figures.figure(f"delay-{name}", await delay_by(pipeline, change), "s", at_most=0.02 * base)
-    removals = [msgspec.structs.replace(each, service=None) for each in services]
-    figures.figure("withdrawal-cpu", await cpu_of(pipeline, removals, IMPORT_BATCH), "s", at_most=base)
+        # Every workload of our own network names that network's gateway, and all must change in one batch.
+        bar = None if flat and name == "other-address" else 0.02 * base
+        figures.figure(f"{prefix}delay-{name}", await delay_by(pipeline, change), "s", at_most=bar)
+    removals: list[Change] = [msgspec.structs.replace(each, workload=None) for each in endpoints]
+    removals += [msgspec.structs.replace(each, service=None) for each in services]
+    figures.figure(
+        f"{prefix}withdrawal-cpu", await cpu_of(pipeline, removals, IMPORT_BATCH), "s", at_most=base
+    )
     running.cancel()
 
 
 def main() -> int:
     figures = Figures("large-peer")
-    with tempfile.TemporaryDirectory() as folder:
-        asyncio.run(measure(figures, Path(folder)))
+    for flat in (False, True):
+        with tempfile.TemporaryDirectory() as folder:
+            asyncio.run(measure(figures, Path(folder), flat=flat))
     return figures.finish()

@@ -52,7 +52,7 @@ class Cluster(Seen):
             self.changed |= {name for name, _ in commit.addresses}
             self.take(commit)
             queue = [*(self._allocate() if allocate else ()), *self._record()]
-            if not queue:
+            if not queue and self.world.idle:
                 break
         broken = world_violations(self.addresses.values(), self.policies.values(), network=self.network)
         assert broken == []

@@ -27,7 +27,19 @@ from peerd.derive.problems import keyed, warning
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
-from peerd.model.record import shared
+from peerd.model.record import Record, shared
+
+
+class _FlatService(Record, frozen=True):
+    """The parts of an import that its endpoints need. Other changes do not derive the endpoints again."""
+
+    key: str  # `<namespace>/<global host>`
+    namespace: str
+    trust_domain: str
+    claimant: Claimant
+    names: tuple[ServicePorts, ...]  # the local Services that lead to the endpoints
+    weight: Weight
+    locality: Locality  # of the Gateway
 
 
 class FlatEndpoints:
@@ -54,6 +66,18 @@ class FlatEndpoints:
         self._global_services = global_services
         self._gateways = gateways
         self._weights = weights
+        self._created = engine.derive(
+            "ages of links",
+            gateways.remote,
+            lambda _c, _k, gateway: gateway.metadata.creation_timestamp or "~",
+        )
+        imports = engine.filter("imports from our network", (global_services.imports,), _is_flat)
+        # A service may have thousands of endpoints, so they get a new weight over several batches (D3).
+        self._services = engine.gradual(
+            "services as their endpoints see them",
+            engine.derive("services on our network", imports, self._service),
+            _same_permissions,
+        )
         # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
         candidates = engine.derive("endpoints on our network", imported, self._candidate)
         self._owners = AddressOwners(
@@ -78,27 +102,40 @@ class FlatEndpoints:
             engine.derive_many("gateway address conflicts", gateways.table, self._check_gateway),
         )
 
-    def _candidate(self, ctx: Context, key: tuple[str, str], workload: Workload) -> Candidate | None:
-        peer = key[0]
-        gateway = ctx.get(self._gateways.remote, peer)
-        imports = [
-            (imported, entry)
-            for entry in workload.services
-            if (imported := self._import(ctx, peer, entry)) is not None and _is_allowed(workload, imported)
-        ]
-        if gateway is None or not imports:
+    def _service(self, ctx: Context, key: tuple[str, str], imported: Import) -> _FlatService | None:
+        origin = imported.origin
+        created = ctx.get(self._created, origin.peer)
+        if created is None:
             return None
-        services = [joined for imported, entry in imports for joined in self._services(ctx, imported, entry)]
+        names = self._global_services.served_names(ctx, imported)
+        if ctx.get(self._global_services.taken_over, key) is not None:
+            names += self._global_services.served_local_name(ctx, imported)
+        return _FlatService(
+            key=imported.key,
+            namespace=imported.service.namespace,
+            trust_domain=origin.trust_domain,
+            claimant=shared(Claimant(created, origin.peer, origin.cluster)),
+            names=tuple(names),
+            weight=shared(self._weights.of(ctx, imported)),
+            locality=origin.locality,
+        )
+
+    def _candidate(self, ctx: Context, key: tuple[str, str], workload: Workload) -> Candidate | None:
+        served = [
+            (service, entry)
+            for entry in workload.services
+            if (service := self._find(ctx, key[0], entry)) is not None and _is_allowed(workload, service)
+        ]
+        services = [_with_targets(name, entry) for service, entry in served for name in service.names]
         if not services:
             return None
-        first = imports[0][0]
-        weight = self._weights.of(ctx, first)
-        if not _is_used(workload, weight):
+        first = served[0][0]
+        if not _is_used(workload, first.weight):
             return None
-        count = weight.of(1 if workload.capacity is None else workload.capacity)
+        count = first.weight.of(1 if workload.capacity is None else workload.capacity)
         capacity = None if workload.capacity is None and count == 1 else count
-        uid = _uid(first.origin.cluster, workload)
-        locality = fill_locality(workload.locality or Locality(), first.origin.locality)
+        uid = _uid(first.claimant.cluster, workload)
+        locality = fill_locality(workload.locality or Locality(), first.locality)
         workload = msgspec.structs.replace(
             workload,
             uid=uid,
@@ -111,40 +148,12 @@ class FlatEndpoints:
             locality=None if locality == Locality() else shared(locality),
             capacity=capacity,
         )
-        created = gateway.metadata.creation_timestamp or "~"
-        return Candidate(workload, Claimant(created, peer, workload.cluster_id))
+        return Candidate(workload, first.claimant)
 
-    def _import(self, ctx: Context, peer: str, entry: ServicePorts) -> Import | None:
-        """A service behind a waypoint is left out: its calls must go through the peer's gateway."""
+    def _find(self, ctx: Context, peer: str, entry: ServicePorts) -> _FlatService | None:
         namespace, _, host = entry.service.partition("/")
-        imported = ctx.get(self._global_services.imports, (peer, f"{namespace}/{host.partition('.')[0]}"))
-        if (
-            imported is None
-            or imported.key != entry.service
-            or not imported.origin.flat
-            or imported.service.waypoint
-        ):
-            return None
-        return imported
-
-    def _services(self, ctx: Context, imported: Import, entry: ServicePorts) -> list[ServicePorts]:
-        """Return the local Services that lead to the endpoint, with the endpoint's target ports (§3.3)."""
-        targets = {port.service_port: port.target_port or port.service_port for port in entry.ports}
-        services = self._global_services.served_names(ctx, imported)
-        key = (imported.origin.peer, imported.service.resource_name)
-        if ctx.get(self._global_services.taken_over, key) is not None:
-            services += self._global_services.served_local_name(ctx, imported)
-        return [
-            ServicePorts(
-                served.service,
-                tuple(
-                    Port(port.service_port, targets[port.service_port])
-                    for port in served.ports
-                    if port.service_port in targets
-                ),
-            )
-            for served in services
-        ]
+        service = ctx.get(self._services, (peer, f"{namespace}/{host.partition('.')[0]}"))
+        return service if service is not None and service.key == entry.service else None
 
     def _workload(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> dict[str, Workload]:
         return {own.workload.uid: own.workload} if self._owns(ctx, own.claimant, own.workload) else {}
@@ -215,13 +224,29 @@ class FlatEndpoints:
         return problems
 
 
-def _is_allowed(workload: Workload, imported: Import) -> bool:
+def _is_flat(imported: Import) -> bool:
+    """A service behind a waypoint is left out: its calls must go through the peer's gateway."""
+    return imported.origin.flat and not imported.service.waypoint
+
+
+def _same_permissions(old: _FlatService, new: _FlatService) -> bool:
+    return old == msgspec.structs.replace(new, weight=old.weight, locality=old.locality)
+
+
+def _is_allowed(workload: Workload, service: _FlatService) -> bool:
     """Return whether a peer may send this endpoint for its service (decision D23)."""
     return (
-        workload.cluster_id == imported.origin.cluster
-        and (workload.trust_domain or "cluster.local") == imported.origin.trust_domain
-        and workload.namespace == imported.service.namespace
+        workload.cluster_id == service.claimant.cluster
+        and (workload.trust_domain or "cluster.local") == service.trust_domain
+        and workload.namespace == service.namespace
     )
+
+
+def _with_targets(name: ServicePorts, entry: ServicePorts) -> ServicePorts:
+    """Return the ports of the local Service *name*, with the target ports of an endpoint's *entry* (§3.3)."""
+    targets = {port.service_port: port.target_port or port.service_port for port in entry.ports}
+    numbers = (port.service_port for port in name.ports)
+    return ServicePorts(name.service, tuple(Port(each, targets[each]) for each in numbers if each in targets))
 
 
 def _is_used(workload: Workload, weight: Weight) -> bool:

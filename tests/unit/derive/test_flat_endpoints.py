@@ -3,11 +3,13 @@
 import msgspec
 import pytest
 
+from peerd.limits import GRADUAL_READERS
 from peerd.model.address import WorkloadStatus
 from peerd.model.changes import ImportedWorkloadChange, PeerChange
 from peerd.model.federation import DataPlaneAddress, Freshness, PeerInfo, PeerView
 from peerd.model.kube.meta import ObjectKey
 from tests.support.clusters import Cluster, gone, pod, put, remote_gateway, service, system
+from tests.support.worlds import finish
 from tests.unit.derive.builders import GLOBAL, NAME, linked, manifest
 
 PEER = ObjectKey("istio-system", "west")
@@ -87,6 +89,62 @@ def test_endpoints_of_services_that_are_not_imported_are_ignored():
     cluster = east(remote_gateway("west", "flat", "198.51.100.20", annotations=limited))
     linked(cluster, west(POD))
     assert [uid for uid in cluster.addresses if uid.startswith("autogenflat")] == []
+
+
+MANY = 2 * GRADUAL_READERS.value + 10
+
+
+def many_pods(count=MANY):
+    return [pod(f"r{n}", "reviews", f"10.1.{n // 200}.{n % 200 + 1}") for n in range(count)]
+
+
+def batches(cluster, change):
+    """Derive *change*. Return the number of changed endpoints in each batch."""
+    cluster.world.apply([change])
+    sizes = []
+    while not cluster.world.idle:
+        commit = finish(cluster.world)
+        cluster.take(commit)
+        sizes.append(sum(name.startswith("autogenflat.") for name, _ in commit.addresses))
+    return sizes
+
+
+def edited(**options):
+    options.setdefault("labels", {"topology.kubernetes.io/region": "eu"})
+    return remote_gateway("west", "flat", "198.51.100.20", **options)
+
+
+def test_the_endpoints_of_a_drained_peer_leave_in_several_batches():
+    cluster = linked(east(service("reviews", GLOBAL), pod("own", "reviews", "10.2.0.1")), west(*many_pods()))
+    sizes = batches(cluster, edited(annotations={"solo.io/draining-weight": "100"}))
+    assert sizes == [GRADUAL_READERS.value, GRADUAL_READERS.value, 10]
+    assert [each.name for each in cluster.workloads_of(NAME)] == ["own"]
+
+
+def test_endpoints_get_a_new_locality_in_several_batches():
+    cluster = linked(east(), west(*many_pods()))
+    sizes = batches(cluster, edited(labels={"topology.kubernetes.io/region": "north"}))
+    assert sizes == [GRADUAL_READERS.value, GRADUAL_READERS.value, 10]
+    assert {each.locality.region for each in cluster.workloads_of(NAME)} == {"north"}
+
+
+def test_endpoints_that_are_no_longer_allowed_leave_at_once():
+    cluster = linked(east(), west(*many_pods()))
+    assert batches(cluster, edited(annotations={"peering.peerd.io/import-namespaces": "other"})) == [MANY]
+
+
+def test_the_cost_of_a_new_endpoint_or_a_note_on_the_gateway_does_not_grow_with_the_endpoints():
+    def runs(count):
+        exporter = west(*many_pods(count))
+        cluster = linked(east(), exporter)
+        before = cluster.world.engine.runs
+        exporter.apply([pod("new", "reviews", "10.3.0.1")])
+        cluster.pull("west", exporter)
+        cluster.apply([edited(labels={"topology.kubernetes.io/region": "eu", "team": "blue"})])
+        assert len(cluster.workloads_of(NAME)) == count + 1
+        return cluster.world.engine.runs - before
+
+    assert runs(100) == runs(10)
 
 
 NODE = {
