@@ -97,8 +97,12 @@ async def measure(figures: Figures, state: Path, *, flat: bool) -> None:
     running = asyncio.create_task(pipeline.run())
     for peer in (LARGE, SMALL):
         pipeline.submit([put(GATEWAY, peers.gateway(peer)), PeerChange(peers.key(peer), peers.view(peer))])
-    services = [imported(LARGE, number) for number in range(FLAT_SERVICES if flat else PEER_RESOURCES.value)]
-    endpoints = [endpoint(number) for number in range(PEER_WORKLOADS.value if flat else 0)]
+    if flat:
+        endpoints = [endpoint(number) for number in range(PEER_WORKLOADS.value)]
+        healthy = len(endpoints) // FLAT_SERVICES
+        services = [imported(LARGE, number, healthy) for number in range(FLAT_SERVICES)]
+    else:
+        endpoints, services = [], [imported(LARGE, number) for number in range(PEER_RESOURCES.value)]
     freeze_objects()
     base = await cpu_of(pipeline, [imported(SMALL, 0), *services, *endpoints], IMPORT_BATCH)
     figures.figure(f"{prefix}import-cpu", base, "s")

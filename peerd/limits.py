@@ -36,7 +36,8 @@ SLICE_MS = Limit("slice", 4, "ms",
     "Derivation and encoding pause, and go on after other work.",
     "Streams and heartbeats must not wait for a large batch (D3).")
 GRADUAL_READERS = Limit("reweighted_services", 128, "services",
-    "Further services or endpoints get their new weight or gateway in the next batches.",
+    "Further services get their new weight or gateway in the next batches. A service on this cluster's"
+    " network counts once for each of its endpoints.",
     "Other changes must not wait when a large peer becomes stale, is drained or changes its gateway (D3).")
 GRADUAL_CHANGES = Limit("unfinished_peer_changes", 8, "changes",
     "All services of the peer get their new weight or gateway in one batch.",

@@ -72,12 +72,9 @@ class FlatEndpoints:
             lambda _c, _k, gateway: gateway.metadata.creation_timestamp or "~",
         )
         imports = engine.filter("imports from our network", (global_services.imports,), _is_flat)
-        # A service may have thousands of endpoints, so they get a new weight over several batches (D3).
-        self._services = engine.gradual(
-            "services as their endpoints see them",
-            engine.derive("services on our network", imports, self._service),
-            _same_permissions,
-        )
+        # All endpoints of a name get their new weight in one batch. Otherwise, a few of them could receive
+        # nearly all requests for a moment.
+        self._services = engine.derive("services on our network", imports, self._service)
         # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
         candidates = engine.derive("endpoints on our network", imported, self._candidate)
         self._owners = AddressOwners(
@@ -227,10 +224,6 @@ class FlatEndpoints:
 def _is_flat(imported: Import) -> bool:
     """A service behind a waypoint is left out: its calls must go through the peer's gateway."""
     return imported.origin.flat and not imported.service.waypoint
-
-
-def _same_permissions(old: _FlatService, new: _FlatService) -> bool:
-    return old == msgspec.structs.replace(new, weight=old.weight, locality=old.locality)
 
 
 def _is_allowed(workload: Workload, service: _FlatService) -> bool:

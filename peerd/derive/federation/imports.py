@@ -146,7 +146,7 @@ class Imports:
         self._own_templates = (TEMPLATE,) if settings.service_exports else ()
         self._links = Links(engine, gateways=gateways, views=views)
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=(views,))
-        self._sources = engine.gradual("sources as imports see them", sources, _same_permissions)
+        self._sources = engine.gradual("sources as imports see them", sources, _same_permissions, self._cost)
         self.table = engine.derive("imports", imports, self._import)
         self.diagnostics = self._links.diagnostics
 
@@ -158,6 +158,13 @@ class Imports:
             source = source_of(gateway, view, segment, own_network, self._links.preferred(ctx, key))
         domains = self._segments.peer_domains(ctx, gateway.metadata.annotations.peer_domains)
         return source if source is not None and source.domain in domains else None
+
+    def _cost(self, source: Source, key: tuple[str, str]) -> int:
+        """On our own network, each endpoint of an import is a Workload that changes with the import."""
+        service = self._received.values.get(key)
+        if service is None or not source.origin.flat:
+            return 1
+        return max(1, sum(each.healthy for each in service.capacity))
 
     def _import(self, ctx: Context, key: tuple[str, str], service: FederatedService) -> Import | None:
         """Return the import, unless the same service comes through a preferred link."""

@@ -153,9 +153,15 @@ class Engine:
         """Make a view of *source*. The view's readers run again only if *same_part*(old, new) is false."""
         return View(self, name, source, same_part)
 
-    def gradual(self, name: str, source: Collection[K, V], can_wait: Callable[[V, V], bool]) -> Gradual[K, V]:
+    def gradual(
+        self,
+        name: str,
+        source: Collection[K, V],
+        can_wait: Callable[[V, V], bool],
+        cost: Callable[[V, Any], int] = lambda _record, _reader: 1,
+    ) -> Gradual[K, V]:
         """Make a view of *source* whose readers may run in later batches if *can_wait*(old, new) is true."""
-        return Gradual(self, name, source, can_wait)
+        return Gradual(self, name, source, can_wait, cost)
 
     def memo(self, name: str, function: Callable[[Context, K], V]) -> Memo[K, V]:
         """Make a cache of *function*: `context.ask(memo, argument)` returns `function(context, argument)`."""

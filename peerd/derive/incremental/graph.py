@@ -239,12 +239,20 @@ class Gradual(View[K, V]):
     If `same_part(old, new)` is true, the change can wait. Then only a few readers run in each batch, so that
     other changes are not delayed. If `same_part` returns false, all readers run at once. `replaced` holds
     the old records of a key while some readers still use them.
+
+    A reader that causes much work counts as several: `cost(record, reader's key)` says how many.
     """
 
     def __init__(
-        self, engine: Engine, name: str, source: Collection[K, V], same_part: Callable[[V, V], bool]
+        self,
+        engine: Engine,
+        name: str,
+        source: Collection[K, V],
+        same_part: Callable[[V, V], bool],
+        cost: Callable[[V, Any], int],
     ) -> None:
         super().__init__(engine, name, source, same_part)
+        self._cost = cost
         self._readers: dict[K, list[tuple[Collection[Any, Any], Any]] | None] = {}  # None: all must run
         self._old: dict[K, tuple[V, ...]] = {}
         self.replaced: Collection[K, tuple[V, ...]] = Collection(engine, f"replaced {name}")
@@ -269,15 +277,15 @@ class Gradual(View[K, V]):
     def run(self, _key: Any) -> None:
         """Mark some readers dirty, round-robin by key. The view stays dirty while more readers wait."""
         room = GRADUAL_READERS.value
-        while room and self._readers:
+        while room > 0 and self._readers:
             key = next(iter(self._readers))
             readers = self._readers.pop(key) or [
                 (dependent, reader) for dependent, edge in self._edges.items() for reader in edge.of(key)
             ]
-            while room and readers:
+            while room > 0 and readers:
                 dependent, reader = readers.pop()
                 dependent.dirty[reader] = None
-                room -= 1
+                room -= self._cost(self.values[key], reader)
             if readers:
                 self._readers[key] = readers
             else:

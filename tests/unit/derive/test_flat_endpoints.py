@@ -91,11 +91,15 @@ def test_endpoints_of_services_that_are_not_imported_are_ignored():
     assert [uid for uid in cluster.addresses if uid.startswith("autogenflat")] == []
 
 
-MANY = 2 * GRADUAL_READERS.value + 10
+MANY = GRADUAL_READERS.value + 10
 
 
-def many_pods(count=MANY):
-    return [pod(f"r{n}", "reviews", f"10.1.{n // 200}.{n % 200 + 1}") for n in range(count)]
+def many_pods(count=MANY, app="reviews", block=1):
+    return [pod(f"{app}-{n}", app, f"10.{block}.0.{n + 1}") for n in range(count)]
+
+
+def two_large_services():
+    return west(*many_pods(), service("ratings", GLOBAL), *many_pods(app="ratings", block=2))
 
 
 def batches(cluster, change):
@@ -114,23 +118,16 @@ def edited(**options):
     return remote_gateway("west", "flat", "198.51.100.20", **options)
 
 
-def test_the_endpoints_of_a_drained_peer_leave_in_several_batches():
-    cluster = linked(east(service("reviews", GLOBAL), pod("own", "reviews", "10.2.0.1")), west(*many_pods()))
-    sizes = batches(cluster, edited(annotations={"solo.io/draining-weight": "100"}))
-    assert sizes == [GRADUAL_READERS.value, GRADUAL_READERS.value, 10]
-    assert [each.name for each in cluster.workloads_of(NAME)] == ["own"]
-
-
-def test_endpoints_get_a_new_locality_in_several_batches():
-    cluster = linked(east(), west(*many_pods()))
-    sizes = batches(cluster, edited(labels={"topology.kubernetes.io/region": "north"}))
-    assert sizes == [GRADUAL_READERS.value, GRADUAL_READERS.value, 10]
-    assert {each.locality.region for each in cluster.workloads_of(NAME)} == {"north"}
+def test_each_large_service_of_a_drained_peer_changes_in_one_batch_of_its_own():
+    """Weights become up to 100 times larger, so a service must never have both old and new weights."""
+    cluster = linked(east(), two_large_services())
+    assert batches(cluster, edited(annotations={"solo.io/draining-weight": "50"})) == [MANY, MANY]
+    assert {each.capacity for each in cluster.workloads_of(NAME)} == {50}
 
 
 def test_endpoints_that_are_no_longer_allowed_leave_at_once():
-    cluster = linked(east(), west(*many_pods()))
-    assert batches(cluster, edited(annotations={"peering.peerd.io/import-namespaces": "other"})) == [MANY]
+    cluster = linked(east(), two_large_services())
+    assert batches(cluster, edited(annotations={"peering.peerd.io/import-namespaces": "other"})) == [2 * MANY]
 
 
 def test_the_cost_of_a_new_endpoint_or_a_note_on_the_gateway_does_not_grow_with_the_endpoints():
