@@ -112,6 +112,7 @@ class PeerLink:
         self._accepted = False  # whether the peer's PeerInfo was accepted
         self._first_answer = 0.0  # monotonic
         self._last_alive = 0.0  # wall clock
+        self._last_message = float("-inf")  # see `Rounds.wait`
         self._tasks: list[asyncio.Task[None]] = []
 
     def stop(self) -> None:
@@ -222,6 +223,13 @@ class PeerLink:
         heartbeat_stream = await channel.open(HEARTBEAT_METHOD, self._hello.metadata())
         session = PeerSession(self._hello, self._namespace, self._importer.resume_state(self._key))
         heartbeats = HeartbeatClient(self._clock.monotonic(), self._rules)
+
+        def postpone(read: Callable[[], None]) -> bool:
+            # The answer to a heartbeat is read at once, so that the round-trip time stays exact.
+            may_wait = session.in_sync and not heartbeats.awaits_answer
+            return may_wait and self._rounds.postpone(read, self._last_message)
+
+        channel.postpone_reads(postpone)
         self._first_answer = self._last_alive = 0.0
         self._accepted = False
         self._issuer = "" if stream.certificate is None else stream.certificate.issuer_key_sha256
@@ -250,14 +258,13 @@ class PeerLink:
 
     async def _import(self, stream: ClientStream, session: PeerSession, heartbeats: HeartbeatClient) -> None:
         bucket = TokenBucket(PEER_CHANGES.value, PEER_CHANGES.value, self._clock.monotonic())
-        last_message = float("-inf")
         await run_in_turns(session.prepare())
         for request in session.open():
             await stream.send(request)
         while (message := await stream.receive()) is not None:
             was_in_sync = session.in_sync
             if was_in_sync and len(message) < _LARGE_MESSAGE:
-                last_message = await self._rounds.wait(last_message)
+                self._last_message = await self._rounds.wait(self._last_message)
             async with self._room_for(message):
                 delivery = await run_in_turns(session.receive(message))
                 refused = await self._put(delivery)

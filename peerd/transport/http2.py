@@ -10,7 +10,7 @@ from weakref import WeakSet
 
 from peerd.limits import PEER_HANDSHAKES, REQUEST_BYTES, TOKEN_BYTES, hit
 from peerd.transport.address import join_address, split_address
-from peerd.transport.base import Handler, PeerCertificate, StatusCode, StreamClosed
+from peerd.transport.base import Handler, PeerCertificate, Postpone, StatusCode, StreamClosed
 from peerd.transport.http2_connection import Http2Connection, Http2Options
 from peerd.transport.http2_stream import Http2Stream
 from peerd.transport.tasks import Turns, stop_listening
@@ -184,6 +184,7 @@ class Http2Channel:
         self._options = options
         self._timeout = connect_timeout
         self._connection: Http2Connection | None = None
+        self._secured: TlsConnection | None = None
         self._connecting = asyncio.Lock()
 
     async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> Http2Stream:
@@ -199,8 +200,13 @@ class Http2Channel:
         scheme = "https" if self._tls is not None else "http"
         return connection.request(method, join_address(self._host, self._port), scheme, metadata or {})
 
+    def postpone_reads(self, postpone: Postpone) -> None:
+        """Let *postpone* delay small reads of the present connection. This has no effect without TLS."""
+        if self._secured is not None:
+            self._secured.postpone = postpone
+
     async def close(self) -> None:
-        connection, self._connection = self._connection, None
+        connection, self._connection, self._secured = self._connection, None, None
         if connection is None:
             return
         connection.end(StreamClosed(StatusCode.CANCELLED, "the channel was closed"))
@@ -217,7 +223,9 @@ class Http2Channel:
                 else:
                     context = shared_client_context(self._tls.current())
                     timeout = self._options.handshake_timeout
-                    await connect(connection, self._host, self._port, context, handshake_timeout=timeout)
+                    self._secured = await connect(
+                        connection, self._host, self._port, context, handshake_timeout=timeout
+                    )
         except ssl.SSLCertVerificationError as error:
             reason = await explain(error, self._host, self._port, self._tls.current()) if self._tls else ""
             raise StreamClosed(

@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Any, cast
 
 from peerd.limits import PEER_UNREAD_BYTES, hit
+from peerd.transport.base import Postpone
 from peerd.transport.tasks import Turns
 
 _SLICE = 4 << 10
@@ -23,6 +24,9 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
     A handshake takes milliseconds of processor time. If *turns* is given, handshakes wait in that queue, so
     that a burst of new connections does not block the established ones.
+
+    After the handshake, set `postpone` to decide when a small piece of data is decrypted and delivered. At
+    most one piece waits: if more data arrives or the far end closes, everything is delivered at once.
     """
 
     def __init__(
@@ -36,6 +40,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         turns: Turns | None = None,
     ) -> None:
         super().__init__()
+        self.postpone: Postpone | None = None
         self._turns = turns
         self._protocol = protocol
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -62,11 +67,24 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         self._read()
 
     def data_received(self, data: bytes) -> None:
-        if self._established or self._turns is None:
+        may_wait = len(data) <= _SLICE and not self._incoming.pending
+        if may_wait and self.postpone is not None and self.postpone(self._read_postponed):
+            self._incoming.write(data)
+        elif self._established or self._turns is None:
             self._receive(data)
         else:
             self.pause_reading()
             self._turns.wait(lambda: self._take_turn(data))
+
+    def eof_received(self) -> None:
+        self._read_postponed()
+
+    def _read_postponed(self) -> None:
+        if self._incoming.pending and not self._lost.is_set():
+            try:
+                self._read()
+            except Exception as error:  # noqa: BLE001 (the protocol receives it in `connection_lost`)
+                self._fail(error)
 
     def _take_turn(self, data: bytes) -> None:
         if self._closing:
@@ -101,7 +119,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
             self._protocol.resume_writing()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._closing = True
+        self._closing, self.postpone = True, None
         self._stop_timer()
         reason = self._failure or exc
         if self._established:
@@ -227,7 +245,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
 async def connect(
     protocol: asyncio.Protocol, host: str, port: int, context: ssl.SSLContext, *, handshake_timeout: float
-) -> None:
+) -> TlsConnection:
     """Connect *protocol* to `host:port`. Return after the handshake and `connection_made`.
 
     Raises OSError if connecting fails, if the handshake fails (ssl.SSLError), or if the handshake takes too
@@ -244,3 +262,4 @@ async def connect(
         tls.abort()
         del done, tls  # they hold the error, so they would form a reference cycle with this frame
         raise
+    return tls

@@ -1,6 +1,7 @@
 """Peering between two clusters, over real sockets and mutual TLS."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 from structlog.testing import capture_logs
@@ -15,6 +16,7 @@ from peerd.peering.core.importer import IMPORT_BATCH
 from peerd.peering.core.messages import HEARTBEAT_METHOD, Hello, decode_heartbeat, encode_heartbeat
 from peerd.peering.core.session import PeerState
 from peerd.peering.persistence import ImportJournal
+from peerd.peering.rounds import Rounds
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.core.messages import delta_request
 from tests.support.mesh_certs import Authority
@@ -90,6 +92,26 @@ async def test_a_change_waits_until_the_previous_round_is_published(cluster):
     assert east.imports[key] == {"shop/reviews": service("reviews")}
     published.set()
     await east.until(lambda: east.imports[key] == {"shop/reviews": service("reviews", 9)})
+
+
+async def test_a_change_that_arrives_between_two_rounds_is_read_later_and_imported(cluster, monkeypatch):
+    postponed, postpone = [], Rounds.postpone
+
+    def note(rounds, read, previous):
+        postponed.append(postpone(rounds, read, previous))
+        return postponed[-1]
+
+    monkeypatch.setattr(Rounds, "postpone", note)
+    monkeypatch.setattr("peerd.peering.rounds.PEER_ROUND_MS", SimpleNamespace(value=1000))
+    east, peers, keys = cluster("east"), (cluster("west"), cluster("north")), []
+    await east.start()
+    for peer in peers:
+        await peer.start(service("reviews"))
+        keys.append((await linked((east, peer)))[2])
+    for peer, key in zip(peers, keys, strict=True):
+        peer.service.commit([("shop/reviews", service("reviews", 9))])
+        await east.until(lambda key=key: east.imports[key] == {"shop/reviews": service("reviews", 9)})
+    assert True in postponed
 
 
 async def test_a_peer_info_update_for_the_same_cluster_keeps_the_peer_live(pair):

@@ -45,6 +45,32 @@ async def test_messages_of_other_links_that_follow_share_the_next_round():
 
 
 @virtual
+async def test_a_read_is_postponed_only_if_its_message_would_wait_and_then_joins_the_next_round():
+    loop, reads, rounds_at = asyncio.get_running_loop(), [], []
+    began, long_ago = loop.time(), float("-inf")
+
+    async def publish():
+        rounds_at.append(round((loop.time() - began) * 1000))
+
+    def read():
+        reads.append(asyncio.create_task(rounds.wait(long_ago)))
+
+    rounds = Rounds(publish)
+    running = asyncio.create_task(rounds.run())
+    assert not rounds.postpone(read, long_ago), "there was no round"
+    previous = await rounds.wait(long_ago)
+    await asyncio.sleep(0.001)
+    assert not rounds.postpone(read, previous), "this link is busy"
+    assert rounds.postpone(read, long_ago)
+    assert reads == []
+    await asyncio.sleep(1)
+    assert [round((each.result() - began) * 1000) for each in reads] == [ROUND]
+    assert rounds_at == [0, ROUND]
+    assert not rounds.postpone(read, long_ago), "it is quiet again"
+    running.cancel()
+
+
+@virtual
 async def test_a_busy_link_does_not_wait():
     events = await history((0, "abcd", 10))
     assert events == [(0, "a"), (0, "published"), (10, "b"), (20, "c"), (30, "d")]
