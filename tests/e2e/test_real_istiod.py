@@ -11,6 +11,7 @@ import os
 import re
 import subprocess
 import time
+from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -163,7 +164,12 @@ async def test_calls_between_clusters_match_the_documented_table(two_api_servers
         installed = await install_by_readme(two_api_servers, clusters, istio)
         control_plane = "peerd" if mode == "split" else "istiod"
         meshes += [Ambient(ZTUNNEL, installed[name][0], name, control_plane) for name in ("east", "west")]
-        await asyncio.to_thread(_call, mode, meshes, installed)
+        try:
+            await asyncio.to_thread(_call, mode, meshes, installed)
+        except AssertionError as error:
+            for name, mesh in zip(("east", "west"), meshes, strict=True):
+                error.add_note(f"{name}:\n{installed[name][0].trouble()}\n{mesh.words()}")
+            raise
     finally:
         for mesh in meshes:
             mesh.close()
@@ -248,8 +254,13 @@ def _check_policies(there, west, front):
     there.run("kubectl label service reviews --namespace shop istio.io/use-waypoint-canary=canary")
 
     def denied():
-        return sum("403" in front.get(f"{url}/new") for _ in range(60))
+        answers = Counter(front.get(f"{url}/new") for _ in range(60))
+        print(answers)  # pytest shows it if the test fails
+        return sum(count for answer, count in answers.items() if "403" in answer)
 
+    # istiod does not tell a running canary about its new Service (docs/beside-istiod.md).
+    there.run("kubectl wait gateway/canary --namespace shop --for condition=Programmed --timeout 90s")
+    there.run("kubectl delete pod --namespace shop --selector gateway.networking.k8s.io/gateway-name=canary")
     for weight, expected in ((50, range(11, 50)), (100, range(60, 61)), (0, range(1))):
         name = f"istio.io/use-waypoint-canary-weight={weight}"
         there.run(f"kubectl annotate service reviews --overwrite --namespace shop {name}")
