@@ -27,6 +27,7 @@ class Rounds:
         if self._reads is None or _is_recent(previous):
             return False
         self._reads.append(read)
+        self._wanted.set()  # start the round right after the reads, without another turn of the event loop
         return True
 
     async def wait(self, previous: float) -> float:
