@@ -44,10 +44,10 @@ class Rounds:
     async def run(self) -> None:
         while True:
             await self._wanted.wait()
-            self._wanted.clear()
             self._open.set()
             await asyncio.sleep(0)  # the waiting links run now
             self._open.clear()
+            self._wanted.clear()
             await self._publish()
             await self._pause()
 
