@@ -129,9 +129,7 @@ async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, b
         before = cpu_seconds(process.pid)
         await asyncio.sleep(_HEARTBEAT_SECONDS)
         resting = (cpu_seconds(process.pid) - before) / _HEARTBEAT_SECONDS
-        # With fewer peers, each is so busy that many of its messages skip the rounds (decision D54).
-        bar = 0.7 if peers >= 100 else None
-        figures.figure(f"cpu-change-{kind}", (used - resting) / RATE * 1000, "ms", within=bar)
+        figures.figure(f"cpu-change-{kind}", (used - resting) / RATE * 1000, "ms", within=0.7)
         figures.figure(f"cpu-{kind}", used * 100, "%core", within=30.0 if bars else None)
         took = ztunnel.milliseconds(sent["sent"])
         figures.figure(f"changes-seen-{kind}", len(took) / len(sent["sent"]) * 100, "%", at_least=95.0)
