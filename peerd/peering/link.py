@@ -112,7 +112,7 @@ class PeerLink:
         self._accepted = False  # whether the peer's PeerInfo was accepted
         self._first_answer = 0.0  # monotonic
         self._last_alive = 0.0  # wall clock
-        self._last_message = float("-inf")  # see `Rounds.wait`
+        self._last_message = float("-inf")  # monotonic; when the last small message was imported
         self._tasks: list[asyncio.Task[None]] = []
 
     def stop(self) -> None:
@@ -227,7 +227,7 @@ class PeerLink:
         def postpone(read: Callable[[], None]) -> bool:
             # The answer to a heartbeat is read at once, so that the round-trip time stays exact.
             may_wait = session.in_sync and not heartbeats.awaits_answer
-            return may_wait and self._rounds.postpone(read, self._last_message)
+            return may_wait and self._rounds.postpone(read, self._clock.monotonic() - self._last_message)
 
         channel.postpone_reads(postpone)
         self._first_answer = self._last_alive = 0.0
@@ -264,7 +264,7 @@ class PeerLink:
         while (message := await stream.receive()) is not None:
             was_in_sync = session.in_sync
             if was_in_sync and len(message) < _LARGE_MESSAGE:
-                self._last_message = await self._rounds.wait(self._last_message)
+                await self._join_round()
             async with self._room_for(message):
                 delivery = await run_in_turns(session.receive(message))
                 refused = await self._put(delivery)
@@ -298,6 +298,12 @@ class PeerLink:
             if was_in_sync:
                 await self._limit_rate(bucket, len(delivery.puts) + len(delivery.removed))
             del message, delivery  # free their memory now, because the next message may come hours later
+
+    async def _join_round(self) -> None:
+        if self._rounds.must_wait(self._clock.monotonic() - self._last_message):
+            await self._rounds.wait()
+            self._pending = 0
+        self._last_message = self._clock.monotonic()
 
     async def _limit_rate(self, bucket: TokenBucket, changes: int) -> None:
         now = self._clock.monotonic()

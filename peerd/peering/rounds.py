@@ -18,28 +18,30 @@ class Rounds:
         self._open = asyncio.Event()
         self._reads: list[Callable[[], None]] | None = None  # a list during the pause after a round
 
-    def postpone(self, read: Callable[[], None], previous: float) -> bool:
+    def must_wait(self, quiet: float) -> bool:
+        """Return whether a link must call `wait`. Its previous message arrived *quiet* seconds ago.
+
+        A busy peer already delays its changes until it gets our ACK, and a round would delay them a second
+        time. So a busy link waits only if another link is already waiting for the next round.
+        """
+        return quiet >= PEER_ROUND_MS.value / 1000 or (self._wanted.is_set() and not self._open.is_set())
+
+    def postpone(self, read: Callable[[], None], quiet: float) -> bool:
         """Call *read* just before the next round, if a message would have to wait for that round anyway.
 
         Reading many connections in a row needs less processor time than waking up for each of them. Return
-        False if the caller must read now. *previous* is as in `wait`.
+        False if the caller must read now. *quiet* is as in `must_wait`.
         """
-        if self._reads is None or _is_recent(previous):
+        if self._reads is None or not self.must_wait(quiet):
             return False
         self._reads.append(read)
         self._wanted.set()  # start the round right after the reads, without another turn of the event loop
         return True
 
-    async def wait(self, previous: float) -> float:
-        """Wait for a round, and return the current time. The link passes it as *previous* in its next call.
-
-        A link does not wait if its last message arrived less than one round ago. The peer already delays
-        its changes until it gets our ACK, so a round would delay them a second time.
-        """
-        if not _is_recent(previous):
-            self._wanted.set()
-            await self._open.wait()
-        return asyncio.get_running_loop().time()
+    async def wait(self) -> None:
+        """Wait for a round. The changes of all earlier rounds are then published."""
+        self._wanted.set()
+        await self._open.wait()
 
     async def run(self) -> None:
         while True:
@@ -59,7 +61,3 @@ class Rounds:
             self._reads = None
             for read in reads:
                 read()
-
-
-def _is_recent(moment: float) -> bool:
-    return asyncio.get_running_loop().time() - moment < PEER_ROUND_MS.value / 1000

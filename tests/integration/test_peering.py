@@ -97,8 +97,8 @@ async def test_a_change_waits_until_the_previous_round_is_published(cluster):
 async def test_a_change_that_arrives_between_two_rounds_is_read_later_and_imported(cluster, monkeypatch):
     postponed, postpone = [], Rounds.postpone
 
-    def note(rounds, read, previous):
-        postponed.append(postpone(rounds, read, previous))
+    def note(rounds, read, quiet):
+        postponed.append(postpone(rounds, read, quiet))
         return postponed[-1]
 
     monkeypatch.setattr(Rounds, "postpone", note)
@@ -112,6 +112,45 @@ async def test_a_change_that_arrives_between_two_rounds_is_read_later_and_import
         peer.service.commit([("shop/reviews", service("reviews", 9))])
         await east.until(lambda key=key: east.imports[key] == {"shop/reviews": service("reviews", 9)})
     assert True in postponed
+
+
+async def change(east, west, key, healthy):
+    changed = service("reviews", healthy)
+    west.service.commit([("shop/reviews", changed)])
+    await east.until(lambda: east.imports[key]["shop/reviews"] == changed)
+
+
+async def test_the_answer_to_a_heartbeat_does_not_wait_for_a_round(cluster, monkeypatch):
+    east, west = (cluster(name, rules=HeartbeatRules(0.05, 60.0)) for name in ("east", "west"))
+    await east.start()
+    await west.start(service("reviews"))
+    _, _, key = await linked((east, west))
+    await change(east, west, key, 9)  # after this message, the peer sends only answers to heartbeats
+    offered, answers = [], set()
+    monkeypatch.setattr(Rounds, "postpone", lambda _rounds, read, _quiet: offered.append(read))
+    async with asyncio.timeout(30):
+        while len(answers) < 3:
+            answers.add(east.row(key).counts.last_heartbeat)
+            await asyncio.sleep(0.01)
+    assert not offered
+
+
+async def test_each_single_change_needs_only_the_batch_of_its_round(cluster, monkeypatch):
+    monkeypatch.setattr("peerd.peering.rounds.PEER_ROUND_MS", SimpleNamespace(value=0))
+    batches = []
+
+    async def derived():
+        batches.append(east.imports[key]["shop/reviews"].capacity[0].healthy)
+
+    east, west = cluster("east", derived=derived), cluster("west")
+    await east.start()
+    await west.start(service("reviews"))
+    key = east.link(west)
+    counts = range(2, 2 + 2 * IMPORT_BATCH)
+    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    for healthy in (*counts, 99):
+        await change(east, west, key, healthy)
+    assert [healthy for healthy in batches if healthy in counts] == list(counts)
 
 
 async def test_a_peer_info_update_for_the_same_cluster_keeps_the_peer_live(pair):

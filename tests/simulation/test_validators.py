@@ -194,7 +194,7 @@ def mixes_peers_up(patch):
 
 @breaks(COMPLETE)
 def says_synced_too_soon(patch):
-    patch.setattr(PeerSession, "in_sync", property(lambda _self: True))
+    patch.setattr(PeerSession, "in_sync", property(lambda _self: True, lambda *_: None), raising=False)
 
 
 @breaks(LIVENESS)

@@ -46,10 +46,8 @@ class PeerSession:
         self.received_bytes = 0
         self.sent_bytes = 0
         self.epoch = ""
-
-    @property
-    def in_sync(self) -> bool:
-        return len(self._types) > 1 and all(each.phase is Phase.SYNCED for each in self._types.values())
+        self.in_sync = False
+        """Whether every requested type is in sync."""
 
     def prepare(self) -> Generator[None, None, None]:
         """Copy the versions and compute their digests, yielding regularly so that other tasks can run.
@@ -78,6 +76,7 @@ class PeerSession:
         if type_url in self._types:
             return []
         self._types[type_url] = self._subscription(type_url)
+        self.in_sync = False
         requests = [self._types[type_url].open()]
         self._count(requests)
         return requests
@@ -107,6 +106,8 @@ class PeerSession:
             self._resume = ResumeState(self._resume.lineage, later)  # keep only the versions still needed
             opening = tuple(subscription.open() for subscription in rest.values())
             settled = msgspec.structs.replace(settled, requests=(*settled.requests, *opening))
+        if settled.synced:
+            self.in_sync = all(each.phase is Phase.SYNCED for each in self._types.values())
         self._count(settled.requests)
         return settled
 
