@@ -142,11 +142,11 @@ class GeneratedEntries(Allocator):
         """The objects that could not be written, with the reason."""
         problems = list(self._objects.diagnostics)
         fix = "see the reason; peerd tries again"
-        for notice in self._writer.problems():
-            problems.append(Diagnostic(str(notice.ref), "(whole object)", notice.message, fix))
-            service = self._objects.local_service(str(notice.ref))
+        for ref, reason in self._writer.problems().items():
+            problems.append(Diagnostic(str(ref), "(whole object)", reason, fix))
+            service = self._objects.local_service(str(ref))
             if service:  # users look at their Service, not at the generated object
-                text = f"peerd cannot write {notice.ref} for this Service: {notice.message}"
+                text = f"peerd cannot write {ref} for this Service: {reason}"
                 problems.append(
                     Diagnostic(f"Service/{service}", "(global name)", text, fix, Severity.WARNING)
                 )

@@ -181,7 +181,7 @@ class GatewayController:
             self._want(key, gateway, await self._parameters(gateway), left)
         except ParameterError as error:
             problem = f"the Gateway cannot be run: {error}"
-        refused = {notice.ref: notice.message for notice in self._writer.problems()}
+        refused = self._writer.problems()
         for ref in sorted(
             self._wanted.get(key, frozenset()), key=lambda each: RESOURCES.index(each.resource)
         ):

@@ -80,11 +80,11 @@ class Notices:
                 retry_seconds=round(wait, 1),
             )
 
-    def problems(self, items: Mapping[Ref, ManagedObject]) -> tuple[Notice, ...]:
-        """Return the problems that currently keep peerd from writing *items*."""
+    def problems(self, items: Mapping[Ref, ManagedObject]) -> dict[Ref, str]:
+        """Return the reason for each of *items* that peerd cannot write at present."""
         self._reported = {ref for ref in self._reported if ref in items and items[ref].problem}
         refs = sorted(self._reported, key=lambda ref: ref.sort_key)
-        return tuple(Notice(NoticeKind.REFUSED, ref, items[ref].problem) for ref in refs)
+        return {ref: items[ref].problem for ref in refs}
 
     def _report(self, item: ManagedObject, reason: str, kind: NoticeKind) -> None:
         if item.problem != reason:

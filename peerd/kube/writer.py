@@ -122,8 +122,8 @@ class Writer:
         item = self._items.get(ref)
         return None if item is None else item.live
 
-    def problems(self) -> tuple[Notice, ...]:
-        """Return a notice for each refused write, and for each name that someone else's object has taken."""
+    def problems(self) -> dict[Ref, str]:
+        """Return the reason for each refused write, and for each name that is already taken."""
         return self._notices.problems(self._items)
 
     @property

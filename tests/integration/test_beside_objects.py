@@ -45,7 +45,7 @@ class Written:
                 assert wait is not None, self._writer.problems()
                 assert wait < 60, self._writer.problems()
                 await self._time.advance(wait)
-        assert self._writer.problems() == ()
+        assert self._writer.problems() == {}
 
     def there(self):
         """Return the stored objects by `<Kind>/<namespace>/<name>`, with only the fields that peerd sets."""

@@ -86,11 +86,11 @@ async def test_a_users_object_with_our_name_is_not_changed(rig):
     await rig.ensure(entry(), 120)
     assert rig.spec() == {"hosts": ["u"]}
     assert rig.reported == [(NoticeKind.TAKEN, "ServiceEntry/shop/autogen.shop.web")]
-    assert [str(each.ref) for each in rig.writer.problems()] == ["ServiceEntry/shop/autogen.shop.web"]
+    assert [str(ref) for ref in rig.writer.problems()] == ["ServiceEntry/shop/autogen.shop.web"]
     rig.api.drop("serviceentries", "shop", REF.name)
     await rig.work(120)
     assert rig.spec() == {"hosts": ["web.shop.mesh.internal"]}
-    assert rig.writer.problems() == ()
+    assert rig.writer.problems() == {}
 
 
 @pytest.mark.parametrize(

@@ -116,7 +116,7 @@ def test_objects_that_are_refused_delay_no_other(name, count):
             api.failure, api.seconds = None, 0.0
             await asyncio.sleep(200)
             assert all(api.get("serviceentries", "shop", f"bad{number:02}") for number in range(count))
-            assert rig.writer.problems() == ()
+            assert rig.writer.problems() == {}
 
     test()
 

@@ -88,7 +88,7 @@ async def test_one_refused_object_does_not_delay_others(rig):
     assert rig.reported == [(NoticeKind.REFUSED, "ServiceEntry/shop/a-bad-one")]
     await rig.work(400)
     assert rig.spec("a-bad-one") is not None
-    assert rig.writer.problems() == ()
+    assert rig.writer.problems() == {}
 
 
 LACKING = Response(403, refused("patch", "serviceentries", "networking.istio.io", "shop"))
@@ -122,7 +122,7 @@ async def test_a_missing_right_is_not_reported_for_each_object(rig):
     await rig.work()
     assert rig.spec() is None
     assert rig.notices == []
-    assert rig.writer.problems() == ()
+    assert rig.writer.problems() == {}
     await rig.work(2)
     assert rig.spec() is not None
 
