@@ -1,5 +1,6 @@
 """The state of peers, and the data that clusters exchange about themselves and their global services."""
 
+from collections.abc import Iterable
 from enum import StrEnum
 
 from peerd.model.address import AppProtocol, GatewayAddress, Locality
@@ -40,6 +41,10 @@ class Capacity(Record, frozen=True, order=True):
     network: str
     locality: Locality
     healthy: int
+
+
+def count_healthy(capacities: Iterable[Capacity]) -> int:
+    return sum(capacity.healthy for capacity in capacities)
 
 
 class FederatedService(Record, frozen=True):

@@ -15,6 +15,7 @@ from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.model.address import NetworkAddress, Workload
 from peerd.model.federation import NetworkGateway
+from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record
 
 
@@ -111,7 +112,7 @@ def _claims(_key: object, source: Candidate | NetworkGateway) -> Iterable[tuple[
 
 
 def claimant_of(gateway: NetworkGateway) -> Claimant:
-    return Claimant(gateway.created or "~", str(gateway.gateway), gateway.cluster)
+    return Claimant(oldest_first(gateway.created), str(gateway.gateway), gateway.cluster)
 
 
 def _claimant(_ctx: Context, key: _Claim, total: Total) -> Claimant | None:

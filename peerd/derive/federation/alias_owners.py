@@ -15,6 +15,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.problems import keyed, warning
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
+from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record
 
 # (the peer's Gateway, service, alias). The Gateway is empty for a claim of this cluster.
@@ -75,12 +76,12 @@ class AliasOwners:
             return {}
         gateway = ctx.get(self._gateways.remote, key[0])
         linked = "" if gateway is None else gateway.metadata.creation_timestamp
-        return _claims(linked or "~", definition_of(imported), imported.aliases)
+        return _claims(oldest_first(linked), definition_of(imported), imported.aliases)
 
 
 def age_rank(service: Definition | FederatedService) -> tuple[str, str]:
     """Return the rank of a service within its cluster: the oldest first, then by namespace and name."""
-    return service.created or "~", f"{service.namespace}/{service.name}"
+    return oldest_first(service.created), f"{service.namespace}/{service.name}"
 
 
 def _own_claims(_ctx: Context, _key: str, scoped: ScopedService) -> dict[_ClaimKey, Claim]:

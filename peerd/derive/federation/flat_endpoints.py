@@ -27,6 +27,7 @@ from peerd.derive.problems import keyed, warning
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
+from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record, shared
 
 
@@ -69,7 +70,7 @@ class FlatEndpoints:
         self._created = engine.derive(
             "ages of links",
             gateways.remote,
-            lambda _c, _k, gateway: gateway.metadata.creation_timestamp or "~",
+            lambda _c, _k, gateway: oldest_first(gateway.metadata.creation_timestamp),
         )
         imports = engine.filter("imports from our network", (global_services.imports,), _is_flat)
         # All endpoints of a name get their new weight in one batch. Otherwise, a few of them could receive

@@ -18,7 +18,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Freshness, GatewayHistory, NetworkGateway, PeerView
 from peerd.model.gateway_history import host_port_text
 from peerd.model.kube.gateway import Gateway
-from peerd.model.kube.meta import ObjectKey
+from peerd.model.kube.meta import ObjectKey, oldest_first
 from peerd.model.mesh import Settings
 
 REMOTE_CLASS = "istio-remote"
@@ -243,7 +243,7 @@ class NetworkGateways:
             return labelled.address
         if not gateways or network == self._mesh.of(ctx).network:
             return None
-        return min(gateways, key=lambda gateway: gateway.created or "~").address
+        return min(gateways, key=lambda gateway: oldest_first(gateway.created)).address
 
 
 def _same_links(old: tuple[NetworkGateway, ...], new: tuple[NetworkGateway, ...]) -> bool:

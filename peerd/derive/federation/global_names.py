@@ -14,6 +14,7 @@ from peerd.derive.problems import warning
 from peerd.model.address import HealthPolicy, LoadBalancing, Mode, NetworkAddress, Port, Scope, Service
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedPort, FederationScope
+from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record, shared
 
 PREFER_NETWORK = LoadBalancing((Scope.NETWORK,), Mode.FAILOVER)
@@ -168,7 +169,7 @@ def _conflicts(
         others = nsmallest(
             _CLUSTERS_IN_CONFLICT,
             _differing(definitions, value, describe, expected),
-            key=lambda other: (other[0].created or "~", other[0].cluster, other[0].peer),
+            key=lambda other: (oldest_first(other[0].created), other[0].cluster, other[0].peer),
         )
         if others:
             differing = ", ".join(f"{text} in cluster {definition.cluster}" for definition, text in others)

@@ -19,9 +19,17 @@ from peerd.derive.local.mesh import Mesh
 from peerd.derive.problems import keyed, warning
 from peerd.model.address import Locality
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import FederatedService, FederationScope, Freshness, PeerView, Segment
+from peerd.model.federation import (
+    FederatedService,
+    FederationScope,
+    Freshness,
+    PeerView,
+    Segment,
+    count_healthy,
+)
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import Settings
 from peerd.model.record import Record, shared
 
@@ -59,7 +67,7 @@ class Links:
             return None
         return Link(
             stale=view.freshness is Freshness.STALE,
-            created=gateway.metadata.creation_timestamp or "~",
+            created=oldest_first(gateway.metadata.creation_timestamp),
             gateway=key,
             cluster=view.info.cluster,
             lineage=view.info.lineage,
@@ -164,7 +172,7 @@ class Imports:
         service = self._received.values.get(key)
         if service is None or not source.origin.flat:
             return 1
-        return max(1, sum(each.healthy for each in service.capacity))
+        return max(1, count_healthy(service.capacity))
 
     def _import(self, ctx: Context, key: tuple[str, str], service: FederatedService) -> Import | None:
         """Return the import, unless the same service comes through a preferred link."""

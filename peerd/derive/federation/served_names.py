@@ -10,7 +10,7 @@ from peerd.derive.federation.global_services import GlobalServices
 from peerd.derive.incremental.engine import Collection
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
-from peerd.model.federation import FederatedService, ServedName, ServingCluster
+from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
 
 
 class ServedNames:
@@ -73,4 +73,4 @@ def _of_peer(definition: Definition) -> bool:
 
 
 def _healthy(summary: FederatedService | None) -> int | None:
-    return None if summary is None else sum(capacity.healthy for capacity in summary.capacity)
+    return None if summary is None else count_healthy(summary.capacity)

@@ -14,7 +14,7 @@ from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
 from peerd.derive.problems import keyed, warning
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Capacity, FederatedService
+from peerd.model.federation import Capacity, FederatedService, count_healthy
 from peerd.model.record import Record
 
 STALE_DIVISOR = 10
@@ -60,7 +60,7 @@ class RemoteCapacity:
         name: str = "capacity",
     ) -> None:
         def capacity(imported: Import) -> int:
-            return sum(each.healthy for each in offered(imported.service))
+            return count_healthy(offered(imported.service))
 
         def fresh(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, int]]:
             if not imported.origin.stale and imported.origin.share:
@@ -188,10 +188,6 @@ def _of_all_requests(share: int, untouched: int, taken: int) -> int:
     return max(1, share * untouched * WHOLE // (untouched * WHOLE + taken)) if untouched else share
 
 
-def _capacity(imported: Import) -> int:
-    return sum(capacity.healthy for capacity in imported.service.capacity)
-
-
 def _drained(_key: tuple[str, str], imported: Import) -> Iterable[tuple[tuple[str, str], int]]:
     if not imported.origin.share:
-        yield (imported.service.resource_name, imported.key), _capacity(imported)
+        yield (imported.service.resource_name, imported.key), count_healthy(imported.service.capacity)

@@ -22,6 +22,7 @@ from peerd.derive.local.mesh import ONLY, Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.model.generated import IstiodFlags
+from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
 
@@ -48,7 +49,7 @@ class _Selection(Record, frozen=True):
     @property
     def rank(self) -> tuple[int, str, str]:
         """If selectors overlap, the smallest rank wins: the fewest labels, then the oldest Service."""
-        return (len(self.selector), self.created or "~", self.key)
+        return (len(self.selector), oldest_first(self.created), self.key)
 
     def wins_over(self, other: "_Selection") -> bool:
         """Return whether this selector ranks before *other* and matches the WorkloadEntries of *other*."""

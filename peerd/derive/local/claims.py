@@ -18,6 +18,7 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.model.address import NetworkAddress
 from peerd.model.federation import NetworkGateway
 from peerd.model.kube.istio import WorkloadEntry
+from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import Settings
 
 if TYPE_CHECKING:
@@ -116,7 +117,7 @@ class Claims:
         If a peer announced the address, the gateway counts only if it is older than *created*.
         """
         for gateway in ctx.find(self._gateways, place):
-            if not gateway.address_from_peer or (gateway.created or "~") < created:
+            if not gateway.address_from_peer or oldest_first(gateway.created) < created:
                 return f"a gateway of network {gateway.network}"
         return ""
 

@@ -64,6 +64,11 @@ class ObjectMeta(KubeRecord, frozen=True):
     owner_references: tuple[OwnerReference, ...] = ()
 
 
+def oldest_first(created: str) -> str:
+    """Return a sort key for a creation time. An object without a creation time counts as the newest."""
+    return created or "~"
+
+
 class ObjectKey(Record, frozen=True, order=True):
     """Namespace and name. The namespace is empty for cluster-scoped kinds."""
 

@@ -11,7 +11,7 @@ first delayed change.
 import heapq
 from collections.abc import Iterable
 
-from peerd.model.federation import Capacity, FederatedService
+from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.record import Record
 
 ExportChange = tuple[str, FederatedService | None]
@@ -98,7 +98,7 @@ class SteadyExports:
         if _without_capacity(announced) != _without_capacity(service):
             return True
         return any(
-            self._is_large(_healthy(before), _healthy(after))
+            self._is_large(count_healthy(before), count_healthy(after))
             for before, after in (
                 (announced.capacity, service.capacity),
                 (announced.sidecars, service.sidecars),
@@ -108,10 +108,6 @@ class SteadyExports:
 
     def _is_large(self, before: int, after: int) -> bool:
         return before == 0 or after == 0 or after <= before * (1 - self._rules.loss)
-
-
-def _healthy(capacities: tuple[Capacity, ...]) -> int:
-    return sum(capacity.healthy for capacity in capacities)
 
 
 def _without_capacity(service: FederatedService) -> tuple[object, ...]:
