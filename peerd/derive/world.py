@@ -165,6 +165,7 @@ class World:
             gateways=gateways,
             views=inputs.views,
             imports=inputs.imports,
+            imported_workloads=inputs.imported_workloads,
             allocations=inputs.allocations,
             recorded=inputs.takeovers,
         )

@@ -17,7 +17,7 @@ from peerd.derive.federation.address_owners import AddressOwners, Candidate, Cla
 from peerd.derive.federation.draining import WHOLE
 from peerd.derive.federation.gateways import NetworkGateways, gateway_workload
 from peerd.derive.federation.global_services import GlobalServices
-from peerd.derive.federation.imports import Import
+from peerd.derive.federation.imports import Import, import_key
 from peerd.derive.federation.remote_endpoints import fill_locality
 from peerd.derive.federation.weights import Weight, Weights
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
@@ -149,8 +149,7 @@ class FlatEndpoints:
         return Candidate(workload, first.claimant)
 
     def _find(self, ctx: Context, peer: str, entry: ServicePorts) -> _FlatService | None:
-        namespace, _, host = entry.service.partition("/")
-        service = ctx.get(self._services, (peer, f"{namespace}/{host.partition('.')[0]}"))
+        service = ctx.get(self._services, import_key(peer, entry))
         return service if service is not None and service.key == entry.service else None
 
     def _workload(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> dict[str, Workload]:

@@ -30,7 +30,7 @@ from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 from peerd.derive.local.services import SERVICE, ServiceInfo, Services
 from peerd.derive.problems import keyed, warning
-from peerd.model.address import Mode, ServicePorts
+from peerd.model.address import Mode, ServicePorts, Workload
 from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService, PeerView, Takeover
@@ -72,6 +72,7 @@ class GlobalServices:
         gateways: NetworkGateways,
         views: Input[str, PeerView],
         imports: Input[tuple[str, str], FederatedService],
+        imported_workloads: Input[tuple[str, str], Workload],
         allocations: Input[str, Allocation],
         recorded: Input[str, Takeover],
     ) -> None:
@@ -108,6 +109,7 @@ class GlobalServices:
             gateways=gateways,
             views=views,
             imports=imports,
+            endpoints=imported_workloads,
         )
         self.imports = accepted.table  # by the Gateway's key and the service's `<namespace>/<name>`
         # This view hides the most frequent changes of an import, for example when the number of endpoints

@@ -5,6 +5,8 @@ file applies our own cluster's rules, which depend on the peer's istio-remote Ga
 and our segment.
 """
 
+from collections.abc import Iterable
+
 import msgspec
 
 from peerd.derive import labels
@@ -17,16 +19,9 @@ from peerd.derive.federation.segments import Segments
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.problems import keyed, warning
-from peerd.model.address import Locality
+from peerd.model.address import Locality, ServicePorts, Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import (
-    FederatedService,
-    FederationScope,
-    Freshness,
-    PeerView,
-    Segment,
-    count_healthy,
-)
+from peerd.model.federation import FederatedService, FederationScope, Freshness, PeerView, Segment
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
@@ -145,6 +140,7 @@ class Imports:
         gateways: NetworkGateways,
         views: Input[str, PeerView],
         imports: Input[tuple[str, str], FederatedService],
+        endpoints: Input[tuple[str, str], Workload],
     ) -> None:
         self._settings = settings
         self._mesh = mesh
@@ -153,6 +149,7 @@ class Imports:
         self._received = imports
         self._own_templates = (TEMPLATE,) if settings.service_exports else ()
         self._links = Links(engine, gateways=gateways, views=views)
+        self._endpoints = engine.aggregate("endpoints of imports", (endpoints,), _imports_of)
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=(views,))
         self._sources = engine.gradual("sources as imports see them", sources, _same_permissions, self._cost)
         self.table = engine.derive("imports", imports, self._import)
@@ -167,12 +164,10 @@ class Imports:
         domains = self._segments.peer_domains(ctx, gateway.metadata.annotations.peer_domains)
         return source if source is not None and source.domain in domains else None
 
-    def _cost(self, source: Source, key: tuple[str, str]) -> int:
+    def _cost(self, _source: Source, key: tuple[str, str]) -> int:
         """On our own network, each endpoint of an import is a Workload that changes with the import."""
-        service = self._received.values.get(key)
-        if service is None or not source.origin.flat:
-            return 1
-        return max(1, count_healthy(service.capacity))
+        endpoints = self._endpoints.values.get(key)
+        return 1 if endpoints is None else endpoints.amount
 
     def _import(self, ctx: Context, key: tuple[str, str], service: FederatedService) -> Import | None:
         """Return the import, unless the same service comes through a preferred link."""
@@ -302,3 +297,13 @@ def _is_of_trust_domain(identity: str, trust_domain: str) -> bool:
         return parse_spiffe_id(identity).trust_domain == trust_domain
     except ValueError:
         return False
+
+
+def import_key(peer: str, entry: ServicePorts) -> tuple[str, str]:
+    """Return the key of the import that an endpoint of *peer* names in *entry*."""
+    namespace, _, host = entry.service.partition("/")
+    return peer, f"{namespace}/{host.partition('.')[0]}"
+
+
+def _imports_of(key: tuple[str, str], endpoint: Workload) -> Iterable[tuple[tuple[str, str], int]]:
+    return [(import_key(key[0], entry), 1) for entry in endpoint.services]

@@ -94,12 +94,13 @@ def test_endpoints_of_services_that_are_not_imported_are_ignored():
 MANY = GRADUAL_READERS.value + 10
 
 
-def many_pods(count=MANY, app="reviews", block=1):
-    return [pod(f"{app}-{n}", app, f"10.{block}.0.{n + 1}") for n in range(count)]
+def many_pods(count=MANY, app="reviews", block=1, **options):
+    return [pod(f"{app}-{n}", app, f"10.{block}.0.{n + 1}", **options) for n in range(count)]
 
 
-def two_large_services():
-    return west(*many_pods(), service("ratings", GLOBAL), *many_pods(app="ratings", block=2))
+def two_large_services(**options):
+    ratings = many_pods(app="ratings", block=2, **options)
+    return west(*many_pods(**options), service("ratings", GLOBAL), *ratings)
 
 
 def batches(cluster, change):
@@ -118,9 +119,10 @@ def edited(**options):
     return remote_gateway("west", "flat", "198.51.100.20", **options)
 
 
-def test_each_large_service_of_a_drained_peer_changes_in_one_batch_of_its_own():
+@pytest.mark.parametrize("ready", [True, False])
+def test_each_large_service_of_a_drained_peer_changes_in_one_batch_of_its_own(ready):
     """Weights become up to 100 times larger, so a service must never have both old and new weights."""
-    cluster = linked(east(), two_large_services())
+    cluster = linked(east(), two_large_services(ready=ready))
     assert batches(cluster, edited(annotations={"solo.io/draining-weight": "50"})) == [MANY, MANY]
     assert {each.capacity for each in cluster.workloads_of(NAME)} == {50}
 
