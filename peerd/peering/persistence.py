@@ -26,7 +26,7 @@ LAG = 5.0  # seconds
 _HEARTBEAT_EVERY = 10.0
 # Resources per write. One write takes about a millisecond. The first sync with many peers can bring 100,000
 # resources.
-_WRITE_BATCH = 1_000
+_WRITE_BATCH = 200
 
 # Names of entries in the log. A resource's entry is named `<type>\0<name>`.
 _HEARTBEAT = "heartbeat"
