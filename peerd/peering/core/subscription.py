@@ -94,7 +94,7 @@ class PeerSubscription:
         # The versions of refused resources, by name. They are kept because the peer's digest includes them.
         self._refused: dict[str, str] = {}
         self._refused_bytes = 0
-        self._confirmed: set[str] = set()  # the names received so far in the current full sync
+        self._confirmed: set[str] = set()  # the imports that the current full sync has named so far
 
     def open(self, node: Node | None = None) -> bytes:
         """Return the first request for this type. Pass *node* if no request was sent on the stream yet."""
@@ -139,7 +139,7 @@ class PeerSubscription:
             elif self.phase is not Phase.SYNCED:
                 self.versions[put.name] = put.version
                 self._forget_refused(put.name)
-            if self.phase is Phase.FULL:
+            if self.phase is Phase.FULL and put.name in self.versions:
                 self._confirmed.add(put.name)
         for name in delivery.removed:
             self.versions.pop(name, None)
@@ -225,11 +225,13 @@ class PeerSubscription:
 
 
 def reasons(refused: Iterable[tuple[str, str]]) -> str:
-    text = "; ".join(f"{_short(name)}: {reason}" for name, reason in refused)
-    if len(text) <= PEER_REASON_CHARACTERS.value:
-        return text
-    hit(PEER_REASON_CHARACTERS)
-    return text[: PEER_REASON_CHARACTERS.value] + "…"
+    text = ""
+    for name, reason in refused:
+        text += f"{'; ' if text else ''}{_short(name)}: {reason}"
+        if len(text) > PEER_REASON_CHARACTERS.value:
+            hit(PEER_REASON_CHARACTERS)
+            return text[: PEER_REASON_CHARACTERS.value] + "…"
+    return text
 
 
 def _short(name: str) -> str:
