@@ -39,7 +39,7 @@ from peerd.peering.core.storage import ImportStorage, StoredPeer, StoredResource
 from peerd.peering.core.subscription import Put
 from peerd.peering.core.validation import LocalCluster, check_info, check_resource, describe, same_cluster
 
-IMPORT_BATCH = 16
+IMPORT_BATCH = 8
 """How many resources are checked or withdrawn in one batch, and how many may wait for derivation.
 
 Checking one batch takes less than a millisecond. Even if a peer sends thousands of changes, only this many of
