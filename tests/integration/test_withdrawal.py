@@ -25,7 +25,7 @@ from tests.support.clusters import remote_gateway
 from tests.support.peering import service
 
 LARGE, SMALL = ObjectKey("istio-system", "large"), ObjectKey("istio-system", "small")
-MANY = 12 * IMPORT_BATCH
+MANY = GRADUAL_READERS.value * 3 // 2
 PER_SERVICE = 2  # resources per service: one Service, and one Workload behind the peer's gateway
 
 
