@@ -98,6 +98,9 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
     for each in (OUR_CLASS, THEIR_CLASS):
         east.api.admin.create(each)
     _, replica = await asyncio.gather(west.start("west-0"), east.start("east-0"))
+    await east.until_written({ENTRY, ENDPOINTS})
+    # The entry may be written for our own Service first, and get the peer's identity a moment later.
+    await east.until(lambda: "subjectAltNames" in _tree(east, ENTRY)["spec"], 20, "the peer's identity")
     written = await east.until_written({ENTRY, ENDPOINTS})
     entry = written[ENTRY]["spec"]
     assert entry["hosts"] == ["reviews.shop.mesh.internal"]
