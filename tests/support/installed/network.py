@@ -29,7 +29,7 @@ Address = tuple[str, int]
 
 def missing() -> str:
     """Return why network namespaces cannot be made here, or "" if they can."""
-    for tool in ("ip", "nsenter", "unshare", "setpriv", "mount"):
+    for tool in ("ip", "iptables", "nsenter", "unshare", "setpriv", "mount"):
         if shutil.which(tool) is None:
             return f"there is no command `{tool}`"
     try:
