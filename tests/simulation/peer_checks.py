@@ -79,7 +79,6 @@ class PeerChecks(Checks):
         federation = peerd.federation
         importer, table = federation._importer, federation.table
         check_peer, fire, begin = importer.check_peer, table.fire, federation.begin
-        withdraw = importer.withdraw
 
         def synced(key):
             held = importer.resume_state(key).versions
@@ -91,11 +90,10 @@ class PeerChecks(Checks):
             check_peer(key)
             self._was_recognised(replica, peer_of(key), importer.counts(key).info)
 
-        def see_withdraw(key, limit):
+        def withdrawing(key, _limit):
             # A large peer is reported as expired only after its last batch of imports is withdrawn.
             if importer.must_withdraw(key) and importer.freshness(key) is Freshness.EXPIRED:
                 guard(self._aged, replica, peer_of(key), Freshness.EXPIRED)
-            return withdraw(key, limit)
 
         def see_fire(key, event, error=""):
             before = table.state(key)
@@ -112,8 +110,8 @@ class PeerChecks(Checks):
 
         watch_calls(importer, "_emit", lambda changes: guard(self._imported, replica, changes))
         watch_calls(importer, "mark_synced", synced)
+        watch_calls(importer, "withdraw", withdrawing)
         importer.check_peer, table.fire, federation.begin = see_check_peer, see_fire, see_begin
-        importer.withdraw = see_withdraw
 
     def _watch_exports(self, replica, connections):
         exports, now = connections.service._exports, replica.loop.time
