@@ -302,7 +302,7 @@ class PeerLink:
     async def _join_round(self) -> None:
         if self._rounds.must_wait(self._clock.monotonic() - self._last_message):
             await self._rounds.wait()
-            self._pending = 0
+            self._pending = 0  # earlier rounds are derived, so `_reserve` need not wait for them
         self._last_message = self._clock.monotonic()
 
     async def _limit_rate(self, bucket: TokenBucket, changes: int) -> None:
