@@ -17,6 +17,9 @@ from bench.figures import Figures
 
 SECONDS = float(os.environ.get("SOAK_SECONDS", "600"))
 WARM = min(60.0, SECONDS / 4)
+# The server frees its index of versions (two objects for each resource) 10 to 20 s after the last resume. An
+# earlier measurement would count the index by chance, and so could invent a leak or hide one.
+SETTLE = 25.0
 CLIENTS = 20  # clients of each kind; bench/_soak_clients.py has six kinds
 RESOURCES = 5_000
 CHANGES = 20  # per second
@@ -36,7 +39,8 @@ def main() -> int:
         figures.figure(f"soak.{name}", load[name], name)
     figures.figure("soak.rss.before", before["rss"] / MIB, "MiB")
     figures.figure("soak.rss.growth", (after["rss"] - before["rss"]) / MIB, "MiB", at_most=16.0)
-    figures.figure("soak.blocks.growth", after["blocks"] - before["blocks"], "objects", at_most=10_000.0)
+    # The run has nearly 3,000 streams, so one leaked object for each stream misses this bar.
+    figures.figure("soak.blocks.growth", after["blocks"] - before["blocks"], "objects", at_most=2_500.0)
     figures.figure("soak.tasks.left", after["tasks"] - idle["tasks"], "tasks", at_most=0.0)
     figures.figure("soak.files.left", after["files"] - idle["files"], "files", at_most=0.0)
     figures.figure("soak.followed.left", after["followed"], "names", at_most=0.0)
@@ -55,6 +59,6 @@ def round_of(helper: Helper, address: str, folder: str, seconds: float) -> tuple
         counts = load.ask("close")
     finally:
         load.stop()
-    time.sleep(15)  # wait until the server drops shared frames and notices closed connections
+    time.sleep(SETTLE)
     helper.ask("collect")
     return helper.ask("usage"), counts
