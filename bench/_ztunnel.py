@@ -46,4 +46,5 @@ class Ztunnel:
             await stream.send(client.accept(response))
             if response.type_url == ADDRESS:
                 self.take(response, now)
+            del response  # freeing a large response takes long, and must not count against the next one
             self.changed.set()

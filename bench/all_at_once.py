@@ -11,10 +11,8 @@ import asyncio
 import gc
 import json
 import os
-import socket
 import sys
 import tempfile
-import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -26,38 +24,10 @@ from bench.figures import Figures
 from bench.peering import GATEWAY, SEED, SERVICES, Latencies, resident, serve
 from bench.startup import cpu_seconds, free_ports, make_cas, wait_ready
 from peerd.identity.local_tokens import make_issuer, service_account_token
-from peerd.transport.http2_frames import PING, PREFACE, SETTINGS, frame
 
 ZTUNNELS, PEERS = 1_000, 1_999
 CHANGES = 120  # one a second
-PAUSE = 0.01  # seconds between two pings of the event loop
 _FILE_OBJECTS = 10_000
-
-
-class Holds(threading.Thread):
-    """Pings peerd's event loop all the time, and records how long each answer takes."""
-
-    def __init__(self, port: int) -> None:
-        super().__init__(daemon=True)
-        self._connection = socket.create_connection(("127.0.0.1", port), timeout=60)
-        self._connection.sendall(PREFACE + frame(SETTINGS, 0, 0))
-        self._stopping = threading.Event()
-        self.milliseconds: list[float] = []
-
-    def run(self) -> None:
-        while not self._stopping.wait(PAUSE):
-            asked = time.perf_counter()
-            self._connection.sendall(frame(PING, 0, 0, b"are you?"))
-            while not (answer := self._connection.recv(4096)).endswith(b"are you?"):
-                if not answer:
-                    self.milliseconds.append(float("inf"))
-                    return
-            self.milliseconds.append((time.perf_counter() - asked) * 1000)
-
-    def stop(self) -> None:
-        self._stopping.set()
-        self.join()
-        self._connection.close()
 
 
 def write_cluster(source: Path, pods: int) -> None:
@@ -82,30 +52,35 @@ async def measure(
     figures: Figures,
     pid: int,
     peers: Helper,
+    pings: Helper,
     *,
     plain: int,
     workloads: int,
     connect_others: Callable[[dict[str, str]], None],
 ) -> None:
     """Connect the ztunnels, then change a service every second. *plain* is peerd's port without TLS."""
+    pings.ask("start", port=plain)
     ztunnel, first = await synced(plain, workloads)
+    figures.quantile("hold-p99-while-peers-connect", pings.ask("stop")["milliseconds"], 0.99, "ms")
     await asyncio.to_thread(connect_others, ztunnel.versions)
+    pings.ask("start", port=plain)
     ztunnel, last = await synced(plain, workloads)  # this stream is the newest, so it is served last
+    figures.quantile("hold-for-new-ztunnel", pings.ask("stop")["milliseconds"], 1.0, "ms")
     gc.freeze()  # otherwise garbage collection in this process adds to the latency
     await asyncio.sleep(10)
     figures.begin()
-    holds, before, began = Holds(plain), cpu_seconds(pid), time.monotonic()
-    holds.start()
+    before, began = cpu_seconds(pid), time.monotonic()
+    pings.ask("start", port=plain)
     sent = (await asyncio.to_thread(peers.ask, "change", rate=1, seconds=CHANGES, seed=SEED))["sent"]
     await asyncio.sleep(2)
-    holds.stop()
+    holds = pings.ask("stop")["milliseconds"]
     used = (cpu_seconds(pid) - before) / (time.monotonic() - began)
     took = ztunnel.milliseconds(sent)
     figures.figure("changes-seen", len(took) / len(sent) * 100, "%", at_least=100.0)
     figures.quantile("change-p50", took, 0.5, "ms")
     figures.quantile("change-p99", took, 0.99, "ms", within=100.0)
     figures.figure("cpu", used * 100, "%core", within=30.0)
-    figures.quantile("longest-hold", holds.milliseconds, 1.0, "ms", within=50.0)
+    figures.quantile("longest-hold", holds, 1.0, "ms", within=50.0)
     figures.figure("rss", resident(pid), "MiB")
     first.cancel()
     last.cancel()
@@ -122,6 +97,7 @@ def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS)
         (root / "jwks.json").write_bytes(issuer.jwks)
         os.environ["PEERD_JWKS_FILE"] = str(root / "jwks.json")
         helper = Helper("bench._peers")
+        pings = Helper("bench._holds")
         others = Helper("bench._tls_ztunnels", str(root / "certs" / "bench" / "root-cert.pem"))
 
         def connect_others(versions: dict[str, str]) -> None:
@@ -141,6 +117,7 @@ def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS)
                     figures,
                     process.pid,
                     helper,
+                    pings,
                     plain=plain,
                     workloads=pods + peers * SERVICES,
                     connect_others=connect_others,
@@ -150,6 +127,7 @@ def main(pods: int = cluster.PODS, ztunnels: int = ZTUNNELS, peers: int = PEERS)
             figures.figure("messages", arrivals / (ztunnels - 2), "for each ztunnel", at_least=CHANGES)
         finally:
             others.stop()
+            pings.stop()
             if process is not None:
                 process.kill()
                 process.wait()
