@@ -4,6 +4,7 @@ Takeovers that outlive their Services are recorded in the same way (decision D23
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
@@ -22,6 +23,8 @@ log = structlog.get_logger("peerd.allocator")
 _RETRY_SECONDS = 5.0
 # How long `record` waits for a write. All derivation waits with it, and a compaction can take 200 ms.
 _PATIENCE_SECONDS = 0.01
+RECORDS_PER_BATCH = 32
+"""Thousands of records can pile up during a slow write. One batch for all would delay other changes."""
 
 
 class Allocator(Protocol):
@@ -73,6 +76,8 @@ class DiskAllocator(Allocator):
         self._requested_hosts: set[str] | None = set()
         self._requested_takeovers: set[str] = set()
         self._written: list[Change] = []
+        """The records of the running write, and of earlier writes that failed in part."""
+        self._unreported: deque[Change] = deque()
         """Records on disk that derivation does not have yet."""
         self._pending = False
         self._free_unused = False
@@ -100,6 +105,12 @@ class DiskAllocator(Allocator):
     async def record(self, commit: Commit) -> list[Change]:
         self._request_hosts(commit.wanted_hosts)
         self._request_takeovers(commit.takeovers)
+        self._unreported += await self._write_pending()
+        # Each of these records causes another batch, and that batch calls this method again.
+        return [self._unreported.popleft() for _ in range(min(RECORDS_PER_BATCH, len(self._unreported)))]
+
+    async def _write_pending(self) -> list[Change]:
+        """Start a write if one is needed. Return its records, or nothing if it has not ended yet."""
         if self._writing is None:
             self._apply_later()
             if not self._pending:

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from structlog.testing import capture_logs
 
-from peerd.app.allocator import DiskAllocator
+from peerd.app.allocator import RECORDS_PER_BATCH, DiskAllocator
 from peerd.derive.commit import Commit
 from peerd.model.federation import Allocation, Takeover
 from peerd.publish.disk_allocations import DiskAllocations
@@ -179,6 +179,16 @@ async def test_a_slow_disk_delays_others_only_briefly(cluster, monkeypatch):
     assert cluster.on_disk() == ["a", "b"]
     assert await cluster.record() == []
     assert not await cluster.allocator.recorded(), "nothing is left to wait for"
+
+
+async def test_many_records_are_returned_in_small_batches_and_in_order(cluster):
+    names = [f"s{number:03}" for number in range(2 * RECORDS_PER_BATCH + 1)]
+    batches = [await cluster.record(**dict.fromkeys(names, Takeover()))]
+    batches += [await cluster.record(**{names[-1]: None}), await cluster.record()]
+    assert list(map(len, batches)) == [RECORDS_PER_BATCH, RECORDS_PER_BATCH, 2]
+    expected = [(f"shop/{name}", Takeover()) for name in names] + [(f"shop/{names[-1]}", None)]
+    assert [(each.service, each.takeover) for batch in batches for each in batch] == expected
+    assert await cluster.record() == []
 
 
 async def started(waiting):
