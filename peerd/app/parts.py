@@ -14,7 +14,8 @@ from peerd.model.clock import Clock
 from peerd.sources.base import Source
 from peerd.state.journal import Disk
 from peerd.transport.base import Channel, Handler, Server
-from peerd.transport.http2 import FOR_ZTUNNELS, Http2Channel, Http2Server
+from peerd.transport.http2 import FOR_ZTUNNELS, HANDSHAKE_SHARE, Http2Channel, Http2Server
+from peerd.transport.tasks import Turns
 from peerd.transport.tls import TlsSource
 
 if TYPE_CHECKING:
@@ -50,6 +51,9 @@ class SystemClock:
 class SystemNetwork:
     """HTTP/2 on this machine's network (decision D2)."""
 
+    def __init__(self) -> None:
+        self._dialled_handshakes = Turns(HANDSHAKE_SHARE)
+
     def listen(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource | None) -> Server:
         return Http2Server(address, handlers, tls=tls, options=FOR_ZTUNNELS)
 
@@ -62,7 +66,7 @@ class SystemNetwork:
         return Http2Server(address, handlers, tls=tls)
 
     def connect(self, host: str, port: int, tls: TlsSource) -> Channel:
-        return Http2Channel(host, port, tls=tls)
+        return Http2Channel(host, port, tls=tls, turns=self._dialled_handshakes)
 
     def probe(self, tls: TlsSource) -> "Probe":
         from peerd.gateway.peer_probe import tls_probe

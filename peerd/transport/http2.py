@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 
 # Each turn of the event loop serves this fraction of the waiting handshakes. So 2,000 handshakes need about
 # 160 turns.
-_HANDSHAKE_SHARE = 1 / 32
+HANDSHAKE_SHARE = 1 / 32
 _OPTIONS = Http2Options()
 FOR_ZTUNNELS = Http2Options(
     # Anybody may connect, so buffer only a little unread data.
@@ -69,7 +69,7 @@ class Http2Server:
         self._accepted: WeakSet[TlsConnection] = WeakSet()
         self._handshakes: dict[asyncio.Future[None], TlsConnection] = {}  # the oldest first
         self._turns = Turns()
-        self._handshake_turns = Turns(_HANDSHAKE_SHARE)
+        self._handshake_turns = Turns(HANDSHAKE_SHARE)
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def start(self) -> str:
@@ -166,7 +166,7 @@ class Http2Channel:
     """One connection to `host:port`. `open` connects if there is no connection.
 
     The server's host name is not checked. The caller must check the server's identity in `stream.certificate`
-    (decision D14).
+    (decision D14). Channels that share *turns* do their TLS handshakes a few at a time.
     """
 
     def __init__(
@@ -177,12 +177,14 @@ class Http2Channel:
         tls: TlsSource | None = None,
         options: Http2Options = _OPTIONS,
         connect_timeout: float = 10.0,
+        turns: Turns | None = None,
     ) -> None:
         self._host = host
         self._port = port
         self._tls = tls
         self._options = options
         self._timeout = connect_timeout
+        self._turns = turns
         self._connection: Http2Connection | None = None
         self._secured: TlsConnection | None = None
         self._connecting = asyncio.Lock()
@@ -224,7 +226,12 @@ class Http2Channel:
                     context = shared_client_context(self._tls.current())
                     timeout = self._options.handshake_timeout
                     self._secured = await connect(
-                        connection, self._host, self._port, context, handshake_timeout=timeout
+                        connection,
+                        self._host,
+                        self._port,
+                        context,
+                        handshake_timeout=timeout,
+                        turns=self._turns,
                     )
         except ssl.SSLCertVerificationError as error:
             reason = await explain(error, self._host, self._port, self._tls.current()) if self._tls else ""

@@ -244,7 +244,13 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
 
 async def connect(
-    protocol: asyncio.Protocol, host: str, port: int, context: ssl.SSLContext, *, handshake_timeout: float
+    protocol: asyncio.Protocol,
+    host: str,
+    port: int,
+    context: ssl.SSLContext,
+    *,
+    handshake_timeout: float,
+    turns: Turns | None = None,
 ) -> TlsConnection:
     """Connect *protocol* to `host:port`. Return after the handshake and `connection_made`.
 
@@ -253,7 +259,9 @@ async def connect(
     """
     loop = asyncio.get_running_loop()
     done: asyncio.Future[None] = loop.create_future()
-    tls = TlsConnection(protocol, context, server_side=False, handshake_timeout=handshake_timeout, done=done)
+    tls = TlsConnection(
+        protocol, context, server_side=False, handshake_timeout=handshake_timeout, done=done, turns=turns
+    )
     try:
         await loop.create_connection(lambda: tls, host, port)
         await done

@@ -11,6 +11,7 @@ import pytest
 import uvloop
 
 from peerd import limits
+from peerd.app.parts import SystemNetwork
 from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import Http2Channel, Http2Server
@@ -174,6 +175,22 @@ async def test_other_tasks_run_between_the_handshakes_of_a_burst(tls):
         for answered in range(11):
             assert sum(bool(wire.sent) for wire in wires) == answered
             await asyncio.sleep(0)
+
+
+async def test_other_tasks_run_between_the_handshakes_with_many_dialled_peers(tls):
+    """This server answers all ten clients in the same turn of the loop."""
+    loop, network = asyncio.get_running_loop(), SystemNetwork()
+    context = server_context(tls, pytest.fail)
+    async with await loop.create_server(asyncio.Protocol, "127.0.0.1", 0, ssl=context) as server:
+        channels = [network.connect(*server.sockets[0].getsockname(), tls) for _ in range(10)]
+        opening = [asyncio.ensure_future(channel.open(ECHO)) for channel in channels]
+        opened = [0]
+        while opened[-1] < len(channels):
+            await asyncio.sleep(0)
+            opened.append(sum(each.done() for each in opening))
+        await asyncio.gather(*opening)
+        await asyncio.gather(*(channel.close() for channel in channels))
+    assert set(opened) == set(range(11))
 
 
 async def test_a_long_queue_of_turns_needs_few_turns_and_keeps_its_order():
