@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, cast
 
@@ -145,8 +146,6 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         # If a group has one member, only the member's key is stored here: `_join` puts its record into
         # `values` at once.
         self._groups: dict[K2, Any] = {}
-        # A changed member keeps its place, so only groups with a new member are sorted again.
-        self._unsorted: set[K2] = set()
         self._keys = keys
         for source in sources:
             source.listen(self._changed)
@@ -163,8 +162,8 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
 
     def _leave(self, group: K2, key: Any) -> None:
         members = self._groups.get(group)
-        if type(members) is dict:
-            if members.pop(key, None) is not None:
+        if type(members) is _Members:
+            if members.remove(key):
                 self.dirty[group] = None
         elif members == key:
             del self._groups[group]
@@ -172,28 +171,49 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
 
     def _join(self, group: K2, key: Any, new: V) -> None:
         members = self._groups.setdefault(group, key)
-        if type(members) is not dict:
+        if type(members) is not _Members:
             if members == key:
                 # A shortcut: most groups have one member. For example, an address has one Pod.
                 self.set(group, (new,))
                 return
-            members = self._groups[group] = {members: self.values[group][0]}
-        if key not in members:
-            self._unsorted.add(group)
-        members[key] = new
+            members = self._groups[group] = _Members(members, self.values[group][0])
+        members.put(key, new)
         self.dirty[group] = None
 
     def run(self, key: Any) -> None:
         members = self._groups.get(key)
         if members is None:
             self.set(key, None)
-        elif type(members) is dict:  # else `_join` has set it
-            if key in self._unsorted:
-                self._unsorted.discard(key)
-                members = self._groups[key] = {member: members[member] for member in sorted(members)}
-            if not members:
+        elif type(members) is _Members:  # else `_join` has set it
+            if not members.records:
                 del self._groups[key]
-            self.set(key, tuple(members.values()) or None)
+            self.set(key, tuple(members.records) or None)
+
+
+class _Members:
+    """The records of one group of an index. They stay in key order, so that no batch has to sort them."""
+
+    __slots__ = ("_keys", "records")
+
+    def __init__(self, key: Any, record: Any) -> None:
+        self._keys = [key]
+        self.records = [record]
+
+    def put(self, key: Any, record: Any) -> None:
+        place = bisect_left(self._keys, key)
+        if self._keys[place : place + 1] == [key]:
+            self.records[place] = record
+        else:
+            self._keys.insert(place, key)
+            self.records.insert(place, record)
+
+    def remove(self, key: Any) -> bool:
+        """Return whether *key* was a member."""
+        place = bisect_left(self._keys, key)
+        if self._keys[place : place + 1] != [key]:
+            return False
+        del self._keys[place], self.records[place]
+        return True
 
 
 class Union(Collection[K, V]):
