@@ -117,9 +117,7 @@ async def measure(figures: Figures, state: Path, *, flat: bool) -> None:
         ("drained", put(GATEWAY, drained)),
         ("other-address", put(GATEWAY, drained.replace(b"198.18.", b"198.19."))),
     ):
-        # Every workload of our own network names that network's gateway, and all must change in one batch.
-        bar = None if flat and name == "other-address" else 0.02 * base
-        figures.figure(f"{prefix}delay-{name}", await delay_by(pipeline, change), "s", at_most=bar)
+        figures.figure(f"{prefix}delay-{name}", await delay_by(pipeline, change), "s", at_most=0.02 * base)
     removals: list[Change] = [msgspec.structs.replace(each, workload=None) for each in endpoints]
     removals += [msgspec.structs.replace(each, service=None) for each in services]
     figures.figure(

@@ -8,6 +8,7 @@ address must have no other owner.
 """
 
 import hashlib
+from collections.abc import Iterable
 from itertools import chain
 
 import msgspec
@@ -92,7 +93,12 @@ class FlatEndpoints:
         self.gateways = engine.union(
             "gateway workloads",
             engine.derive_many("present gateway workloads", gateways.table, self._gateway),
-            engine.derive_many("old gateway workloads", gateways.gradual.replaced, self._old_gateways),
+            engine.derive_many(
+                "old gateways of imports",
+                gateways.gradual.replaced,
+                lambda ctx, network, old: self._old_gateways(ctx, network, chain.from_iterable(old)),
+            ),
+            engine.derive_many("old gateways of workloads", gateways.chosen.replaced, self._old_gateways),
         )
         self.wire = engine.derive_many("flat workloads", candidates, self._workload)
         self.diagnostics = (
@@ -162,11 +168,11 @@ class FlatEndpoints:
         return {workload.uid: workload} if self._owns_gateway(ctx, gateway, workload) else {}
 
     def _old_gateways(
-        self, ctx: Context, _network: str, replaced: tuple[tuple[NetworkGateway, ...], ...]
+        self, ctx: Context, _network: str, replaced: Iterable[NetworkGateway]
     ) -> dict[str, Workload]:
         """Return each replaced gateway that endpoints still use, unless its address has a new owner."""
         workloads = {}
-        for gateway in chain.from_iterable(replaced):
+        for gateway in replaced:
             address = gateway.address.destination
             if not isinstance(address, NetworkAddress) or not (
                 self._owners.is_ours(ctx, address, claimant_of(gateway))

@@ -177,11 +177,14 @@ class NetworkGateways:
         # Imported endpoints read this view. When a large peer's gateway gets a new address, the peer's
         # endpoints are updated over several batches (D3).
         self.gradual = engine.gradual("gateways as imports see them", self.by_network, _same_links)
-        self._into = engine.memo("gateways of networks", self._find)
+        # Workloads name one gateway of their network. Its new address also reaches them over several batches.
+        chosen = engine.derive("gateway of each network", self.by_network, self._choose)
+        self.chosen = engine.gradual("gateways as workloads see them", chosen, _same_link)
 
     def into(self, ctx: Context, network: str) -> GatewayAddress | None:
         """Return the gateway address for the workloads of *network*."""
-        return ctx.ask(self._into, network)
+        gateway = ctx.get(self.chosen, network)
+        return None if gateway is None else gateway.address
 
     def _check(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
         is_ours = gateway.spec.gateway_class_name in {REMOTE_CLASS, *EAST_WEST_CLASSES}
@@ -231,19 +234,24 @@ class NetworkGateways:
         gateways = self._find_gateways(ctx, gateway, spare=True)
         return {(meta.namespace, meta.name, address_text(entry)): entry for entry in reversed(gateways)}
 
-    def _find(self, ctx: Context, network: str) -> GatewayAddress | None:
+    def _choose(
+        self, ctx: Context, network: str, gateways: tuple[NetworkGateway, ...]
+    ) -> NetworkGateway | None:
         """Prefer a Gateway labelled with *network*, then the oldest Gateway whose peer announces *network*.
 
         A peer that announces our own network is ignored. Otherwise, all our workloads would get that peer's
         gateway.
         """
-        gateways = ctx.find(self.by_network, network)
         labelled = next((gateway for gateway in gateways if not gateway.network_from_peer), None)
         if labelled is not None:
-            return labelled.address
-        if not gateways or network == self._mesh.of(ctx).network:
+            return labelled
+        if network == self._mesh.of(ctx).network:
             return None
-        return min(gateways, key=lambda gateway: oldest_first(gateway.created)).address
+        return min(gateways, key=lambda gateway: oldest_first(gateway.created))
+
+
+def _same_link(old: NetworkGateway, new: NetworkGateway) -> bool:
+    return old.gateway == new.gateway
 
 
 def _same_links(old: tuple[NetworkGateway, ...], new: tuple[NetworkGateway, ...]) -> bool:

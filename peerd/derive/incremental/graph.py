@@ -260,7 +260,8 @@ class Gradual(View[K, V]):
     other changes are not delayed. If `same_part` returns false, all readers run at once. `replaced` holds
     the old records of a key while some readers still use them.
 
-    A reader that causes much work counts as several: `cost(record, reader's key)` says how many.
+    A reader that causes much work counts as several: `cost(record, reader's key)` says how many. A memo's
+    result also counts once for each record that shares it.
     """
 
     def __init__(
@@ -305,7 +306,8 @@ class Gradual(View[K, V]):
             while room > 0 and readers:
                 dependent, reader = readers.pop()
                 dependent.dirty[reader] = None
-                room -= self._cost(self.values[key], reader)
+                shared_by = dependent.count_readers(reader) if isinstance(dependent, Memo) else 0
+                room -= self._cost(self.values[key], reader) + shared_by
             if readers:
                 self._readers[key] = readers
             else:
@@ -368,6 +370,9 @@ class Memo(Tracked[K, V]):
             return self._function(self._begin(argument), argument)
         finally:
             self._remember(argument)
+
+    def count_readers(self, key: K) -> int:
+        return sum(len(edge.of(key)) for edge in self._edges.values())
 
     def unwatched(self, key: K) -> None:
         """Remember *key*, so that `sweep` checks after the batch whether it is still needed."""

@@ -5,7 +5,7 @@ engine.py makes and runs the collections. graph.py defines each kind.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, ValuesView
+from collections.abc import Callable, Hashable, ValuesView
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class _Edge:
         elif watchers is not watcher and watchers != watcher:
             self.watchers[key] = {watchers: None, watcher: None}
 
-    def of(self, key: Any) -> Iterable[Any]:
+    def of(self, key: Any) -> dict[Any, None] | tuple[Any]:
         watchers = self.watchers.get(key, {})
         return watchers if type(watchers) is dict else (watchers,)
 

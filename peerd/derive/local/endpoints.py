@@ -142,11 +142,10 @@ class Endpoints:
         self.policies = policies
         self._gateways = gateways
         self.outside = outside
-        self.gateway = engine.memo("gateway of a network", self._gateway)
         self.pod = engine.memo("pod contexts", self._pod)
 
-    def _gateway(self, ctx: Context, network: str) -> tuple[GatewayAddress | None]:
-        return (self._gateways.into(ctx, network) or self.outside.gateway(ctx, network),)
+    def gateway(self, ctx: Context, network: str) -> GatewayAddress | None:
+        return self._gateways.into(ctx, network) or self.outside.gateway(ctx, network)
 
     def services(self, ctx: Context, namespace: str, frozen: labels.Labels) -> list[ServiceInfo]:
         return sorted(self.hostnames.selecting.find(ctx, namespace, dict(frozen)), key=lambda info: info.key)
@@ -171,7 +170,7 @@ class Endpoints:
         return PodContext(
             selected=True,
             network=mesh.network,
-            network_gateway=ctx.ask(self.gateway, mesh.network)[0],
+            network_gateway=self.gateway(ctx, mesh.network),
             trust_domain=mesh.trust_domain,
             services=self.global_services.expand(ctx, services),
             policies=self.policies.listed(ctx, namespace, frozen),

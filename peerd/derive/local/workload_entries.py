@@ -276,7 +276,7 @@ class WorkloadEntries:
             native_tunnel=native,
             authorization_policies=policies,
             cluster_id=self._cluster,
-            network_gateway=ctx.ask(self._endpoints.gateway, network)[0],
+            network_gateway=self._endpoints.gateway(ctx, network),
             services=services,
             application_tunnel=None if routes is None else routes.tunnel,
             locality=split_locality(spec.locality),

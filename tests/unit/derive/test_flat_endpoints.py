@@ -1,10 +1,12 @@
 """Which endpoints a cluster exports and imports when it shares a network with a peer (decisions D23, D31)."""
 
+from collections import Counter
+
 import msgspec
 import pytest
 
 from peerd.limits import GRADUAL_READERS
-from peerd.model.address import WorkloadStatus
+from peerd.model.address import Workload, WorkloadStatus, ip_text
 from peerd.model.changes import ImportedWorkloadChange, PeerChange
 from peerd.model.federation import DataPlaneAddress, Freshness, PeerInfo, PeerView
 from peerd.model.kube.meta import ObjectKey
@@ -114,9 +116,9 @@ def batches(cluster, change):
     return sizes
 
 
-def edited(**options):
+def edited(address="198.51.100.20", **options):
     options.setdefault("labels", {"topology.kubernetes.io/region": "eu"})
-    return remote_gateway("west", "flat", "198.51.100.20", **options)
+    return remote_gateway("west", "flat", address, **options)
 
 
 @pytest.mark.parametrize("ready", [True, False])
@@ -125,6 +127,42 @@ def test_each_large_service_of_a_drained_peer_changes_in_one_batch_of_its_own(re
     cluster = linked(east(), two_large_services(ready=ready))
     assert batches(cluster, edited(annotations={"solo.io/draining-weight": "50"})) == [MANY, MANY]
     assert {each.capacity for each in cluster.workloads_of(NAME)} == {50}
+
+
+def gateway_ips(cluster):
+    """Return the addresses of the gateway Workloads, and the gateway that each other Workload names."""
+    workloads = [each for each in cluster.addresses.values() if isinstance(each, Workload)]
+    known = {ip_text(each.addresses[0]) for each in workloads if each.uid.startswith("NetworkGateway/")}
+    named = [ip_text(each.network_gateway.destination.address) for each in workloads if each.network_gateway]
+    return known, named
+
+
+@pytest.mark.parametrize("moves", [["198.51.100.21"], ["198.51.100.21", "198.51.100.20"]])
+def test_a_moved_gateway_of_our_network_reaches_workloads_in_small_batches_and_is_always_known(moves):
+    """Own Pods name this gateway too. The second move begins before the first is complete."""
+    replicas = 20
+    own = [each for app in range(20) for each in many_pods(replicas, f"own{app}", block=10 + app)]
+    cluster = linked(east(*own), two_large_services())
+    waiting = [edited(address) for address in moves]
+    while waiting or not cluster.world.idle:
+        cluster.world.apply([waiting.pop(0)] if waiting else [])
+        before = Counter(gateway_ips(cluster)[1])
+        cluster.take(finish(cluster.world))
+        known, named = gateway_ips(cluster)
+        assert (Counter(named) - before).total() <= GRADUAL_READERS.value + replicas
+        assert len(named) == len(own) + 2 * MANY
+        assert set(named) <= known
+    assert set(named) == known == {moves[-1]}
+
+
+def test_a_second_link_on_our_network_does_not_derive_the_workloads_again():
+    def runs(count):
+        cluster = linked(east(*many_pods(count, "own", block=9)), west(*many_pods(count)))
+        before = cluster.world.engine.runs
+        cluster.apply([remote_gateway("westmost", "flat", "198.51.100.30")])
+        return cluster.world.engine.runs - before
+
+    assert runs(100) == runs(10)
 
 
 def test_endpoints_that_are_no_longer_allowed_leave_at_once():
