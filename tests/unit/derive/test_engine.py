@@ -107,6 +107,17 @@ def test_if_two_sources_give_one_key_the_smaller_source_key_wins(engine):
     assert hosts.givers("x") == ()
 
 
+def test_the_groups_of_an_index_stay_in_key_order(engine):
+    pods = engine.input("pods")
+    by_app = engine.index("by app", pods, lambda key, pod: (pod[0],))
+    run(engine, (pods, "c", ("web", 1)), (pods, "a", ("web", 2)), (pods, "d", ("db", 3)))
+    assert by_app.values == {"web": (("web", 2), ("web", 1)), "db": (("db", 3),)}
+    run(engine, (pods, "b", ("web", 4)), (pods, "a", ("web", 5)))
+    assert by_app.values["web"] == (("web", 5), ("web", 4), ("web", 1))
+    run(engine, (pods, "b", ("db", 6)), (pods, "a", None), (pods, "c", None))
+    assert by_app.values == {"db": (("db", 6), ("db", 3))}
+
+
 def test_a_memo_is_computed_once_and_forgotten_when_nobody_uses_it(engine):
     pods, services = engine.input("pods"), engine.input("services")
     by_label = engine.index("by label", services, lambda key, label: (label,))
