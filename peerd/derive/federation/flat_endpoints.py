@@ -8,7 +8,6 @@ address must have no other owner.
 """
 
 import hashlib
-from collections.abc import Iterable
 from itertools import chain
 
 import msgspec
@@ -93,11 +92,7 @@ class FlatEndpoints:
         self.gateways = engine.union(
             "gateway workloads",
             engine.derive_many("present gateway workloads", gateways.table, self._gateway),
-            engine.derive_many(
-                "old gateways of imports",
-                gateways.gradual.replaced,
-                lambda ctx, network, old: self._old_gateways(ctx, network, chain.from_iterable(old)),
-            ),
+            engine.derive_many("old gateways of imports", gateways.gradual.replaced, self._old_gateways),
             engine.derive_many("old gateways of workloads", gateways.chosen.replaced, self._old_gateways),
         )
         self.wire = engine.derive_many("flat workloads", candidates, self._workload)
@@ -168,11 +163,11 @@ class FlatEndpoints:
         return {workload.uid: workload} if self._owns_gateway(ctx, gateway, workload) else {}
 
     def _old_gateways(
-        self, ctx: Context, _network: str, replaced: Iterable[NetworkGateway]
+        self, ctx: Context, _network: str, replaced: tuple[tuple[NetworkGateway, ...], ...]
     ) -> dict[str, Workload]:
         """Return each replaced gateway that endpoints still use, unless its address has a new owner."""
         workloads = {}
-        for gateway in replaced:
+        for gateway in chain.from_iterable(replaced):
             address = gateway.address.destination
             if not isinstance(address, NetworkAddress) or not (
                 self._owners.is_ours(ctx, address, claimant_of(gateway))

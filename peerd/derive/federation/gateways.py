@@ -179,12 +179,12 @@ class NetworkGateways:
         self.gradual = engine.gradual("gateways as imports see them", self.by_network, _same_links)
         # Workloads name one gateway of their network. Its new address also reaches them over several batches.
         chosen = engine.derive("gateway of each network", self.by_network, self._choose)
-        self.chosen = engine.gradual("gateways as workloads see them", chosen, _same_link)
+        self.chosen = engine.gradual("gateways as workloads see them", chosen, _same_links)
 
     def into(self, ctx: Context, network: str) -> GatewayAddress | None:
         """Return the gateway address for the workloads of *network*."""
-        gateway = ctx.get(self.chosen, network)
-        return None if gateway is None else gateway.address
+        chosen = ctx.find(self.chosen, network)
+        return chosen[0].address if chosen else None
 
     def _check(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
         is_ours = gateway.spec.gateway_class_name in {REMOTE_CLASS, *EAST_WEST_CLASSES}
@@ -236,22 +236,18 @@ class NetworkGateways:
 
     def _choose(
         self, ctx: Context, network: str, gateways: tuple[NetworkGateway, ...]
-    ) -> NetworkGateway | None:
+    ) -> tuple[NetworkGateway, ...] | None:
         """Prefer a Gateway labelled with *network*, then the oldest Gateway whose peer announces *network*.
 
         A peer that announces our own network is ignored. Otherwise, all our workloads would get that peer's
-        gateway.
+        gateway. The result is a tuple of one gateway, so it has the same form as a record of `by_network`.
         """
         labelled = next((gateway for gateway in gateways if not gateway.network_from_peer), None)
         if labelled is not None:
-            return labelled
+            return (labelled,)
         if network == self._mesh.of(ctx).network:
             return None
-        return min(gateways, key=lambda gateway: oldest_first(gateway.created))
-
-
-def _same_link(old: NetworkGateway, new: NetworkGateway) -> bool:
-    return old.gateway == new.gateway
+        return (min(gateways, key=lambda gateway: oldest_first(gateway.created)),)
 
 
 def _same_links(old: tuple[NetworkGateway, ...], new: tuple[NetworkGateway, ...]) -> bool:
