@@ -17,8 +17,8 @@ from bench.figures import Figures
 
 SECONDS = float(os.environ.get("SOAK_SECONDS", "600"))
 WARM = min(60.0, SECONDS / 4)
-# The server frees its index of versions (two objects for each resource) 10 to 20 s after the last resume. An
-# earlier measurement would count the index by chance, and so could invent a leak or hide one.
+# The server frees its index of versions (two objects for each resource) 10 to 20 s after the last resume.
+# Measuring sooner would sometimes count the index. That could look like a leak, or hide a real one.
 SETTLE = 25.0
 CLIENTS = 20  # clients of each kind; bench/_soak_clients.py has six kinds
 RESOURCES = 5_000

@@ -37,7 +37,7 @@ SLICE_MS = Limit("slice", 4, "ms",
     "Streams and heartbeats must not wait for a large batch (D3).")
 GRADUAL_READERS = Limit("reweighted_services", 128, "services",
     "Further services get their new weight or gateway in the next batches. A service on this cluster's"
-    " network counts once for each of its endpoints. Own Pods that get a new gateway count too.",
+    " network counts once for each of its endpoints. Each local Pod with a new gateway also counts once.",
     "Other changes must not wait when a large peer becomes stale, is drained or changes its gateway (D3).")
 GRADUAL_CHANGES = Limit("unfinished_peer_changes", 8, "changes",
     "All services of the peer get their new weight or gateway in one batch.",

@@ -106,7 +106,7 @@ class DiskAllocator(Allocator):
         self._request_hosts(commit.wanted_hosts)
         self._request_takeovers(commit.takeovers)
         self._unreported += await self._write_pending()
-        # Each of these records causes another batch, and that batch calls this method again.
+        # Returned records start a new batch. That batch calls this method again, and so gets the next ones.
         return [self._unreported.popleft() for _ in range(min(RECORDS_PER_BATCH, len(self._unreported)))]
 
     async def _write_pending(self) -> list[Change]:
