@@ -19,8 +19,8 @@ from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.tls import FixedTls
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.messages import delta_request
-from tests.support.hostile import INFO, Behaviour, Hostile, exporting, summaries
-from tests.support.peering import renamed, service, workload
+from tests.support.fakes.hostile import INFO, Behaviour, Hostile, exporting, summaries
+from tests.support.rigs.peering import renamed, service, workload
 
 HOST = "127.21.0.1"
 NETWORK = "bench"  # peerd's own network; peerd imports Pods only from peers on this network

@@ -19,7 +19,7 @@ from bench import page
 from bench._kube_cluster import api_server
 from bench.figures import Figures
 from tests.support.apiserver import ApiServer
-from tests.support.kubelet import Kubelet
+from tests.support.fakes.kubelet import Kubelet
 
 TIMES = 5
 SECONDS = 2.0

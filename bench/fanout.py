@@ -28,7 +28,7 @@ from peerd.xds.core.names import Interest
 from peerd.xds.core.rules import TypeRules
 from peerd.xds.core.server import DeltaServer
 from peerd.xds.core.store import ResourceStore
-from tests.support.delta import Missing
+from tests.support.rigs.delta import Missing
 
 ROUNDS = 5
 SECONDS = 6

@@ -24,8 +24,8 @@ from bench._processes import Helper
 from bench.figures import Figures, quantile
 from bench.kubernetes import Arrivals, Running, changes, following, run_peerd
 from bench.startup import cpu_seconds, free_ports, make_cas
-from tests.support import rbac
 from tests.support.apiserver import ApiServer
+from tests.support.oracles import rbac
 
 STARTS = 5
 FEW, MANY = 20, 1_000  # ztunnels

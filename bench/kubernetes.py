@@ -22,8 +22,8 @@ from bench._ztunnel import Ztunnel
 from bench.figures import Figures
 from bench.startup import PEERD, cpu_seconds, free_ports, make_cas, wait_ready
 from peerd.xds.core.messages import DeltaResponse
-from tests.support import rbac
 from tests.support.apiserver import ApiServer, Request
+from tests.support.oracles import rbac
 
 STARTS = 3
 QUIET_SECONDS = 30.0

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
 from peerd.app.problems import Problems
-from peerd.derive.federation.gateways import REMOTE_CLASS
+from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.gateway import Gateway

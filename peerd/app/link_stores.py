@@ -9,7 +9,7 @@ import msgspec
 import structlog
 
 from peerd.app.publishing import Publishing
-from peerd.derive.federation.entrances import is_automatic
+from peerd.derive.imports.entrances import is_automatic
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.objects import Ref
 from peerd.kube.resources import GATEWAY

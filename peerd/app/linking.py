@@ -11,7 +11,7 @@ import msgspec
 import structlog
 
 from peerd.app.federation import Federation
-from peerd.derive.federation.peers import parse_expiry
+from peerd.derive.imports.peers import parse_expiry
 from peerd.derive.local.own_addresses import is_foreign_name
 from peerd.limits import MEMBERS, TOLD_GATEWAYS, hit
 from peerd.model.address import parse_ip

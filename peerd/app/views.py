@@ -13,8 +13,8 @@ from cryptography import x509
 from peerd.app.identity import Identity
 from peerd.app.listeners import address_error
 from peerd.app.pipeline import derivation_settings
-from peerd.derive.federation.gateways import EAST_WEST_CLASS, REMOTE_CLASS, trusted_namespaces
-from peerd.derive.federation.served_names import ServedNames
+from peerd.derive.imports.network_gateways import EAST_WEST_CLASS, REMOTE_CLASS, trusted_namespaces
+from peerd.derive.routing.served_names import ServedNames
 from peerd.identity.ca_bundle import CaBundle, issued
 from peerd.identity.ca_watch import root_expiry
 from peerd.identity.debug_access import DebugAccess

@@ -6,9 +6,8 @@ If derivation does not read some parts of an object, those parts are dropped her
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from peerd.derive.federation.node_ports import NodeEntrance, node_entrance
+from peerd.derive.gateways.node_ports import NodeEntrance, node_entrance
 from peerd.derive.incremental.engine import Engine, Input
-from peerd.derive.local.endpoints import PodShape
 from peerd.derive.local.mesh import (
     ONLY,
     NamespaceFacts,
@@ -17,8 +16,9 @@ from peerd.derive.local.mesh import (
     namespace_facts,
     parse_mesh,
 )
-from peerd.derive.local.pods import (
+from peerd.derive.local.pod_facts import (
     PodFacts,
+    PodShape,
     node_ips,
     node_locality,
     pod_facts,

@@ -11,8 +11,8 @@ from functools import lru_cache
 from msgspec.structs import astuple, fields
 
 from peerd.derive import labels
-from peerd.derive.federation import scope
-from peerd.derive.federation.global_names import DISTRIBUTIONS
+from peerd.derive.names import scope
+from peerd.derive.names.global_names import DISTRIBUTIONS
 from peerd.derive.problems import warning
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.meta import Annotations, KubeObject

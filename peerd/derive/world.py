@@ -12,38 +12,38 @@ This file connects the collections, in dependency order. The rules are in one fi
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.commit import Commit
-from peerd.derive.federation.calls import Calls
-from peerd.derive.federation.flat_endpoints import FlatEndpoints
-from peerd.derive.federation.flat_exports import FlatExports
-from peerd.derive.federation.gateway_config import GatewayConfig
-from peerd.derive.federation.gateways import NetworkGateways
-from peerd.derive.federation.global_services import GlobalServices
-from peerd.derive.federation.name_status import NameStatus
-from peerd.derive.federation.node_ports import NodePorts
-from peerd.derive.federation.outside import Outside
-from peerd.derive.federation.own_peer_info import OwnPeerInfo
-from peerd.derive.federation.peers import Peers
-from peerd.derive.federation.segments import Segments
-from peerd.derive.federation.served_names import ServedNames
-from peerd.derive.federation.summaries import Summaries
+from peerd.derive.exports.flat_exports import FlatExports
+from peerd.derive.exports.own_peer_info import OwnPeerInfo
+from peerd.derive.exports.summaries import Summaries
+from peerd.derive.gateways.gateway_config import GatewayConfig
+from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
 from peerd.derive.generated.istiod_limits import PolicyTargets, SidecarCallers
 from peerd.derive.generated.placement import Placement
+from peerd.derive.imports.network_gateways import NetworkGateways
+from peerd.derive.imports.peers import Peers
 from peerd.derive.incremental.engine import Collection, Engine, Input
 from peerd.derive.inputs import Inputs
 from peerd.derive.local.claims import Claims
-from peerd.derive.local.endpoints import Endpoints
 from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
-from peerd.derive.local.pods import Pods
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 from peerd.derive.local.services import Services
-from peerd.derive.local.slices import Slices
 from peerd.derive.local.waypoints import Waypoints
-from peerd.derive.local.workload_entries import WorkloadEntries
+from peerd.derive.names.segments import Segments
 from peerd.derive.policy.policies import Policies
 from peerd.derive.problems import fault, keyed
+from peerd.derive.routing.calls import Calls
+from peerd.derive.routing.flat_endpoints import FlatEndpoints
+from peerd.derive.routing.name_status import NameStatus
+from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.workloads.endpoints import Endpoints
+from peerd.derive.workloads.outside import Outside
+from peerd.derive.workloads.pods import Pods
+from peerd.derive.workloads.slices import Slices
+from peerd.derive.workloads.workload_entries import WorkloadEntries
 from peerd.model.address import Workload
 from peerd.model.changes import Change
 from peerd.model.diagnostic import Diagnostic
@@ -108,7 +108,7 @@ class World:
             engine,
             settings=settings,
             mesh=mesh,
-            segments=segments,
+            global_domain=lambda ctx: segments.of(ctx).domain,
             pods=inputs.pods,
             node_ips=inputs.node_ips,
             workload_entries=inputs.workload_entries,

@@ -12,8 +12,8 @@ from typing import Any
 import msgspec
 import structlog
 
-from peerd.derive.federation.gateway_config import is_own
-from peerd.derive.federation.gateways import gateway_service_account
+from peerd.derive.gateways.gateway_config import is_own
+from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.gateway.manifests import REPLICAS_LEFT, RESOURCES, Installation, ParameterError, workloads
 from peerd.gateway.parameters import read
 from peerd.kube.base import ApiError, ApiUnreachableError

@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from weakref import WeakValueDictionary
 
 from peerd.derive import labels
-from peerd.derive.federation.gateway_endpoints import ranked
-from peerd.derive.local.pods import node_locality
+from peerd.derive.gateways.gateway_endpoints import ranked
+from peerd.derive.local.pod_facts import node_locality
 from peerd.model.address import Locality, parse_locality
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.gateway_config import PLACE, GatewayEndpoints, GatewayLocation

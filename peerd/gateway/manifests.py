@@ -14,9 +14,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from peerd.derive import labels
-from peerd.derive.federation.entrances import hbone_port, sidecar_port
-from peerd.derive.federation.gateway_config import exposed_port
-from peerd.derive.federation.gateways import gateway_service_account
+from peerd.derive.gateways.gateway_config import exposed_port
+from peerd.derive.imports.entrances import hbone_port, sidecar_port
+from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.kube import resources
 from peerd.kube.objects import Ref
 from peerd.limits import GATEWAY_TRUST_BYTES, hit

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from peerd.derive.federation.health import address_text
+from peerd.derive.imports.health import address_text
 from peerd.model.federation import Answers, HostPort, NetworkGateway
 from peerd.model.gateway_history import host_port
 from peerd.model.routing import Health, Probed, ProbedAddress

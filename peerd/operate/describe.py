@@ -1,7 +1,7 @@
 """Read the card of a running cluster."""
 
 from peerd.derive import labels
-from peerd.derive.federation.gateways import EAST_WEST_CLASSES
+from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES
 from peerd.kube.resources import GATEWAY
 from peerd.model.identity import parse_spiffe_id
 from peerd.operate import manifests

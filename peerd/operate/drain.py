@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from peerd.derive.federation.draining import ANNOTATION
-from peerd.derive.federation.gateways import EAST_WEST_CLASSES
+from peerd.derive.imports.draining import ANNOTATION
+from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES
 from peerd.kube.resources import GATEWAY
 from peerd.operate.apply import MANAGER, owner_of
 from peerd.operate.errors import NotDoneError, refusals_of

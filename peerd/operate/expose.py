@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from peerd.derive import labels
-from peerd.derive.federation.gateways import EAST_WEST_CLASS
+from peerd.derive.imports.network_gateways import EAST_WEST_CLASS
 from peerd.kube.base import FORBIDDEN, ApiError
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, resource_of
 from peerd.model.kube import kinds

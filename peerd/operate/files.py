@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from peerd.derive import labels
-from peerd.derive.federation.entrances import XDS_LISTENER, XDS_PORT
+from peerd.derive.imports.entrances import XDS_LISTENER, XDS_PORT
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.clusters import Cluster

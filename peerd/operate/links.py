@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 
 from peerd.derive import labels
-from peerd.derive.federation.gateways import REMOTE_CLASS
+from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.kube.resources import GATEWAY
 from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE, LINK_PREFIX
 from peerd.model.record import Record

@@ -4,8 +4,8 @@ import re
 from typing import Any
 
 from peerd.derive import labels
-from peerd.derive.federation.entrances import XDS_PORT
-from peerd.derive.federation.gateways import EAST_WEST_CLASS
+from peerd.derive.imports.entrances import XDS_PORT
+from peerd.derive.imports.network_gateways import EAST_WEST_CLASS
 from peerd.model.federation import DataPlaneAddress, Member
 from peerd.model.identity import parse_spiffe_id
 from peerd.operate.card import Card

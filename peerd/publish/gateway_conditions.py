@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from enum import Enum
 from typing import Any
 
-from peerd.derive.federation.draining import draining_weight
-from peerd.derive.federation.gateways import REMOTE_CLASS
+from peerd.derive.imports.draining import draining_weight
+from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import GatewayRecord
 from peerd.model.gateway_record import write_record

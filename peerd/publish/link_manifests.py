@@ -6,8 +6,8 @@ from hashlib import sha256
 from typing import Any
 
 from peerd.derive import labels
-from peerd.derive.federation.entrances import XDS_LISTENER, XDS_PORT
-from peerd.derive.federation.gateways import REMOTE_CLASS
+from peerd.derive.imports.entrances import XDS_LISTENER, XDS_PORT
+from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.model.federation import Member
 from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE, LINK_PREFIX

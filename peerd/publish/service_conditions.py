@@ -5,8 +5,8 @@ The conditions contain no counts or Pod names, so they do not change while Pods 
 
 from collections.abc import Collection, Mapping, Sequence
 
-from peerd.derive.federation.clusterset import DOMAIN
-from peerd.derive.federation.service_exports import FAILED, MISSING, TYPE
+from peerd.derive.names.clusterset import DOMAIN
+from peerd.derive.names.service_exports import FAILED, MISSING, TYPE
 from peerd.limits import STATUS_NAMES, hit
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName

@@ -10,8 +10,8 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from peerd.derive.federation.entrances import recorded_entrances
-from peerd.derive.federation.gateways import REMOTE_CLASS, untrusted
+from peerd.derive.imports.entrances import recorded_entrances
+from peerd.derive.imports.network_gateways import REMOTE_CLASS, untrusted
 from peerd.kube.objects import LiveObject, Ref
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_EXPORT
 from peerd.kube.writer import Writer

@@ -11,7 +11,7 @@ import pytest
 from peerd.model.generated import Generate
 from peerd.model.kube.core import ServicePort
 from peerd.publish.generated_manifests import manifest
-from tests.support.clusters import Cluster, namespace, pod, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, namespace, pod, remote_gateway, service, system
 from tests.unit.derive.builders import manifest as export
 
 HTTP, GRPC = ServicePort(name="http", port=80), ServicePort(name="grpc", port=9000)

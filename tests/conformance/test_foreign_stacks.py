@@ -16,8 +16,8 @@ from google.protobuf import json_format
 
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DEBUG_SYNCZ, DELTA_METHOD
 from peerd.xds.core.messages import Node, delta_request, parse_delta_request
-from tests.support.ads import receive, running_ads, stream_to
-from tests.support.delta import drop, policy, put, resource
+from tests.support.rigs.ads import receive, running_ads, stream_to
+from tests.support.rigs.delta import drop, policy, put, resource
 
 WORLD = [put("w", b"1", aliases=("n/10.0.0.1",), groups=("node/node-a",)), policy("ns/p", b"2")]
 

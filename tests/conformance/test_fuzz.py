@@ -31,9 +31,9 @@ from peerd.xds.core.messages import (
 )
 from peerd.xds.core.protobuf import map_entry, read_map_entry, with_fields
 from peerd.xds.debug import parse_debug_request
-from tests.support.ads import running_ads
-from tests.support.delta import NODE, Driver, drop, names, policy, put, ztunnel_store
-from tests.support.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.rigs.ads import running_ads
+from tests.support.rigs.delta import NODE, Driver, drop, names, policy, put, ztunnel_store
 
 COUNTED = 20_000
 PER_STREAM = 40  # a state machine is replaced after this many requests

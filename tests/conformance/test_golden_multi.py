@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from peerd.model.address import Workload
-from tests.support.clusters import Cluster, remote_gateway
-from tests.support.golden import address_json, changes
+from tests.support.oracles.golden import address_json, changes
+from tests.support.rigs.clusters import Cluster, remote_gateway
 
 GOLDEN = Path(__file__).with_name("golden_multi")
 EXPECTED = json.loads((GOLDEN / "expected-east.json").read_bytes())["addresses"]

@@ -11,9 +11,9 @@ from peerd.transport.address import split_address
 from peerd.transport.http2 import Http2Server
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tls import FixedTls
+from tests.support.builders.mesh_certs import Authority
 from tests.support.go_build import EVERYTHING
 from tests.support.h2spec.build import RECIPE
-from tests.support.mesh_certs import Authority
 
 
 async def test_h2spec_passes():

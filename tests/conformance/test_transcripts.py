@@ -26,9 +26,9 @@ from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.protobuf import map_entry
 from peerd.xds.debug import parse_debug_request
-from tests.support.ads import SOON, receive, running_ads, stream_to
-from tests.support.delta import drop, put, resource
-from tests.support.golden import input_of
+from tests.support.oracles.golden import input_of
+from tests.support.rigs.ads import SOON, receive, running_ads, stream_to
+from tests.support.rigs.delta import drop, put, resource
 
 RECORDED = Path(__file__).parent / "transcripts"
 # Two resources differ between the recording and peerd's answers. Only the recording has the API server's own

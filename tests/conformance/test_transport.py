@@ -19,7 +19,7 @@ from peerd.transport.grpcaio import GrpcChannel
 from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.http2_options import Http2Options
 from tests.simulation.network import Fabric, Host, SimChannel
-from tests.support.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 
 METHOD = "/peerd.test.Service/Method"
 LIMIT = 64 * 1024  # the largest message that the servers of these tests accept

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.clusters import Cluster, pod, put, remote_gateway, service, system
-from tests.support.paths import answers, words
-from tests.support.ztunnel_choice import Client
+from tests.support.oracles.paths import answers, words
+from tests.support.oracles.ztunnel_choice import Client
+from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
 
 PAGE = Path(__file__).parents[2] / "docs" / "global-services.md"
 _ROW = re.compile(r"\| (none|local|remote|both) \| (yes|no) \| `([^`]+)` \|")

@@ -10,7 +10,7 @@ import sys
 import time
 from pathlib import Path
 
-from tests.support.ports import unused_ports
+from tests.support.rigs.ports import unused_ports
 
 ROOT = Path(__file__).parents[2]
 PORTS = ("16012", "16013", "16014", "26012", "26013", "26014")

@@ -10,11 +10,11 @@ import pytest
 from peerd.demo.ztunnel import Ztunnel
 from tests.e2e.test_installed import ADDRESSES, PodPorts, clusters, commands, in_west, section
 from tests.integration.test_documented_commands import BLOCK, ROOT
-from tests.support.checked_pair import cni_configuration
-from tests.support.installed import Shell
-from tests.support.installed.controllers import NODE
-from tests.support.kubelet import Kubelet
-from tests.support.operated import write_kubeconfig
+from tests.support.fakes.kubelet import Kubelet
+from tests.support.rigs.checked_pair import cni_configuration
+from tests.support.rigs.installed import Shell
+from tests.support.rigs.installed.controllers import NODE
+from tests.support.rigs.operated import write_kubeconfig
 
 pytestmark = pytest.mark.timeout(900)
 PAGE = "docs/commands.md"

@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner
 
 from peerd.cli.main import main
-from tests.support.broken_serve import PATIENCE, demo_with, until_gone
+from tests.support.rigs.broken_serve import PATIENCE, demo_with, until_gone
 
 
 def check_steps(result):

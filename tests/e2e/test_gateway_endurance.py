@@ -13,11 +13,11 @@ from peerd.gateway.envoy_listeners import IDENTITY_FILE
 from peerd.gateway.envoy_secrets import write_secrets
 from peerd.model.resource import CLUSTER, ENDPOINT
 from peerd.transport.tls import TlsMaterial
-from tests.support.envoys import StaticEnvoy, identity_of, make_ca, settings
-from tests.support.gateways import GATEWAY_IDENTITY, GatewayCluster, GatewayReplica
-from tests.support.identities import material
-from tests.support.peerds import PATIENCE
-from tests.support.ports import address_block
+from tests.support.builders.identities import material
+from tests.support.rigs.envoys import StaticEnvoy, identity_of, make_ca, settings
+from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster, GatewayReplica
+from tests.support.rigs.peerds import PATIENCE
+from tests.support.rigs.ports import address_block
 
 HOST = "reviews.shop.mesh.internal"
 NAME = f"{HOST}:80"

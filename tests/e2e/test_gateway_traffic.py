@@ -14,17 +14,17 @@ from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.observe import debug
 from peerd.peering.core.session import PeerState
 from peerd.transport.tasks import stop_listening
-from tests.support import manifests
-from tests.support.cas import revocations
-from tests.support.gateways import (
+from tests.support.builders import manifests
+from tests.support.builders.cas import revocations
+from tests.support.builders.kube_objects import kube_object
+from tests.support.rigs.gateways import (
     GATEWAY_IDENTITY,
     HBONE_PORT,
     PEERS_PORT,
     GatewayCluster,
 )
-from tests.support.kube_objects import kube_object
-from tests.support.peerds import PATIENCE
-from tests.support.ports import address_block
+from tests.support.rigs.peerds import PATIENCE
+from tests.support.rigs.ports import address_block
 
 HOST = "reviews.shop.mesh.internal"
 

@@ -1,6 +1,6 @@
 """Installs clusters with the commands of docs/install.md, and tests how the clusters behave.
 
-The tests add nothing to the objects that the charts render (see tests/support/installed).
+The tests add nothing to the objects that the charts render (see tests/support/rigs/installed).
 """
 
 import asyncio
@@ -16,12 +16,12 @@ import yaml
 from peerd.demo.pipes import RefusedError
 from tests.integration.test_charts import with_values
 from tests.integration.test_documented_commands import BLOCK, ROOT
+from tests.support.builders.kube_objects import SYSTEM, kube_object
+from tests.support.fakes.kubelet import Kubelet
 from tests.support.go_build import EVERYTHING
-from tests.support.installed import Ends, InstalledCluster, Internet, Shell, missing
-from tests.support.installed.controllers import NODE
-from tests.support.installed.machine import Machine
-from tests.support.kube_objects import SYSTEM, kube_object
-from tests.support.kubelet import Kubelet
+from tests.support.rigs.installed import Ends, InstalledCluster, Internet, Shell, missing
+from tests.support.rigs.installed.controllers import NODE
+from tests.support.rigs.installed.machine import Machine
 
 pytestmark = pytest.mark.timeout(600)
 ADDRESSES = {"east": "203.0.113.8", "west": "203.0.113.7"}  # in the manual, east dials west's address

@@ -26,11 +26,11 @@ from tests.e2e.test_installed import (
     section,
 )
 from tests.integration.test_documented_commands import BLOCK, ROOT
-from tests.support import recorded_ztunnel
-from tests.support.installed.ambient import Ambient, wait_until
-from tests.support.installed.controllers import NODE
-from tests.support.kube_objects import SYSTEM, kube_object
-from tests.support.kubelet import Kubelet
+from tests.support.builders.kube_objects import SYSTEM, kube_object
+from tests.support.fakes import recorded_ztunnel
+from tests.support.fakes.kubelet import Kubelet
+from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.controllers import NODE
 
 __all__ = ["clusters"]
 

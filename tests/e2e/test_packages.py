@@ -14,10 +14,10 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from tests.support.broken_serve import until_gone
-from tests.support.documented import commands
-from tests.support.ports import unused_ports
-from tests.support.pythons import NEWEST, ROOT, installed, pythons
+from tests.support.rigs.broken_serve import until_gone
+from tests.support.rigs.documented import commands
+from tests.support.rigs.ports import unused_ports
+from tests.support.rigs.pythons import NEWEST, ROOT, installed, pythons
 
 PYTHONS = pythons()
 NEWEST_PYTHON = max(PYTHONS, key=lambda each: int(each.partition(".")[2]))

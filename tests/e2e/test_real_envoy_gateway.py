@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.test_installed import ADDRESSES, BLOCK, clusters, install_with_helm, section
-from tests.support.installed import images
-from tests.support.installed.ambient import NODE, Ambient, wait_until
+from tests.support.rigs.installed import images
+from tests.support.rigs.installed.ambient import NODE, Ambient, wait_until
 
 __all__ = ["clusters"]
 

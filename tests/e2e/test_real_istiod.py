@@ -20,10 +20,10 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.test_installed import clusters, install_with_helm, section
-from tests.support.installed import outside
-from tests.support.installed.ambient import Ambient, wait_until
-from tests.support.installed.istiod import Istio
-from tests.support.kube_objects import kube_object
+from tests.support.builders.kube_objects import kube_object
+from tests.support.rigs.installed import outside
+from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.istiod import Istio
 
 __all__ = ["clusters"]
 

@@ -21,9 +21,9 @@ from peerd.operate.machines.folder import Access, files_of, write_folder
 from peerd.operate.machines.objects import objects_of
 from peerd.operate.overview import Certificates, GatewayPart, Overview
 from tests.e2e.test_real_ztunnel import _STAY
-from tests.support.installed.ambient import wait_until
-from tests.support.installed.machine import Machine
-from tests.support.installed.network import Internet, ip
+from tests.support.rigs.installed.ambient import wait_until
+from tests.support.rigs.installed.machine import Machine
+from tests.support.rigs.installed.network import Internet, ip
 
 ZTUNNEL = os.environ.get("PEERD_TEST_ZTUNNEL", "")
 pytestmark = [

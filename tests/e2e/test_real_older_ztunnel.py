@@ -10,10 +10,10 @@ from pathlib import Path
 
 from tests.e2e.test_installed import PodPorts, clusters, install_with_helm
 from tests.e2e.test_real_ztunnel import ZTUNNEL, pytestmark
-from tests.support.installed.ambient import Ambient, wait_until
-from tests.support.installed.controllers import NODE
-from tests.support.kube_objects import kube_object
-from tests.support.kubelet import Kubelet
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.kubelet import Kubelet
+from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.controllers import NODE
 
 __all__ = ["clusters", "pytestmark"]
 

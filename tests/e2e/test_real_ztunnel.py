@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.test_installed import clusters, install_with_helm
-from tests.support.installed.ambient import Ambient, wait_until
-from tests.support.kube_objects import kube_object
-from tests.support.prometheus import Recording, check_traffic
+from tests.support.builders.kube_objects import kube_object
+from tests.support.oracles.prometheus import Recording, check_traffic
+from tests.support.rigs.installed.ambient import Ambient, wait_until
 
 __all__ = ["clusters"]
 

@@ -15,8 +15,8 @@ import pytest
 
 from tests.e2e import test_installed
 from tests.e2e.test_installed import WITH_HELM, clusters, commands, install_with_helm, section
-from tests.support.installed import images
-from tests.support.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed import images
+from tests.support.rigs.installed.ambient import Ambient, wait_until
 
 __all__ = ["clusters"]
 

@@ -30,8 +30,8 @@ from peerd.xds.core.protobuf import numbered_field, varint
 from peerd.xds.debug import parse_debug_request
 from tests.conformance.test_fuzz import WORLD, recorded_requests
 from tests.fuzz.inputs import Script
-from tests.support.delta import Driver, ztunnel_store
-from tests.support.peering import service, workload
+from tests.support.rigs.delta import Driver, ztunnel_store
+from tests.support.rigs.peering import service, workload
 
 INFO = PeerInfo("west", "net", "cluster.local", "lineage")
 LOCAL = LocalCluster("east", "istio-system", "other", network="net")

@@ -14,7 +14,7 @@ from peerd.transport.tls import FixedTls, client_context, handshake_failure, ser
 from peerd.transport.tls_protocol import TlsConnection
 from tests.fuzz.inputs import Script, piece
 from tests.fuzz.loop import Wire, run_checked
-from tests.support.mesh_certs import Authority
+from tests.support.builders.mesh_certs import Authority
 
 OURS = FixedTls(Authority("east", Authority("root")).leaf())
 UNTRUSTED = Authority("other").leaf(roots=OURS.current().roots)

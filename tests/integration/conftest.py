@@ -6,12 +6,12 @@ import time
 import pytest
 
 from peerd.identity import ca_create
-from tests.support import identities
-from tests.support.fake_objects import FakeObjects
-from tests.support.gateway_stand_in import gateway_of
-from tests.support.kube_cluster import KubeCluster
-from tests.support.kube_objects import kube_object
-from tests.support.real_objects import RealObjects
+from tests.support.builders import identities
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.fake_objects import FakeObjects
+from tests.support.fakes.gateway_stand_in import gateway_of
+from tests.support.rigs.kube_cluster import KubeCluster
+from tests.support.rigs.real_objects import RealObjects
 
 
 @pytest.fixture(params=["in memory", "real"])

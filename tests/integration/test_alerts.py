@@ -5,7 +5,7 @@ from pathlib import Path
 import yaml
 
 from tests.support.helm import promtool, template
-from tests.support.prometheus import ALERTS
+from tests.support.oracles.prometheus import ALERTS
 
 CASES = Path(__file__).parent / "alerts.yaml"
 

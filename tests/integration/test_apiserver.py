@@ -4,7 +4,7 @@ import pytest
 
 from peerd.model.kube.kinds import KINDS
 from tests.support.apiserver import ApiFailure, MissingError, find
-from tests.support.kube_objects import kube_object
+from tests.support.builders.kube_objects import kube_object
 
 POD = {
     "apiVersion": "v1",

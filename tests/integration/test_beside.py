@@ -1,7 +1,7 @@
 """peerd writes, changes and deletes objects next to an istiod.
 
-peerd runs as a process and uses real API servers. In east, tests/support/istiod_stand_in.py plays the role
-of istiod. West is east's peer.
+peerd runs as a process and uses real API servers. In east, tests/support/fakes/istiod_stand_in.py plays the
+role of istiod. West is east's peer.
 """
 
 import asyncio
@@ -10,9 +10,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.support import rbac
-from tests.support.beside_cluster import BesideCluster, linked
-from tests.support.istiod_stand_in import (
+from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace
+from tests.support.fakes.istiod_stand_in import (
     BESIDE_ROLES,
     ISTIO,
     MULTI_NETWORK,
@@ -21,7 +20,8 @@ from tests.support.istiod_stand_in import (
     generated,
     short,
 )
-from tests.support.kube_objects import SYSTEM, kube_object, namespace
+from tests.support.oracles import rbac
+from tests.support.rigs.beside_cluster import BesideCluster, linked
 
 GLOBAL = {"solo.io/service-scope": "global"}
 

@@ -12,10 +12,10 @@ from peerd.model.changes import GeneratedChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.publish.generated_manifests import RESOURCES
 from peerd.publish.generated_objects import GeneratedObjects
-from tests.support.beside import SCENARIOS, Beside, manifests
-from tests.support.kube_objects import kube_object
-from tests.support.kube_read import connect
-from tests.support.stepping import SteppedTime
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.stepping import SteppedTime
+from tests.support.oracles.beside import SCENARIOS, Beside, manifests
+from tests.support.rigs.kube_read import connect
 
 CORPUS = sorted(path.stem for path in SCENARIOS.glob("*.yaml"))
 

@@ -9,10 +9,10 @@ import pytest
 from peerd.limits import KUBE_WRITES, OBJECT_WRITES
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.routing import Health
-from tests.support.beside import Beside
-from tests.support.beside_writes import Link, Rig
-from tests.support.clusters import Cluster, gone, pod, service, system
-from tests.support.fake_objects import FakeObjects
+from tests.support.fakes.fake_objects import FakeObjects
+from tests.support.oracles.beside import Beside
+from tests.support.rigs.beside_writes import Link, Rig
+from tests.support.rigs.clusters import Cluster, gone, pod, service, system
 
 GLOBAL = {"solo.io/service-scope": "global"}
 THEIRS = {"hosts": ["example.com"], "ports": [{"number": 80, "name": "http"}], "resolution": "DNS"}

@@ -20,14 +20,14 @@ from peerd.peering.core.session import PeerState
 from peerd.transport.grpcaio import GrpcChannel
 from peerd.transport.http2 import split_address
 from peerd.transport.tls import client_context, peer_certificate, public_key_sha256
-from tests.support import cas
-from tests.support.identities import START, cluster_bundle, material, new_root
-from tests.support.kube_objects import SYSTEM, pod
-from tests.support.mesh_certs import Authority
-from tests.support.peerds import Cluster
-from tests.support.peering import PeeringCluster
-from tests.support.ports import unused_ports
-from tests.support.ztunnel_ca_rules import check_answer
+from tests.support.builders import cas
+from tests.support.builders.identities import START, cluster_bundle, material, new_root
+from tests.support.builders.kube_objects import SYSTEM, pod
+from tests.support.builders.mesh_certs import Authority
+from tests.support.oracles.ztunnel_ca_rules import check_answer
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.peering import PeeringCluster
+from tests.support.rigs.ports import unused_ports
 
 WEB = "spiffe://cluster.local/ns/shop/sa/web"
 SERVER_NAME = "istiod.istio-system.svc"

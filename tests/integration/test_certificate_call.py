@@ -18,11 +18,11 @@ from peerd.model.identity import CertificateRequest
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
 from peerd.transport.http2 import Http2Server
 from peerd.transport.http2_options import FOR_ZTUNNELS
-from tests.support import cas
-from tests.support.identities import START, new_root
-from tests.support.peering import SystemClock
-from tests.support.pods import REVIEWS, TRUSTED, Pods
-from tests.support.ztunnel_ca_rules import check_answer
+from tests.support.builders import cas
+from tests.support.builders.identities import START, new_root
+from tests.support.builders.pods import REVIEWS, TRUSTED, Pods
+from tests.support.oracles.ztunnel_ca_rules import check_answer
+from tests.support.rigs.peering import SystemClock
 
 Call = Callable[..., "grpc.aio.UnaryUnaryCall"]
 

@@ -14,9 +14,9 @@ import yaml
 from peerd.cli.config import resolve
 from peerd.model.config import SETTINGS
 from tests.support.apiserver import ApiFailure
+from tests.support.builders.kube_objects import kube_object
 from tests.support.helm import CHARTS, HelmError, helm, template
 from tests.support.helm.made import by_name, dry_run
-from tests.support.kube_objects import kube_object
 
 PEERD = yaml.safe_load((CHARTS / "peerd" / "values.yaml").read_text())
 SYSTEM = "istio-system"

@@ -9,9 +9,9 @@ import pytest_asyncio
 
 from peerd.operate.check import report
 from peerd.operate.check.findings import Level
-from tests.support.check_faults import AFTER_RESTART, FAULTS, TOGETHER, flat_network, host_names
-from tests.support.checked_pair import CheckedPair
-from tests.support.operated import peerd
+from tests.support.rigs.check_faults import AFTER_RESTART, FAULTS, TOGETHER, flat_network, host_names
+from tests.support.rigs.checked_pair import CheckedPair
+from tests.support.rigs.operated import peerd
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -12,20 +12,20 @@ from contextlib import AsyncExitStack
 import pytest
 
 from peerd.identity import ca_create, pem
-from tests.support import identities
-from tests.support.checked_pair import (
+from tests.support.builders import identities
+from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace, pod
+from tests.support.fakes.gateway_stand_in import gateway_of
+from tests.support.fakes.kubelet import Kubelet, peerd_pod
+from tests.support.rigs.checked_pair import (
     GLOBAL,
     cni_configuration,
     gateway_pod,
     own_gateway,
     ztunnel_daemon_set,
 )
-from tests.support.gateway_stand_in import gateway_of
-from tests.support.kube_cluster import ZTUNNEL, KubeCluster
-from tests.support.kube_objects import SYSTEM, kube_object, namespace, pod
-from tests.support.kubelet import Kubelet, peerd_pod
-from tests.support.old_peerd import BEFORE_COMMANDS, unpack
-from tests.support.operated import peerd, write_kubeconfig
+from tests.support.rigs.kube_cluster import ZTUNNEL, KubeCluster
+from tests.support.rigs.old_peerd import BEFORE_COMMANDS, unpack
+from tests.support.rigs.operated import peerd, write_kubeconfig
 
 NODES = "istio-nodes"
 DOMAINS = {"hub": "cluster.local", "west": "west.local", "north": "cluster.local"}

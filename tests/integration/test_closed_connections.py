@@ -13,9 +13,9 @@ from peerd.transport.address import split_address
 from peerd.transport.base import StreamClosed
 from peerd.transport.http2 import Http2Channel
 from peerd.xds.core.messages import Node, delta_request
-from tests.support.ads import running_ads
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, service
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.ads import running_ads
+from tests.support.rigs.peering import PeeringCluster, service
 
 NODE = Node("ztunnel~10.0.0.1~z.istio-system~istio-system.svc.cluster.local", "", {})
 LARGE = {"DeltaServer", "Http2Connection", "Http2Stream", "PeerSession", "TlsConnection"}

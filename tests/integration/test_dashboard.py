@@ -8,11 +8,11 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from tests.support.html_page import read_page
-from tests.support.kube_objects import kube_object
-from tests.support.kubelet import Kubelet, peerd_pod
-from tests.support.peerds import Cluster
-from tests.support.ports import unused_ports
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.kubelet import Kubelet, peerd_pod
+from tests.support.oracles.html_page import read_page
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.ports import unused_ports
 
 COMMAND = (sys.executable, "-m", "peerd.cli.main", "dashboard")
 NAMESPACE = kube_object("Namespace", "istio-system")

@@ -18,9 +18,9 @@ import yaml
 
 from peerd.cli.main import main
 from peerd.identity.ca_bundle import CACERTS, bundle_of
-from tests.support import documented
 from tests.support.helm import helm, template
 from tests.support.helm.made import by_name, dry_run
+from tests.support.rigs import documented
 
 ROOT = Path(__file__).parents[2]
 PAGES = ("README.md", *sorted(str(path.relative_to(ROOT)) for path in (ROOT / "docs").glob("*.md")))

@@ -7,9 +7,9 @@ from collections import Counter
 import pytest
 
 from peerd.peering.core.session import PeerState
-from tests.support.peerds import PATIENCE, Cluster
-from tests.support.ports import unused_ports
-from tests.support.ztunnel_choice import Client, Ztunnel
+from tests.support.oracles.ztunnel_choice import Client, Ztunnel
+from tests.support.rigs.peerds import PATIENCE, Cluster
+from tests.support.rigs.ports import unused_ports
 
 HOST = "reviews.shop.mesh.internal"
 _GATEWAY = """\

@@ -20,12 +20,12 @@ from peerd.transport.base import StreamClosed
 from peerd.transport.http2 import Http2Channel
 from peerd.transport.tls import TlsMaterial
 from peerd.xds.core.messages import Node, delta_request, parse_delta_response
-from tests.support import cas
-from tests.support.identities import START, cluster_bundle, material, new_root
-from tests.support.mesh_certs import Authority
-from tests.support.peerds import PATIENCE, Cluster
-from tests.support.peering import PeeringCluster, TestTls
-from tests.support.ports import unused_ports
+from tests.support.builders import cas
+from tests.support.builders.identities import START, cluster_bundle, material, new_root
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peerds import PATIENCE, Cluster
+from tests.support.rigs.peering import PeeringCluster, TestTls
+from tests.support.rigs.ports import unused_ports
 
 GATEWAY = """\
 apiVersion: gateway.networking.k8s.io/v1

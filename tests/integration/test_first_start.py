@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.support.namespaces import ON_A_DISK_OF_ITS_OWN, alone, beside, can_be_alone, can_mount
+from tests.support.rigs.namespaces import ON_A_DISK_OF_ITS_OWN, alone, beside, can_be_alone, can_mount
 
 # A script that waits until each port answers over IPv4 and IPv6, and then prints the answer of /ready.
 REACH = """

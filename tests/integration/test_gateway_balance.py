@@ -5,10 +5,10 @@ from collections import Counter
 from peerd.demo.hbone import Caller, Receiver
 from peerd.model.address import Locality, parse_ip
 from peerd.model.gateway_config import GatewayEndpoint, GatewayPlace
-from tests.support.envoys import StaticEnvoy
-from tests.support.gateways import GATEWAY_IDENTITY
-from tests.support.identities import material
-from tests.support.ports import address_block
+from tests.support.builders.identities import material
+from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.gateways import GATEWAY_IDENTITY
+from tests.support.rigs.ports import address_block
 
 NAME = "reviews.shop.mesh.internal:80"
 REVIEWS = "spiffe://cluster.local/ns/shop/sa/reviews"

@@ -13,11 +13,11 @@ from peerd.demo.pipes import HboneError, SocketPipe, Tunnel
 from peerd.gateway.revocations import revoked
 from peerd.identity import certificate_signer, pem, x509_builder
 from peerd.transport.tls import TlsMaterial
-from tests.support import cas
-from tests.support.envoys import StaticEnvoy
-from tests.support.gateways import GATEWAY_IDENTITY
-from tests.support.identities import material
-from tests.support.ports import address_block
+from tests.support.builders import cas
+from tests.support.builders.identities import material
+from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.gateways import GATEWAY_IDENTITY
+from tests.support.rigs.ports import address_block
 
 NAME = "reviews.shop.mesh.internal:80"
 DEAD = "dead.shop.mesh.internal:80"

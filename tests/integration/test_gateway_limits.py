@@ -12,10 +12,10 @@ from peerd.demo.hbone import Caller, Receiver, tunnel_through
 from peerd.demo.pipes import HboneError, RefusedError, SocketPipe
 from peerd.gateway import envoy_bootstrap, envoy_clusters
 from peerd.limits import Limit
-from tests.support.envoys import StaticEnvoy
-from tests.support.gateways import GATEWAY_IDENTITY
-from tests.support.identities import material
-from tests.support.ports import address_block
+from tests.support.builders.identities import material
+from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.gateways import GATEWAY_IDENTITY
+from tests.support.rigs.ports import address_block
 
 HOST = "reviews.shop.mesh.internal"
 NAME = f"{HOST}:80"

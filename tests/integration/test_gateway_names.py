@@ -7,10 +7,10 @@ import pytest
 
 from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError
-from tests.support.gateways import GATEWAY_IDENTITY, GatewayCluster
-from tests.support.neighbours import waypoint_manifests
-from tests.support.peerds import PATIENCE
-from tests.support.ports import address_block
+from tests.support.builders.neighbours import waypoint_manifests
+from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster
+from tests.support.rigs.peerds import PATIENCE
+from tests.support.rigs.ports import address_block
 
 HOST = "reviews.shop.mesh.acme"
 ALIAS = "reviews.shop.acme.example"

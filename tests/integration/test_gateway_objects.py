@@ -9,9 +9,9 @@ import pytest
 import yaml
 
 from peerd.identity import ca_create
-from tests.support import rbac
-from tests.support.gateway_objects import KINDS, GatewayStory, a_gateway
-from tests.support.kube_objects import deployment, kube_object, namespace
+from tests.support.builders.kube_objects import deployment, kube_object, namespace
+from tests.support.oracles import rbac
+from tests.support.rigs.gateway_objects import KINDS, GatewayStory, a_gateway
 
 GOLDEN = Path(__file__).parents[1] / "unit" / "gateway" / "gateway_workloads"
 

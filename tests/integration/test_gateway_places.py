@@ -8,10 +8,10 @@ import pytest
 from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError
 from peerd.identity import ca_create
-from tests.support import manifests
-from tests.support.gateways import GATEWAY_IDENTITY, GatewayCluster
-from tests.support.peerds import PATIENCE
-from tests.support.ports import address_block
+from tests.support.builders import manifests
+from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster
+from tests.support.rigs.peerds import PATIENCE
+from tests.support.rigs.ports import address_block
 
 HOSTS = ["reviews.shop.mesh.internal:80", "reviews.shop.svc.cluster.local:80"]
 REVIEWS = ("spiffe://cluster.local/ns/shop/sa/reviews",)

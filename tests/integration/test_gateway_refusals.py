@@ -10,10 +10,10 @@ import pytest
 from peerd.demo.hbone import Caller, tunnel_through
 from peerd.demo.pipes import HboneError, RefusedError, SocketPipe, TlsPipe, Tunnel
 from peerd.identity import ca_create
-from tests.support.gateways import GATEWAY_IDENTITY, GatewayCluster
-from tests.support.identities import cluster_bundle, material, new_root
-from tests.support.peerds import PATIENCE
-from tests.support.ports import address_block
+from tests.support.builders.identities import cluster_bundle, material, new_root
+from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster
+from tests.support.rigs.peerds import PATIENCE
+from tests.support.rigs.ports import address_block
 
 HOST = "reviews.shop.mesh.internal"
 REVIEWS = ("spiffe://cluster.local/ns/shop/sa/reviews",)

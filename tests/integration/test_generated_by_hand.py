@@ -6,8 +6,8 @@ Labels and annotations that were added are kept.
 import pytest
 
 from peerd.model.address import ip_text
-from tests.support.istiod_stand_in import generated
-from tests.support.kube_objects import kube_object
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.istiod_stand_in import generated
 
 GLOBAL = {"solo.io/service-scope": "global"}
 KEY = "ServiceEntry/shop/autogen.shop.reviews"

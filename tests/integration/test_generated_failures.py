@@ -8,8 +8,8 @@ import contextlib
 import pytest
 
 from peerd.kube.base import ApiUnreachableError
-from tests.support.fake_objects import status
-from tests.support.generated_objects import NOBODY, NORTH, Process, endpoints, entry, key_of, puts
+from tests.support.builders.generated_objects import NOBODY, NORTH, Process, endpoints, entry, key_of, puts
+from tests.support.fakes.fake_objects import status
 
 HISTORY = [
     puts(entry(), endpoints()),

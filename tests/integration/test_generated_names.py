@@ -1,7 +1,7 @@
 """Generated objects on a real API server, for names that are long, invalid or similar (D36)."""
 
-from tests.support.beside_writes import Link, Rig
-from tests.support.clusters import Cluster, namespace, pod, service, system
+from tests.support.rigs.beside_writes import Link, Rig
+from tests.support.rigs.clusters import Cluster, namespace, pod, service, system
 
 GLOBAL = {"solo.io/service-scope": "global"}
 LONG, OTHER = "n" * 63, "s" * 63

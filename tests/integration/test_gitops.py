@@ -14,8 +14,8 @@ from peerd.operate.install.description import read_description
 from peerd.operate.install.releases import releases
 from tests.integration.test_documented_commands import blocks, commands
 from tests.support import helm
-from tests.support.kube_objects import SYSTEM
-from tests.support.operated import operated
+from tests.support.builders.kube_objects import SYSTEM
+from tests.support.rigs.operated import operated
 
 (DESCRIPTION,) = [text for language, text in blocks("docs/gitops.md") if language == "yaml"]
 CLOUDS = [text for _, text in blocks("docs/load-balancers.md")]

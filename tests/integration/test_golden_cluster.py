@@ -4,7 +4,7 @@ from datetime import datetime
 
 import yaml
 
-from tests.support import golden_cluster
+from tests.support.rigs import golden_cluster
 
 EARLY, LATE = "2026-01-01T00:00:00Z", "2026-01-01T00:05:00Z"
 _POD_SPEC = {"nodeName": "node", "containers": [{"name": "c", "image": "c"}]}

@@ -19,7 +19,7 @@ from peerd.operate.install.description import read_description
 from peerd.operate.install.releases import releases
 from tests.support.helm import CHARTS, helm
 from tests.support.helm.made import by_name
-from tests.support.installed import ambient
+from tests.support.rigs.installed import ambient
 
 ISTIO = os.environ.get("PEERD_TEST_ISTIO", "")
 FOLDERS = {

@@ -5,9 +5,9 @@ peerd keeps the objects that it knows until it can trust the server's answers ag
 
 import asyncio
 
-from tests.support.fake_apiserver.kinds import namespace, service_entry
-from tests.support.kube_read import connect, source
-from tests.support.recorded_sink import running
+from tests.support.fakes.fake_apiserver.kinds import namespace, service_entry
+from tests.support.fakes.recorded_sink import running
+from tests.support.rigs.kube_read import connect, source
 
 
 async def test_objects_stay_when_the_api_server_is_killed_or_etcd_is_lost(new_api_server):

@@ -9,7 +9,7 @@ import time
 import pytest
 import yaml
 
-from tests.support.fake_apiserver.kinds import namespace, service_entry
+from tests.support.fakes.fake_apiserver.kinds import namespace, service_entry
 
 _PATIENCE = 60.0
 

@@ -5,7 +5,7 @@ import pytest
 from peerd.operate.apply import _needed_changes
 from peerd.operate.files import item
 from peerd.operate.manifests import east_west_gateway, remote_gateway
-from tests.support.cards import card, gateway, overview
+from tests.support.builders.cards import card, gateway, overview
 from tests.support.helm import template
 
 OF_THE_CHART = ("app.kubernetes.io/", "helm.sh/")

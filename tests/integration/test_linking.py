@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from tests.support import rbac
-from tests.support.kube_objects import SYSTEM, kube_object
+from tests.support.builders.kube_objects import SYSTEM, kube_object
+from tests.support.oracles import rbac
 
 NAME = "istio-remote-peer-{}"
 

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from tests.support.installed.network import ip, missing
+from tests.support.rigs.installed.network import ip, missing
 from tests.unit.operate.test_machines import Scripts
 
 _MISSING = missing()

@@ -5,8 +5,8 @@ import urllib.request
 
 import pytest
 
-from tests.support.kube_objects import SYSTEM
-from tests.support.prometheus import Recording, board, check_alerts, check_data, check_traffic
+from tests.support.builders.kube_objects import SYSTEM
+from tests.support.oracles.prometheus import Recording, board, check_alerts, check_data, check_traffic
 
 GLOBAL = {"solo.io/service-scope": "global"}
 

@@ -12,9 +12,7 @@ import yaml
 
 from peerd.model.address import Service, Workload
 from peerd.model.kube.kinds import KINDS_BY_NAME
-from tests.support.beside_cluster import BesideCluster, linked
-from tests.support.istiod_model import Flags, istiod
-from tests.support.istiod_stand_in import (
+from tests.support.fakes.istiod_stand_in import (
     BESIDE_ROLES,
     ISTIO,
     MULTI_NETWORK,
@@ -22,6 +20,8 @@ from tests.support.istiod_stand_in import (
     generated,
     short,
 )
+from tests.support.oracles.istiod_model import Flags, istiod
+from tests.support.rigs.beside_cluster import BesideCluster, linked
 
 GLOBAL = {"solo.io/service-scope": "global"}
 HOST = "reviews.shop.mesh.internal"

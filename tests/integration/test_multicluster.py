@@ -11,12 +11,12 @@ import yaml
 
 from peerd.identity import ca_create
 from tests.integration.test_documented_commands import BLOCK
-from tests.support import rbac
 from tests.support.apiserver import kubeconfig
-from tests.support.balancer import Balancer
+from tests.support.fakes.balancer import Balancer
 from tests.support.helm import helm
-from tests.support.operated import ROOT, OperatedCluster, operated, peerd, write_kubeconfig
-from tests.support.ports import unused_ports
+from tests.support.oracles import rbac
+from tests.support.rigs.operated import ROOT, OperatedCluster, operated, peerd, write_kubeconfig
+from tests.support.rigs.ports import unused_ports
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

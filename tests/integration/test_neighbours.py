@@ -3,8 +3,8 @@
 import pytest
 
 from peerd.peering.core.session import PeerState
-from tests.support.peerds import PATIENCE, Cluster
-from tests.support.ports import unused_ports
+from tests.support.rigs.peerds import PATIENCE, Cluster
+from tests.support.rigs.ports import unused_ports
 
 NAME = "shop/reviews.shop.mesh.internal"
 LOCAL = "shop/reviews.shop.svc.cluster.local"

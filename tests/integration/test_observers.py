@@ -8,10 +8,10 @@ import aiohttp
 import msgspec
 from aiohttp import web
 
-from tests.support.html_page import read_page
-from tests.support.http_server import serving
-from tests.support.peerds import Cluster
-from tests.support.ports import unused_ports
+from tests.support.fakes.http_server import serving
+from tests.support.oracles.html_page import read_page
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.ports import unused_ports
 
 RECORDED = Path(__file__).parents[1] / "unit" / "observe" / "prometheus-traffic.json"
 

@@ -9,10 +9,10 @@ from structlog.testing import capture_logs
 from peerd.identity.ca_bundle import CaBundle
 from peerd.peering.core.session import PeerState
 from peerd.transport.tls import TlsMaterial, public_key_sha256
-from tests.support import identities
-from tests.support.identities import cluster_bundle, material, new_root
-from tests.support.mesh_certs import PEERD, Authority
-from tests.support.peering import PeeringCluster, renamed, service
+from tests.support.builders import identities
+from tests.support.builders.identities import cluster_bundle, material, new_root
+from tests.support.builders.mesh_certs import PEERD, Authority
+from tests.support.rigs.peering import PeeringCluster, renamed, service
 
 WORKLOAD = "spiffe://cluster.local/ns/shop/sa/reviews"
 

@@ -12,9 +12,9 @@ from peerd.api.envoy import discovery_pb2 as discovery
 from peerd.model.resource import ADDRESS, DEBUG_SYNCZ, DELTA_METHOD, STATE_OF_THE_WORLD_METHOD
 from peerd.peering.core.session import PeerState
 from peerd.xds.core.messages import Node, delta_request
-from tests.support.ads import running_ads, stream_to
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, service
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.ads import running_ads, stream_to
+from tests.support.rigs.peering import PeeringCluster, service
 
 
 def all_acked(west):

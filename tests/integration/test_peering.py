@@ -19,9 +19,9 @@ from peerd.peering.persistence import ImportJournal
 from peerd.peering.rounds import Rounds
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.core.messages import delta_request
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, renamed, service
-from tests.support.stepping import SteppedTime
+from tests.support.builders.mesh_certs import Authority
+from tests.support.fakes.stepping import SteppedTime
+from tests.support.rigs.peering import PeeringCluster, renamed, service
 
 Pair = tuple[PeeringCluster, PeeringCluster]
 

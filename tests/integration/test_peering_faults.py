@@ -11,9 +11,9 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.peering import link as links
 from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.session import PeerState
-from tests.support.fault_proxy import FaultProxy, Faults
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, SystemClock, service
+from tests.support.builders.mesh_certs import Authority
+from tests.support.fakes.fault_proxy import FaultProxy, Faults
+from tests.support.rigs.peering import PeeringCluster, SystemClock, service
 
 # The protocol's heartbeat interval (15 s) and stale time (45 s), divided by forty.
 FAST = HeartbeatRules(interval=0.375, stale_after=1.125)

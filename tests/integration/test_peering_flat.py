@@ -11,8 +11,8 @@ from peerd.model.resource import ADDRESS, ResourceChange
 from peerd.peering.core.session import PeerState
 from peerd.peering.persistence import ImportJournal
 from peerd.xds.core.address import encode_address
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, renamed, service, workload
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peering import PeeringCluster, renamed, service, workload
 
 Pair = tuple[PeeringCluster, PeeringCluster, ObjectKey]
 

@@ -26,7 +26,8 @@ from peerd.peering.core.resources import encode_federated_service, encode_peer_i
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.protobuf import numbered_field
-from tests.support.hostile import (
+from tests.support.builders.mesh_certs import Authority
+from tests.support.fakes.hostile import (
     INFO,
     Hostile,
     complete,
@@ -37,8 +38,7 @@ from tests.support.hostile import (
     summaries,
     with_version,
 )
-from tests.support.mesh_certs import Authority
-from tests.support.peering import renamed, service, workload
+from tests.support.rigs.peering import renamed, service, workload
 
 FLAT = renamed(INFO, network="flat")
 MOST = 1_000

@@ -13,10 +13,10 @@ from peerd.peering.core.session import PeerState
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import split_address
 from peerd.xds.core.messages import delta_request
-from tests.support.hostile import healthy
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, service
-from tests.support.stepping import SteppedTime
+from tests.support.builders.mesh_certs import Authority
+from tests.support.fakes.hostile import healthy
+from tests.support.fakes.stepping import SteppedTime
+from tests.support.rigs.peering import PeeringCluster, service
 
 
 @pytest.fixture

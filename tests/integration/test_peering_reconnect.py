@@ -6,8 +6,8 @@ at most 1 KiB of gRPC messages in each direction, whatever the number of service
 
 from peerd.model.changes import ImportChange
 from peerd.peering.core.session import PeerState
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, renamed, service
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peering import PeeringCluster, renamed, service
 
 MOST = 1024 - 64  # with a margin for later additions
 SERVICES = 10_000

@@ -11,8 +11,8 @@ from peerd.kube.pod_events import read_pod_event
 from peerd.model.kube.kinds import POD
 from peerd.sources.decode import decode_json
 from tests.support.apiserver import ApiServer
-from tests.support.kube_objects import kube_object
-from tests.support.kube_read import connect
+from tests.support.builders.kube_objects import kube_object
+from tests.support.rigs.kube_read import connect
 
 LIST = {"watch": "true", "sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan"}
 LIST["allowWatchBookmarks"] = "true"

@@ -7,8 +7,8 @@ import pytest
 from peerd.operate.clusters import open_clusters
 from peerd.operate.control_plane import PageError, find_replicas, read_page
 from peerd.operate.port_forward import PortForward
-from tests.support.kube_objects import kube_object
-from tests.support.kubelet import Kubelet, peerd_pod
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.kubelet import Kubelet, peerd_pod
 
 
 async def _echo(reader, writer):

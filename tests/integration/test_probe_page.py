@@ -13,10 +13,10 @@ from peerd.identity import local_tokens
 from peerd.identity.ca_bundle import load_bundle
 from peerd.limits import PEER_PROBES, hits
 from peerd.peering.core.session import PeerState
-from tests.support.gateway_stand_in import gateway_of
-from tests.support.identities import material
-from tests.support.peerds import Cluster
-from tests.support.ports import unused_ports
+from tests.support.builders.identities import material
+from tests.support.fakes.gateway_stand_in import gateway_of
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.ports import unused_ports
 
 GATEWAY = "spiffe://cluster.local/ns/istio-system/sa/istio-eastwest"
 

@@ -14,10 +14,10 @@ from peerd.demo.cluster import Cluster, last_words
 from peerd.demo.show import DemoError
 from peerd.demo.ztunnel import Ztunnel
 from peerd.identity import ca_create
-from tests.support import manifests
-from tests.support.forked import Forked
-from tests.support.namespaces import ON_A_DISK_OF_ITS_OWN, can_mount
-from tests.support.ports import unused_ports
+from tests.support.builders import manifests
+from tests.support.rigs.forked import Forked
+from tests.support.rigs.namespaces import ON_A_DISK_OF_ITS_OWN, can_mount
+from tests.support.rigs.ports import unused_ports
 
 SERVE = [sys.executable, "-m", "peerd.cli.main", "serve"]
 HEARTBEAT = 2  # seconds; with the default of 15, a test would take minutes

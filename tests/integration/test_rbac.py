@@ -10,12 +10,12 @@ from contextlib import asynccontextmanager
 
 from peerd.identity import ca_create
 from peerd.model.kube.kinds import SEGMENT
-from tests.support import rbac
 from tests.support.apiserver import Request, crds
-from tests.support.cas import revocations
-from tests.support.gateway_objects import GatewayStory, a_gateway
-from tests.support.kube_cluster import KubeCluster, namespace
-from tests.support.kube_objects import kube_object
+from tests.support.builders.cas import revocations
+from tests.support.builders.kube_objects import kube_object
+from tests.support.oracles import rbac
+from tests.support.rigs.gateway_objects import GatewayStory, a_gateway
+from tests.support.rigs.kube_cluster import KubeCluster, namespace
 
 GLOBAL = {"solo.io/service-scope": "global"}
 # An object that is left over after the mode `beside` was switched off.

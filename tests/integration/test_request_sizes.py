@@ -19,10 +19,10 @@ from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import Http2Channel
 from peerd.transport.tls import FixedTls
 from peerd.xds.core.messages import delta_request
-from tests.support.ads import receive, running_ads
-from tests.support.delta import NODE
-from tests.support.mesh_certs import Authority
-from tests.support.pods import Pods
+from tests.support.builders.mesh_certs import Authority
+from tests.support.builders.pods import Pods
+from tests.support.rigs.ads import receive, running_ads
+from tests.support.rigs.delta import NODE
 
 CERTIFICATE = "/certificate"
 PEER = "spiffe://cluster.local/ns/istio-system/sa/peerd"

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from tests.support import rbac
-from tests.support.kube_objects import namespace
+from tests.support.builders.kube_objects import namespace
+from tests.support.oracles import rbac
 
 Tree = dict[str, Any]
 GLOBAL = {"solo.io/service-scope": "global"}

@@ -18,13 +18,13 @@ from peerd.identity.holders import Holders
 from peerd.observe.mesh import mesh
 from peerd.peering.core.session import PeerState
 from tests.support.apiserver import kubeconfig
-from tests.support.documented import commands
+from tests.support.fakes.http_server import serving
+from tests.support.fakes.kubelet import Kubelet, peerd_pod
 from tests.support.helm.build import built
-from tests.support.http_server import serving
-from tests.support.kubelet import Kubelet, peerd_pod
-from tests.support.peerds import Cluster
-from tests.support.ports import unused_ports
-from tests.support.rotating import Workload, traffic
+from tests.support.rigs.documented import commands
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.ports import unused_ports
+from tests.support.rigs.rotating import Workload, traffic
 
 DAY = 86_400.0
 ADD, SIGN, REMOVE = commands("docs/install.md", "Rotate certificates")

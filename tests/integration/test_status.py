@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.support import rbac
-from tests.support.kube_objects import kube_object, pod
+from tests.support.builders.kube_objects import kube_object, pod
+from tests.support.oracles import rbac
 
 GLOBAL = {"solo.io/service-scope": "global"}
 PROBLEM = "peering.peerd.io/Problem"

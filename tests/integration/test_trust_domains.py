@@ -7,11 +7,11 @@ import pytest
 
 from peerd.identity import ca_create, pem
 from peerd.peering.core.session import PeerState
-from tests.support import cas
-from tests.support.identities import START
-from tests.support.kube_objects import SYSTEM, kube_object, remote_gateway
-from tests.support.peerds import Cluster
-from tests.support.ports import unused_ports
+from tests.support.builders import cas
+from tests.support.builders.identities import START
+from tests.support.builders.kube_objects import SYSTEM, kube_object, remote_gateway
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.ports import unused_ports
 
 ROOTS = {name: ca_create.make_root(name, START) for name in ("east", "west")}
 

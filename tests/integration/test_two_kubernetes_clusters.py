@@ -7,9 +7,9 @@ from functools import partial
 import pytest
 
 from peerd.demo.ztunnel import Ztunnel
-from tests.support import rbac
-from tests.support.kube_cluster import SYSTEM, Tree
-from tests.support.kube_objects import kube_object
+from tests.support.builders.kube_objects import kube_object
+from tests.support.oracles import rbac
+from tests.support.rigs.kube_cluster import SYSTEM, Tree
 
 GLOBAL = {"solo.io/service-scope": "global"}
 UNLABEL = {"metadata": {"labels": {"solo.io/service-scope": None}}}

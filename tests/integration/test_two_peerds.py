@@ -11,8 +11,8 @@ from peerd.model.address import NetworkAddress, TunnelProtocol
 from peerd.peering.core.session import PeerState
 from peerd.sources.base import SourceError
 from peerd.sources.choose import choose
-from tests.support.peerds import PATIENCE, Cluster, received
-from tests.support.ports import unused_ports
+from tests.support.rigs.peerds import PATIENCE, Cluster, received
+from tests.support.rigs.ports import unused_ports
 
 HOST = "reviews.shop.mesh.internal"
 NAME = f"shop/{HOST}"

@@ -6,13 +6,13 @@ import yaml
 from peerd.app.uninstall import StillRunningError, Uninstall
 from peerd.kube.client import KubeClient
 from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE
-from tests.support import rbac
-from tests.support.cas import revocations
-from tests.support.gateway_objects import a_gateway
+from tests.support.builders.cas import revocations
+from tests.support.builders.kube_objects import SYSTEM, condition, deployment, kube_object, namespace
 from tests.support.helm import template
-from tests.support.kube_objects import SYSTEM, condition, deployment, kube_object, namespace
-from tests.support.kube_read import connect
-from tests.support.operated import peerd
+from tests.support.oracles import rbac
+from tests.support.rigs.gateway_objects import a_gateway
+from tests.support.rigs.kube_read import connect
+from tests.support.rigs.operated import peerd
 
 LABELS = {GENERATED_LABEL: GENERATED_VALUE}
 KEPT = ("istio-ca-secret", "istio-ca-root-cert", "istio-ca-crl")

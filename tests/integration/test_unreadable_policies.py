@@ -12,8 +12,8 @@ from peerd.app.parts import Parts
 from peerd.app.peerd import Peerd
 from peerd.model.resource import AUTHORIZATION
 from peerd.sources.directory import DirectorySource
-from tests.support.peerds import Cluster
-from tests.support.ports import unused_ports
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.ports import unused_ports
 from tests.unit.sources.test_slips import POLICY, SLIPS
 
 MESH = """\

@@ -21,8 +21,8 @@ from peerd.peering.core.subscription import Put
 from peerd.sources.base import Sink
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.protobuf import decode_frame
-from tests.support.clusters import remote_gateway
-from tests.support.peering import service
+from tests.support.rigs.clusters import remote_gateway
+from tests.support.rigs.peering import service
 
 LARGE, SMALL = ObjectKey("istio-system", "large"), ObjectKey("istio-system", "small")
 MANY = GRADUAL_READERS.value * 3 // 2

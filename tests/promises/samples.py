@@ -18,9 +18,9 @@ from peerd.app.peerd import Peerd
 from peerd.identity import local_tokens
 from peerd.model.address import ip_text
 from peerd.sources.directory import DirectorySource
-from tests.support import manifests
-from tests.support.peerds import PATIENCE, Cluster
-from tests.support.ports import unused_ports
+from tests.support.builders import manifests
+from tests.support.rigs.peerds import PATIENCE, Cluster
+from tests.support.rigs.ports import unused_ports
 
 HERE = Path(__file__).parent
 SECOND = HERE / "e8cff3d2"

@@ -17,8 +17,8 @@ from peerd.operate.install.releases import releases
 from peerd.operate.machines.folder import read_owner
 from peerd.operate.machines.objects import read_machine
 from tests.promises.samples import SECOND, contains
-from tests.support.peerds import Cluster
-from tests.support.ports import unused_ports
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.ports import unused_ports
 
 RELEASES = json.loads((SECOND / "description-releases.json").read_text())
 MACHINE = json.loads((SECOND / "machine-objects.json").read_text())

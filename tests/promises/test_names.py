@@ -17,7 +17,7 @@ from peerd.model.config import SETTINGS
 from peerd.observe.traffic import Pair, Traffic, traffic_page
 from peerd.operate.check import catalogue, report
 from tests.promises.samples import RELEASES, paths, promised
-from tests.support import checked_facts as facts
+from tests.support.builders import checked_facts as facts
 
 ROOT = Path(__file__).parents[2]
 CHARTS = ROOT / "manifests" / "charts"

@@ -30,11 +30,11 @@ from tests.promises.samples import (
     promised,
     served,
 )
-from tests.support.derived import derive
-from tests.support.fake_objects import FakeObjects
-from tests.support.gateway_objects import INSTALLATION
-from tests.support.generated_objects import NOBODY, NORTH, Process, endpoints, entry, puts
-from tests.support.peerds import PATIENCE
+from tests.support.builders.generated_objects import NOBODY, NORTH, Process, endpoints, entry, puts
+from tests.support.fakes.fake_objects import FakeObjects
+from tests.support.rigs.derived import derive
+from tests.support.rigs.gateway_objects import INSTALLATION
+from tests.support.rigs.peerds import PATIENCE
 
 STATES = {"2cf9844": (HERE / "state-1", {}), "e8cff3d2": (SECOND / "state", SETTINGS)}
 GENERATED = json.loads((SECOND / "generated.json").read_text())

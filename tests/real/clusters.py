@@ -6,7 +6,7 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-NAMESPACE = "peerd-test"
+NAMESPACE = os.environ.get("PEERD_TEST_NAMESPACE") or "peerd-test"
 SYSTEM = os.environ.get("PEERD_TEST_SYSTEM_NAMESPACE") or "istio-system"
 FOR_TESTS = "peerd.io/for-tests"
 """The label by which an operator offers a cluster to these tests. It also marks the tests' namespace."""

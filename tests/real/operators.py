@@ -7,7 +7,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from tests.support.documented import commands
+from tests.support.rigs.documented import commands
 
 NAMES = ("east", "west")
 NEW_IMAGE = os.environ.get("PEERD_TEST_NEW_IMAGE", "")

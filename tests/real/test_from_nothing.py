@@ -14,7 +14,7 @@ from tests.real.calls import calling
 from tests.real.clusters import FOR_TESTS, GATEWAYS, NAMESPACE, Cluster, at_once, until
 from tests.real.operators import NAMES, NEW_IMAGE, PLACES, Operator, tutorial
 from tests.real.pods import IMAGE
-from tests.support.documented import ROOT
+from tests.support.rigs.documented import ROOT
 
 pytestmark = pytest.mark.timeout(1800)
 EMPTY = [each for each in os.environ.get("PEERD_TEST_EMPTY", "").split(",") if each]

@@ -19,7 +19,7 @@ from tests.simulation.logs import watched_logs
 from tests.simulation.loop import run
 from tests.simulation.network import Fabric
 from tests.simulation.replica import PEER_PORT
-from tests.support import clusters as objects
+from tests.support.rigs import clusters as objects
 
 _STEPS = 6
 _QUIET = 400.0

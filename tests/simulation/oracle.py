@@ -18,8 +18,8 @@ from peerd.model.routing import Health, Probed, ProbedAddress
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from tests.simulation.replica import gateway_key
-from tests.support.worlds import Seen, finish
-from tests.support.ztunnel_rules import world_violations
+from tests.support.oracles.ztunnel_rules import world_violations
+from tests.support.rigs.worlds import Seen, finish
 
 
 class Oracle:

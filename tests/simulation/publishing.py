@@ -24,10 +24,10 @@ from tests.simulation.cluster import SimCluster
 from tests.simulation.loop import Process
 from tests.simulation.network import Fabric, Host
 from tests.simulation.replica import Replica
-from tests.support import clusters as objects
-from tests.support.fake_apiserver import Chaos, kinds
-from tests.support.fake_apiserver.faults import status
-from tests.support.fake_apiserver.storage import Definition
+from tests.support.fakes.fake_apiserver import Chaos, kinds
+from tests.support.fakes.fake_apiserver.faults import status
+from tests.support.fakes.fake_apiserver.storage import Definition
+from tests.support.rigs import clusters as objects
 
 EVENT = Definition("", "v1", "events", "CoreEvent")
 GLOBAL = {"solo.io/service-scope": "global"}

@@ -11,7 +11,7 @@ from peerd.sources.kubernetes import KubernetesSource
 from tests.simulation import replica
 from tests.simulation.seeds import make_ca, run_seed
 from tests.simulation.world import World
-from tests.support.fake_apiserver import Chaos, kinds
+from tests.support.fakes.fake_apiserver import Chaos, kinds
 
 _SEEDS = range(1, 9)
 

@@ -10,7 +10,7 @@ from tests.simulation.history import Violation
 from tests.simulation.linked import Mesh, run_mesh
 from tests.simulation.loop import run
 from tests.simulation.seeds import make_ca
-from tests.support.clusters import gone
+from tests.support.rigs.clusters import gone
 
 
 def test_members_link_to_each_other_and_to_no_others(tmp_path):

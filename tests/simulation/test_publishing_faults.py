@@ -17,8 +17,8 @@ from peerd.model.address import ip_text
 from tests.simulation.loop import run
 from tests.simulation.publishing import EVENT, GLOBAL, KEPT, LATEST, Rig, host
 from tests.simulation.seeds import make_ca
-from tests.support import rbac
-from tests.support.fake_apiserver import Chaos, kinds
+from tests.support.fakes.fake_apiserver import Chaos, kinds
+from tests.support.oracles import rbac
 
 _SEEDS = range(4)
 _TALK = 1500.0

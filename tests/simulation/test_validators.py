@@ -7,8 +7,10 @@ from peerd.app import allocator
 from peerd.app import peerd as app
 from peerd.app.allocator import DiskAllocator
 from peerd.app.withholding import Withholding
-from peerd.derive.federation import flat_exports, gateway_config, routing
-from peerd.derive.federation.gateway_endpoints import Member
+from peerd.derive.exports import flat_exports
+from peerd.derive.gateways import gateway_config
+from peerd.derive.gateways.gateway_endpoints import Member
+from peerd.derive.routing import decision as routing
 from peerd.gateway import probe_results, prober
 from peerd.gateway.envoy_xds import Gateways
 from peerd.model.federation import Freshness

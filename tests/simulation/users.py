@@ -2,7 +2,7 @@
 
 from tests.simulation.replica import gateway_key
 from tests.simulation.truth import GLOBAL, SEGMENT, TAKEOVER, Service
-from tests.support import clusters as objects
+from tests.support.rigs import clusters as objects
 
 _LABELS = {
     SEGMENT: {"solo.io/service-scope": "segment"},

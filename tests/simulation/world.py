@@ -19,7 +19,7 @@ from tests.simulation.replica import GATEWAY_PORT, XDS_PORT
 from tests.simulation.truth import Truth
 from tests.simulation.users import Users
 from tests.simulation.validators import Validators
-from tests.support import clusters as objects
+from tests.support.rigs import clusters as objects
 
 LIVENESS_SECONDS = 240.0
 """All clients must be up to date within this many seconds after the last fault.

@@ -1,1 +1,1 @@
-"""Helpers for all tests: real servers, simulated servers, and models of other programs (test oracles)."""
+"""Helpers for all tests. `apiserver`, `helm` and `h2spec` are real programs, which `go_build.py` builds."""

@@ -2,7 +2,7 @@
 
 import subprocess
 
-from tests.support.documented import ROOT, RUN_BY, commands, with_commands
+from tests.support.rigs.documented import ROOT, RUN_BY, commands, with_commands
 
 
 def test_each_block_of_commands_belongs_to_a_test_that_reads_it_from_the_page():

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from peerd import __version__
-from tests.support.documented import ROOT
+from tests.support.rigs.documented import ROOT
 
 
 def pinned(name):

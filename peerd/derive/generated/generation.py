@@ -2,19 +2,19 @@
 
 from typing import Any
 
-from peerd.derive.federation.gateways import NetworkGateways
-from peerd.derive.federation.global_services import GlobalServices
-from peerd.derive.federation.routing import Routing
-from peerd.derive.federation.segments import Segments
+from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.generated.istiod_limits import check_flags, check_takeover
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
 from peerd.derive.generated.service_entries import GeneratedServices
 from peerd.derive.generated.service_imports import ServiceImports
 from peerd.derive.generated.workload_entries import GeneratedWorkloads
+from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Collection, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.names.segments import Segments
+from peerd.derive.routing.decision import Routing
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable
 
-from peerd.derive.federation.imports import Import
-from peerd.derive.federation.scope import TAKEOVER
-from peerd.derive.federation.scoped_services import ScopedService
 from peerd.derive.generated.istiod_flags import MULTI_NETWORK, SELECT
 from peerd.derive.generated.names import service_entry_name
+from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
+from peerd.derive.names.scope import TAKEOVER
+from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, name_of, warning
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic

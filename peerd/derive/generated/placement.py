@@ -14,13 +14,13 @@ hosts, which do not list the peers' identities.
 """
 
 from peerd.derive import labels
-from peerd.derive.federation.global_services import GlobalServices
-from peerd.derive.federation.scoped_services import ScopedService
+from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.labels import SelectorIndex
 from peerd.derive.local.mesh import ONLY, Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
+from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import Settings

@@ -7,21 +7,21 @@ its SNI. A waypoint would send plain text, so a name with a waypoint in this clu
 
 from collections.abc import Iterable
 
-from peerd.derive.federation.gateways import NetworkGateways
-from peerd.derive.federation.global_services import GlobalServices
-from peerd.derive.federation.health import healthiest
-from peerd.derive.federation.imports import Import
-from peerd.derive.federation.remote_endpoints import (
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.imports.health import healthiest
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.imports.network_gateways import NetworkGateways
+from peerd.derive.incremental.engine import Context, Engine, Total
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.problems import keyed, warning
+from peerd.derive.routing.decision import Ranks, Routing
+from peerd.derive.routing.remote_endpoints import (
     fill_locality,
     merge_places,
     remote_ports,
     remote_uid,
     split,
 )
-from peerd.derive.federation.routing import Ranks, Routing
-from peerd.derive.incremental.engine import Context, Engine, Total
-from peerd.derive.local.mesh import Mesh
-from peerd.derive.problems import keyed, warning
 from peerd.limits import PLACES
 from peerd.model.address import NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic

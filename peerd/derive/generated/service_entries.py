@@ -7,9 +7,7 @@ may serve a local host name, it gets a separate ServiceEntry (D23). A name of an
 import msgspec
 
 from peerd.derive import labels
-from peerd.derive.federation.global_names import GlobalName, target_port
-from peerd.derive.federation.global_services import GlobalServices
-from peerd.derive.federation.segments import Segments
+from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.generated.names import (
     ENTRY_LABEL,
     LOCAL,
@@ -23,6 +21,8 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
+from peerd.derive.names.global_names import GlobalName, target_port
+from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed, warning
 from peerd.model.address import AppProtocol
 from peerd.model.diagnostic import Diagnostic

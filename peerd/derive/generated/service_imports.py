@@ -1,11 +1,11 @@
 """ServiceImports: exported services for users of the Multi-Cluster Services API (KEP-1645)."""
 
-from peerd.derive.federation.clusterset import clusterset_host
-from peerd.derive.federation.global_names import GlobalName
-from peerd.derive.federation.global_services import GlobalServices
+from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.services import LOCAL_NODE
+from peerd.derive.names.clusterset import clusterset_host
+from peerd.derive.names.global_names import GlobalName
 from peerd.model.address import ip_text
 from peerd.model.generated import GeneratedServiceImport
 from peerd.model.kube.core import Service

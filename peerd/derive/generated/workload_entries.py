@@ -6,9 +6,9 @@ capacity. An entry on our own network stands for one Pod.
 """
 
 from peerd.derive import labels
-from peerd.derive.federation.imports import Import
 from peerd.derive.generated.names import workload_entry_name
 from peerd.derive.generated.service_entries import GeneratedServices, Target
+from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.model.address import Locality, NamespacedHostname, Workload, WorkloadStatus, ip_text
 from peerd.model.generated import GeneratedWorkloadEntry

@@ -1,1 +1,1 @@
-"""Workloads and services of this cluster, from its own objects."""
+"""The objects of this cluster, read without regard to other clusters."""

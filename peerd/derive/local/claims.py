@@ -6,23 +6,20 @@ service (wire-contract §3.2). An entry could thus capture traffic for a host or
 owner. So peerd limits such an entry to its own namespace.
 """
 
-from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterable
+from typing import Any
 
 from peerd.derive.addresses import parse_address
-from peerd.derive.federation.segments import Segments
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
+from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.services import ServiceInfo
 from peerd.model.address import NetworkAddress
 from peerd.model.federation import NetworkGateway
 from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import Settings
-
-if TYPE_CHECKING:
-    from peerd.derive.local.pods import PodFacts
 
 # Pods are counted by address prefix, to see whether a CIDR block contains any Pod. For each address length,
 # this table lists the prefix lengths that are counted. All lengths are in bytes.
@@ -39,8 +36,8 @@ class Claims:
         *,
         settings: Settings,
         mesh: Mesh,
-        segments: Segments,
-        pods: Input[str, "PodFacts"],
+        global_domain: Callable[[Context], str],
+        pods: Input[str, PodFacts],
         node_ips: Input[str, tuple[bytes, ...]],
         workload_entries: Input[str, WorkloadEntry],
         own: OwnAddresses,
@@ -50,7 +47,7 @@ class Claims:
     ) -> None:
         self._settings = settings
         self._mesh = mesh
-        self._segments = segments
+        self._global_domain = global_domain
         self._named = services
         self._own = own
         self._allocated = allocated
@@ -74,7 +71,7 @@ class Claims:
         must not cover names of other namespaces.
         """
         wildcard, name = host.startswith("*"), host.removeprefix("*").removeprefix(".")
-        for domain in (f"svc.{self._settings.domain}", self._segments.of(ctx).domain if wildcard else ""):
+        for domain in (f"svc.{self._settings.domain}", self._global_domain(ctx) if wildcard else ""):
             if not domain:
                 continue
             if f".{domain}".endswith(f".{name}"):

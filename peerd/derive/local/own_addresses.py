@@ -2,14 +2,12 @@
 
 import re
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from peerd.derive.addresses import parse_address
 from peerd.derive.incremental.engine import Collection, Context, Engine, Index, Input
+from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.services import ServiceInfo
-
-if TYPE_CHECKING:
-    from peerd.derive.local.pods import PodFacts
 
 _HOST = re.compile(r"(?=.{1,253}$)[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*")
 
@@ -23,7 +21,7 @@ class OwnAddresses:
         self,
         engine: Engine,
         *,
-        pods: Input[str, "PodFacts"],
+        pods: Input[str, PodFacts],
         node_ips: Input[str, tuple[bytes, ...]],
         services: Collection[str, ServiceInfo],
     ) -> None:

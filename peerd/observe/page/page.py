@@ -8,7 +8,7 @@ from itertools import chain
 from urllib.parse import quote
 
 from peerd import __version__
-from peerd.derive.federation.served_names import ServedNames
+from peerd.derive.routing.served_names import ServedNames
 from peerd.observe.debug import Snapshot
 from peerd.observe.mesh import MeshCluster, mesh
 from peerd.observe.page import findings, tables

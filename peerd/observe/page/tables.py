@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 from operator import attrgetter
 
-from peerd.derive.federation.served_names import ServedNames
+from peerd.derive.routing.served_names import ServedNames
 from peerd.limits import PAGE_NAMES, STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import ServedName, ServingCluster

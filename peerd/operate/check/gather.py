@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from peerd.derive import labels
-from peerd.derive.federation.gateways import EAST_WEST_CLASSES, REMOTE_CLASS
+from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES, REMOTE_CLASS
 from peerd.kube import resources
 from peerd.kube.base import NOT_FOUND, UNAUTHORIZED, ApiError, ApiUnreachableError
 from peerd.kube.resources import Resource, resource_of

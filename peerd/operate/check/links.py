@@ -6,7 +6,7 @@ from functools import partial
 
 import msgspec
 
-from peerd.derive.federation.peers import parse_expiry
+from peerd.derive.imports.peers import parse_expiry
 from peerd.operate.check.dial_fixes import fix_of_link, link_command, relink
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError

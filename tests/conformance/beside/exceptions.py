@@ -10,7 +10,7 @@ from peerd.model.record import Record
 class Differs(Record, frozen=True):
     """The expected differences of a scenario, and their reason.
 
-    `parts` names what differs in the result of `shape` (tests/support/beside.py). Each part is either
+    `parts` names what differs in the result of `shape` (tests/support/oracles/beside.py). Each part is either
     `<host>: <field>` or the word `ways`. `asks` lists the scenario's calls whose answers differ.
     """
 

@@ -1,6 +1,6 @@
 """Gives peerd's generated objects to istiod, and compares istiod's output with that of a standalone peerd.
 
-The scenarios are in tests/conformance/scenarios. istiod is simulated by tests/support/istiod_model.
+The scenarios are in tests/conformance/scenarios. istiod is simulated by tests/support/oracles/istiod_model.
 """
 
 from pathlib import Path
@@ -12,10 +12,10 @@ import yaml
 from peerd.model.address import Service, Workload
 from peerd.model.kube.core import Service as KubeService
 from tests.conformance.beside.exceptions import EXCEPTIONS
-from tests.support.beside import SCENARIOS, UNSAFE, Beside, Seen, as_istiod_knows, manifests, shape
-from tests.support.istiod_model import Flags
-from tests.support.istiod_webhook import refusals
-from tests.support.scenarios import Scenario
+from tests.support.oracles.beside import SCENARIOS, UNSAFE, Beside, Seen, as_istiod_knows, manifests, shape
+from tests.support.oracles.istiod_model import Flags
+from tests.support.oracles.istiod_webhook import refusals
+from tests.support.rigs.scenarios import Scenario
 
 HERE = Path(__file__).parent
 NAMES = sorted(path.stem for path in SCENARIOS.glob("*.yaml"))

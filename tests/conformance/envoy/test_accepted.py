@@ -40,13 +40,13 @@ from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.protobuf import decode_frame
 from peerd.xds.core.store import ResourceStore
 from peerd.xds.debug import DebugTypes
-from tests.support.ads import SystemClock
-from tests.support.clusters import Cluster, put
-from tests.support.envoys import CONTROL_PLANE, make_ca, prepare, settings
-from tests.support.gateways import ACCOUNT, envoy
-from tests.support.identities import material
-from tests.support.ports import address_block
-from tests.support.scenarios import Scenario
+from tests.support.builders.identities import material
+from tests.support.rigs.ads import SystemClock
+from tests.support.rigs.clusters import Cluster, put
+from tests.support.rigs.envoys import CONTROL_PLANE, make_ca, prepare, settings
+from tests.support.rigs.gateways import ACCOUNT, envoy
+from tests.support.rigs.ports import address_block
+from tests.support.rigs.scenarios import Scenario
 
 SCENARIOS = sorted((Path(__file__).parents[1] / "scenarios").glob("*.yaml"))
 MESSAGES = {

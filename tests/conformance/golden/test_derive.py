@@ -7,9 +7,9 @@ answer. The tests compare all fields, and also the version of each address.
 import pytest
 
 from peerd.xds.core.address import encode_address
-from tests.support import golden
-from tests.support.golden_quirks import expected_addresses, expected_policies
-from tests.support.ztunnel_rules import violations
+from tests.support.oracles import golden
+from tests.support.oracles.golden_quirks import expected_addresses, expected_policies
+from tests.support.oracles.ztunnel_rules import violations
 
 CASES = golden.cases()
 

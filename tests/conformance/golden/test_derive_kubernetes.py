@@ -1,8 +1,8 @@
 """Runs every recorded case through a real API server and the Kubernetes source.
 
-The objects are created in their original order (tests/support/golden_cluster.py). The result must be the same
-as with the directory source. There is one difference: the Kubernetes source reads a Gateway's address only
-from `status`, not from `spec`.
+The objects are created in their original order (tests/support/rigs/golden_cluster.py). The result must be the
+same as with the directory source. There is one difference: the Kubernetes source reads a Gateway's address
+only from `status`, not from `spec`.
 """
 
 import asyncio
@@ -10,9 +10,10 @@ import asyncio
 import pytest
 
 from peerd.xds.core.address import encode_address
-from tests.support import golden, golden_cluster
-from tests.support.golden_quirks import expected_addresses, expected_policies
-from tests.support.kube_read import read
+from tests.support.oracles import golden
+from tests.support.oracles.golden_quirks import expected_addresses, expected_policies
+from tests.support.rigs import golden_cluster
+from tests.support.rigs.kube_read import read
 
 
 @pytest.mark.parametrize("case", golden.cases())

@@ -15,8 +15,8 @@ import yaml
 
 from peerd.model.address import Workload
 from peerd.model.kube.kinds import AUTHORIZATION_POLICY, PEER_AUTHENTICATION
-from tests.support import golden
-from tests.support.ztunnel_admission import Caller, lets_in
+from tests.support.oracles import golden
+from tests.support.oracles.ztunnel_admission import Caller, lets_in
 
 POLICIES = (AUTHORIZATION_POLICY.name, PEER_AUTHENTICATION.name)
 FREE = ("matchLabels",)

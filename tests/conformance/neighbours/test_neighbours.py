@@ -27,14 +27,14 @@ from peerd.identity.ca_bundle import load_bundle
 from peerd.model.address import TunnelProtocol
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import Generate, IstiodFlags
-from tests.support.beside import manifests
-from tests.support.clusters import Cluster, put
-from tests.support.gateways import envoy
-from tests.support.identities import material
-from tests.support.paths import answers, words
-from tests.support.peerds import PATIENCE
-from tests.support.ports import address_block
-from tests.support.ztunnel_choice import Client
+from tests.support.builders.identities import material
+from tests.support.oracles.beside import manifests
+from tests.support.oracles.paths import answers, words
+from tests.support.oracles.ztunnel_choice import Client
+from tests.support.rigs.clusters import Cluster, put
+from tests.support.rigs.gateways import envoy
+from tests.support.rigs.peerds import PATIENCE
+from tests.support.rigs.ports import address_block
 
 HERE = Path(__file__).parent
 HOST = "plain.shop.mesh.internal"

@@ -11,8 +11,8 @@ import json
 from pathlib import Path
 
 from tests.conformance.peering import spec_client as spec
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, service, workload
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peering import PeeringCluster, service, workload
 
 HERE = Path(__file__).parent / "transcripts"
 # Directory name -> whether both sides are on one network. On one network they also exchange workloads.

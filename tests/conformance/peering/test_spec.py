@@ -11,8 +11,8 @@ import pytest
 
 from peerd.model.federation import FederationScope
 from tests.conformance.peering import spec_client as spec
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, renamed, service, workload
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peering import PeeringCluster, renamed, service, workload
 
 
 @pytest.fixture

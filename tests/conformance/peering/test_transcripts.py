@@ -17,8 +17,8 @@ from peerd.peering.core.session import PeerSession
 from peerd.peering.core.validation import LocalCluster
 from peerd.xds.core.messages import parse_delta_request
 from tests.conformance.peering import spec_client as spec
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, service, workload
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peering import PeeringCluster, service, workload
 
 TRANSCRIPTS = Path(__file__).parent / "transcripts"
 # The recordings in which the dialler was on the server's network.

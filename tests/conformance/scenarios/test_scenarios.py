@@ -1,6 +1,6 @@
 """Runs every scenario in this folder, and checks its answers and the view of each cluster.
 
-tests/support/scenarios.py describes the language. `Cluster` checks ztunnel's rules after every change.
+tests/support/rigs/scenarios.py describes the language. `Cluster` checks ztunnel's rules after every change.
 """
 
 from pathlib import Path
@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.support.scenarios import Scenario
+from tests.support.rigs.scenarios import Scenario
 
 HERE = Path(__file__).parent
 NAMES = sorted(path.stem for path in HERE.glob("*.yaml"))

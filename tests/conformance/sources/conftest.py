@@ -12,7 +12,7 @@ from tests.conformance.sources.rigs import (
     RealRig,
     Rig,
 )
-from tests.support.fake_apiserver import kinds
+from tests.support.fakes.fake_apiserver import kinds
 
 
 @pytest.fixture(params=["directory", "http", "joined", "fake", "fake-paged", "real", "real-paged"])

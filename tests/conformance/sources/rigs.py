@@ -20,9 +20,9 @@ from peerd.sources.choose import choose
 from peerd.sources.directory import DirectorySource
 from peerd.sources.joined import JoinedSource
 from tests.support.apiserver import ApiServer
-from tests.support.fake_apiserver import FakeApiServer
-from tests.support.http_server import serving
-from tests.support.kube_read import connect, source
+from tests.support.fakes.fake_apiserver import FakeApiServer
+from tests.support.fakes.http_server import serving
+from tests.support.rigs.kube_read import connect, source
 
 Tree = dict[str, Any]
 

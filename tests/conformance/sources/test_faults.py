@@ -14,9 +14,9 @@ from peerd.kube.reflector import RETRY_LONGEST
 from peerd.model.kube.meta import ObjectKey
 from peerd.sources.kubernetes import KubernetesSource
 from tests.simulation.loop import run
-from tests.support import rbac
-from tests.support.fake_apiserver import Chaos, kinds
-from tests.support.recorded_sink import RecordedSink
+from tests.support.fakes.fake_apiserver import Chaos, kinds
+from tests.support.fakes.recorded_sink import RecordedSink
+from tests.support.oracles import rbac
 
 _RIGHTS = sorted(
     {(each.verb, each.resource) for each in rbac.granted() if each.verb in {"list", "watch"}}

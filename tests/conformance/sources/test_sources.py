@@ -5,9 +5,9 @@ import pytest
 from peerd.kube import reflector
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import ObjectKey
-from tests.support.fake_apiserver.kinds import namespace, pod, service, service_entry
-from tests.support.kube_objects import kube_object
-from tests.support.recorded_sink import running
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.fake_apiserver.kinds import namespace, pod, service, service_entry
+from tests.support.fakes.recorded_sink import running
 
 
 async def test_all_existing_objects_are_reported_before_synced(rig):

@@ -38,7 +38,7 @@ from tests.simulation.scenarios import (
     ztunnel,
 )
 from tests.simulation.truth import GLOBAL
-from tests.support import clusters as objects
+from tests.support.rigs import clusters as objects
 
 _SOON = 3.0
 

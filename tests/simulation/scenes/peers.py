@@ -38,7 +38,7 @@ from tests.simulation.scenarios import (
     until,
 )
 from tests.simulation.truth import LOCAL
-from tests.support import clusters as objects
+from tests.support.rigs import clusters as objects
 
 _STRANGER = "spiffe://cluster.local/ns/default/sa/nobody"
 _NEVER = 86_400

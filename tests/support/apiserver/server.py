@@ -18,8 +18,8 @@ from tests.support.apiserver import crds, etcd, keys, kubeconfig
 from tests.support.apiserver.audit import POLICY, Audit
 from tests.support.apiserver.binaries import Binaries
 from tests.support.apiserver.client import ApiFailure, Client, Resource
-from tests.support.kube_objects import kube_object
-from tests.support.ports import unused_ports
+from tests.support.builders.kube_objects import kube_object
+from tests.support.rigs.ports import unused_ports
 
 ISSUER = "https://kubernetes.default.svc"
 _PATIENCE = 500.0  # seconds; a busy machine can be a hundred times slower than an idle one

@@ -12,7 +12,7 @@ from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.state.journal import StateError
 from peerd.state.keyed_log import Table
-from tests.support.timers import Timers
+from tests.support.fakes.timers import Timers
 
 
 def pool_of_two(host, pool, taken):

@@ -18,8 +18,8 @@ from peerd.peering.core.storage import StoredResource
 from peerd.peering.persistence import ImportJournal
 from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.messages import parse_delta_response
-from tests.support.delta import FakeClock
-from tests.support.peering import service
+from tests.support.rigs.delta import FakeClock
+from tests.support.rigs.peering import service
 
 WEST = RemotePeer(
     key=ObjectKey("istio-system", "peer-west"),

@@ -15,8 +15,8 @@ from peerd.model.federation import Takeover
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
 from peerd.model.kube.meta import ObjectKey
 from peerd.publish.generated_manifests import RESOURCES
-from tests.support.fake_objects import FakeObjects, status
-from tests.support.stepping import SteppedTime
+from tests.support.fakes.fake_objects import FakeObjects, status
+from tests.support.fakes.stepping import SteppedTime
 
 KINDS = {resource.plural: kind for kind, resource in RESOURCES.items()}
 HOST = "reviews.shop.mesh.internal"

@@ -32,9 +32,9 @@ from peerd.xds.core.address import encode_address
 from tests.simulation.loop import run
 from tests.simulation.publishing import KEPT, Rig, host
 from tests.simulation.seeds import make_ca
-from tests.support.fake_objects import FakeObjects, status
-from tests.support.peering import service, workload
-from tests.support.virtual import virtual
+from tests.support.fakes.fake_objects import FakeObjects, status
+from tests.support.rigs.peering import service, workload
+from tests.support.rigs.virtual import virtual
 from tests.unit.peering.west import EAST, INFO, KEY, REMOTE, received
 
 ISSUER = "a" * 64

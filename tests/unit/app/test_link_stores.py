@@ -8,7 +8,7 @@ import asyncio
 import msgspec
 
 from peerd.app.link_stores import ClusterLinks, DirectoryLinks
-from peerd.derive.federation.peers import is_automatic
+from peerd.derive.imports.peers import is_automatic
 from peerd.model.changes import ObjectChange
 from peerd.model.federation import DataPlaneAddress, Member
 from peerd.model.identity import SpiffeId
@@ -18,8 +18,8 @@ from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.publish.link_manifests import automatic_link
 from peerd.sources.decode import decode_tree
 from peerd.state.keyed_log import Table
-from tests.support.peering import SystemClock
-from tests.support.virtual import virtual
+from tests.support.rigs.peering import SystemClock
+from tests.support.rigs.virtual import virtual
 from tests.unit.app.test_publishing import GATEWAY, running
 
 ADDRESS = DataPlaneAddress("IPAddress", "192.0.2.7", 15008, 15012)

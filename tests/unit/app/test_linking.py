@@ -18,8 +18,8 @@ from peerd.peering.core.members import CAPABILITY
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerTraffic
 from peerd.publish.link_manifests import link_name, object_name
-from tests.support.page_facts import peer
-from tests.support.virtual import virtual
+from tests.support.builders.page_facts import peer
+from tests.support.rigs.virtual import virtual
 
 ADDRESS = DataPlaneAddress("IPAddress", "192.0.2.1", 15008, 15012)
 WEST = Member(

@@ -14,7 +14,7 @@ from peerd.model.federation import Allocation
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.model.resource import ADDRESS, AUTHORIZATION
-from tests.support.delta import ztunnel_store
+from tests.support.rigs.delta import ztunnel_store
 
 SLICE = SLICE_MS.value / 1000
 

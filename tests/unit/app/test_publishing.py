@@ -17,10 +17,10 @@ from peerd.peering.peers import PeerSnapshot
 from peerd.publish.gateway_conditions import Path, PathFacts
 from peerd.sources.kubernetes import KubernetesSource
 from tests.simulation.loop import SimClock
-from tests.support.fake_apiserver import kinds
-from tests.support.fake_apiserver.storage import Definition
-from tests.support.kube_objects import kube_object
-from tests.support.virtual import virtual
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.fake_apiserver import kinds
+from tests.support.fakes.fake_apiserver.storage import Definition
+from tests.support.rigs.virtual import virtual
 
 WEST = ObjectKey("istio-system", "west")
 REMOTE = RemotePeer(WEST, "west", "west-net", ("192.0.2.1",), 15012, "cluster.local", "istio-system", "peerd")

@@ -11,8 +11,8 @@ from peerd.model.federation import SharedView
 from peerd.peering.core.resources import decode_view, encode_view
 from peerd.peering.core.session import PeerState
 from peerd.xds.core.protobuf import decode_frame
-from tests.support.page_facts import peer
-from tests.support.virtual import virtual
+from tests.support.builders.page_facts import peer
+from tests.support.rigs.virtual import virtual
 
 
 def test_broken_links_come_first_and_the_view_is_limited():

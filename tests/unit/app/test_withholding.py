@@ -6,7 +6,7 @@ from structlog.testing import capture_logs
 from peerd.app.withholding import AwaitedPeers, Withholding
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS, AUTHORIZATION
-from tests.support.clusters import Cluster, remote_gateway, service
+from tests.support.rigs.clusters import Cluster, remote_gateway, service
 
 GLOBAL = "shop/reviews.shop.mesh.internal"
 SEGMENT = "shop/reviews.shop.blue.internal"

@@ -7,7 +7,7 @@ import pytest
 from peerd.demo.show import DemoError
 from peerd.demo.traffic import Traffic
 from peerd.demo.ztunnel import Ztunnel
-from tests.support.mesh_certs import Authority
+from tests.support.builders.mesh_certs import Authority
 
 
 async def test_a_ztunnel_that_receives_too_little_is_reported():

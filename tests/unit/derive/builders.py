@@ -1,7 +1,7 @@
 """Objects and clusters for tests of derivation. West exports Service `reviews`, and east imports it."""
 
 from peerd.model.federation import Freshness
-from tests.support.clusters import Cluster, pod, put, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
 
 GLOBAL = {"solo.io/service-scope": "global"}
 GLOBAL_ONLY = {"solo.io/service-scope": "global-only"}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.derive.federation.alias_templates import (
+from peerd.derive.names.alias_templates import (
     AliasTemplate,
     TemplateValues,
     accept_aliases,

@@ -18,8 +18,8 @@ from peerd.model.authorization import (
     StringMatch,
 )
 from peerd.model.kube.istio import AuthorizationPolicy
-from tests.support.ztunnel_admission import Caller, lets_in
-from tests.support.ztunnel_rules import violations
+from tests.support.oracles.ztunnel_admission import Caller, lets_in
+from tests.support.oracles.ztunnel_rules import violations
 
 ROOT = "istio-system"
 

@@ -6,8 +6,8 @@ from peerd.model.address import Workload
 from peerd.model.changes import PeerChange
 from peerd.model.federation import DataPlaneAddress, Freshness, PeerInfo, PeerView
 from peerd.model.kube.meta import ObjectKey
-from tests.support.clusters import Cluster, pod, put, remote_gateway, system
-from tests.support.kube_objects import kube_object
+from tests.support.builders.kube_objects import kube_object
+from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, system
 
 NORTH = ObjectKey("istio-system", "istio-remote-peer-north")
 WESTS, NORTHS, POD = "203.0.113.7", "203.0.113.66", "10.0.0.5"

@@ -9,10 +9,10 @@ from hypothesis import strategies as st
 from peerd.model.changes import ObjectChange
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
-from tests.support.clusters import namespace, put
-from tests.support.random_objects import TREES
-from tests.support.worlds import from_scratch
-from tests.support.ztunnel_rules import violations
+from tests.support.builders.random_objects import TREES
+from tests.support.oracles.ztunnel_rules import violations
+from tests.support.rigs.clusters import namespace, put
+from tests.support.rigs.worlds import from_scratch
 from tests.unit.derive.builders import manifest
 
 GOOD = [

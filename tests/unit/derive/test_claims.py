@@ -6,8 +6,8 @@ from peerd.derive.local.claims import _covered
 from peerd.model.address import NetworkMode, Visibility
 from peerd.model.changes import AllocationChange
 from peerd.model.federation import Allocation
-from tests.support.clusters import pod
-from tests.support.tenants import TENANT, derived, entry, honest, seen_by_clients, seen_by_peers
+from tests.support.rigs.clusters import pod
+from tests.support.rigs.tenants import TENANT, derived, entry, honest, seen_by_clients, seen_by_peers
 from tests.unit.derive.builders import manifest
 
 HONEST = honest()

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.clusters import Cluster, pod, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL_ONLY, NAME
 
 

@@ -5,13 +5,13 @@ from fractions import Fraction
 import pytest
 
 from peerd.api.peering.v1 import peering_pb2
-from peerd.derive.federation.routing import FINER
+from peerd.derive.routing.decision import FINER
 from peerd.model.federation import Freshness
 from peerd.model.generated import Generate, GeneratedWorkloadEntry
 from peerd.peering.core.resources import decode_federated_service, encode_federated_service
 from peerd.xds.core.protobuf import decode_frame
-from tests.support.clusters import Cluster, gone, pod, remote_gateway, service, system
-from tests.support.ztunnel_choice import Client, RefusedError, Ztunnel
+from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
+from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, gateway
 
 HOST = "reviews.shop.mesh.internal"

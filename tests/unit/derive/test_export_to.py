@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.clusters import namespace
-from tests.support.derived import diagnostics
-from tests.support.worlds import from_scratch
+from tests.support.rigs.clusters import namespace
+from tests.support.rigs.derived import diagnostics
+from tests.support.rigs.worlds import from_scratch
 from tests.unit.derive.builders import manifest
 from tests.unit.derive.test_mesh import config_map
 

@@ -4,7 +4,7 @@ from peerd.limits import STATUS_NAMES
 from peerd.model.federation import FederatedName
 from peerd.model.generated import Generate
 from peerd.model.kube.meta import ObjectKey
-from tests.support.clusters import Cluster, gone, pod, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, NAME, east
 
 

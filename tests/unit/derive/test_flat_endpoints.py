@@ -10,8 +10,8 @@ from peerd.model.address import Workload, WorkloadStatus, ip_text
 from peerd.model.changes import ImportedWorkloadChange, PeerChange
 from peerd.model.federation import DataPlaneAddress, Freshness, PeerInfo, PeerView
 from peerd.model.kube.meta import ObjectKey
-from tests.support.clusters import Cluster, gone, pod, put, remote_gateway, service, system
-from tests.support.worlds import finish
+from tests.support.rigs.clusters import Cluster, gone, pod, put, remote_gateway, service, system
+from tests.support.rigs.worlds import finish
 from tests.unit.derive.builders import GLOBAL, NAME, linked, manifest
 
 PEER = ObjectKey("istio-system", "west")

@@ -2,8 +2,8 @@
 
 import pytest
 
-from peerd.derive.federation.gateway_config import listeners, preference
-from peerd.derive.federation.gateway_endpoints import Member, places, ranked
+from peerd.derive.gateways.gateway_config import listeners, preference
+from peerd.derive.gateways.gateway_endpoints import Member, places, ranked
 from peerd.model.address import Locality, Scope
 from peerd.model.gateway_config import (
     GatewayEndpoint,
@@ -12,7 +12,7 @@ from peerd.model.gateway_config import (
     GatewayPlace,
     ListenerKind,
 )
-from tests.support.clusters import (
+from tests.support.rigs.clusters import (
     Cluster,
     gone,
     namespace,

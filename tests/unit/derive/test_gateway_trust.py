@@ -3,8 +3,8 @@
 import pytest
 
 from peerd.model.mesh import Settings
-from tests.support.clusters import namespace, pod, service, system
-from tests.support.worlds import from_scratch
+from tests.support.rigs.clusters import namespace, pod, service, system
+from tests.support.rigs.worlds import from_scratch
 from tests.unit.derive.builders import GLOBAL, gateway
 
 EXPORTED = [system("net1"), namespace("shop"), service("reviews", GLOBAL), pod("r", "reviews", "10.0.0.1")]

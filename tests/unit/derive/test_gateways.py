@@ -2,13 +2,13 @@
 
 import pytest
 
-from peerd.derive.federation.peers import parse_expiry
+from peerd.derive.imports.peers import parse_expiry
 from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress
 from peerd.model.changes import PeerChange
 from peerd.model.federation import DataPlaneAddress, Freshness, PeerInfo, PeerView, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
-from tests.support.derived import derive, diagnostics, workload
+from tests.support.rigs.derived import derive, diagnostics, workload
 
 WORLD = """
     apiVersion: v1

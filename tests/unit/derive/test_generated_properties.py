@@ -10,10 +10,10 @@ from peerd.model.changes import IstiodChange
 from peerd.model.generated import Generate, GeneratedServiceEntry, IstiodFlags
 from peerd.model.kube.core import Service as KubeService
 from peerd.model.kube.istio import ServiceEntry
-from tests.support.beside import Seen, manifests, sent_by_istiod
-from tests.support.clusters import Cluster, namespace, pod, put, remote_gateway, system
-from tests.support.istiod_model import Flags
-from tests.support.istiod_webhook import refusals
+from tests.support.oracles.beside import Seen, manifests, sent_by_istiod
+from tests.support.oracles.istiod_model import Flags
+from tests.support.oracles.istiod_webhook import refusals
+from tests.support.rigs.clusters import Cluster, namespace, pod, put, remote_gateway, system
 
 # only a few words, so that objects refer to each other
 NAMES = ("a", "b", "c")

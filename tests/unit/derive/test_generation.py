@@ -6,8 +6,8 @@ from peerd.derive.generated.names import ENTRY_LABEL, LOCAL_ENTRY_LABEL
 from peerd.model.changes import IstiodChange, TakeoverChange
 from peerd.model.federation import Takeover
 from peerd.model.generated import Generate, GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
-from tests.support.beside import Seen, sent_by_istiod
-from tests.support.clusters import (
+from tests.support.oracles.beside import Seen, sent_by_istiod
+from tests.support.rigs.clusters import (
     Cluster,
     gone,
     namespace,

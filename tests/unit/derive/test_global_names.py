@@ -5,14 +5,14 @@ from itertools import permutations
 import msgspec
 import pytest
 
-from peerd.derive.federation.global_names import (
+from peerd.derive.local.services import SERVICE, ServiceInfo
+from peerd.derive.names.global_names import (
     Definition,
     global_load_balancing,
     is_distribution,
     merge,
     target_port,
 )
-from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.model.address import LoadBalancing, Mode, Port, Scope, Service
 from peerd.model.federation import FederatedPort, FederationScope
 from peerd.model.kube.meta import ObjectKey

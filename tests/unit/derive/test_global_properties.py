@@ -9,7 +9,7 @@ from peerd.model.changes import ImportChange, ObjectChange, TakeoverChange
 from peerd.model.federation import Capacity, FederatedPort, FederatedService, FederationScope, Freshness
 from peerd.model.kube.meta import ObjectKey
 from peerd.xds.core.address import encode_address
-from tests.support.clusters import Cluster, gone, namespace, pod, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, gone, namespace, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, segment
 
 LABELS = (

@@ -15,7 +15,7 @@ from peerd.model.address import (
 from peerd.model.changes import ImportChange, PeerChange
 from peerd.model.federation import FederationScope
 from peerd.model.kube.meta import ObjectKey
-from tests.support.clusters import Cluster, gone, node, pod, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, gone, node, pod, remote_gateway, service, system
 from tests.unit.derive.builders import (
     GLOBAL,
     GLOBAL_ONLY,

@@ -29,7 +29,7 @@ from peerd.peering.core.subscription import Put
 from peerd.peering.core.validation import LocalCluster, PeerIsSelfError
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.messages import parse_delta_response
-from tests.support.clusters import Cluster, pod, put, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, MEMBER, manifest, segment
 
 FLAT, WEST = "flat", "west-net"

@@ -3,11 +3,11 @@
 import msgspec
 import pytest
 
-from peerd.derive.federation.imports import Import, Origin, accept, source_of
+from peerd.derive.imports.imported_services import Import, Origin, accept, source_of
 from peerd.model.address import Locality
 from peerd.model.federation import FederatedService, FederationScope, Freshness, PeerInfo, PeerView, Segment
 from peerd.model.kube.meta import ObjectKey
-from tests.support.clusters import remote_gateway
+from tests.support.rigs.clusters import remote_gateway
 
 KEY = ObjectKey("istio-system", "west")
 INFO = PeerInfo("west", "west", "west.local", "lineage")

@@ -9,9 +9,9 @@ from peerd.model.generated import Generate
 from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import LabelRequirement, LabelSelector, ObjectMeta
 from peerd.model.mesh import MeshConfig, ScopeRule, Settings
-from tests.support.clusters import namespace, pod, put, service, system
-from tests.support.derived import diagnostics, workload
-from tests.support.worlds import Seen, finish, from_scratch
+from tests.support.rigs.clusters import namespace, pod, put, service, system
+from tests.support.rigs.derived import diagnostics, workload
+from tests.support.rigs.worlds import Seen, finish, from_scratch
 from tests.unit.derive.builders import manifest
 
 OBJECTS = [namespace("shop", {"env": "prod"}), pod("p", "app", "10.0.0.1"), service("s")]

@@ -6,8 +6,8 @@ import pytest
 
 from peerd.derive.world import World
 from peerd.model.mesh import Settings
-from tests.support.derived import changes, derive
-from tests.support.worlds import finish
+from tests.support.rigs.derived import changes, derive
+from tests.support.rigs.worlds import finish
 
 OWN = {"gateway.networking.k8s.io/gateway-name": "edge"}
 READY, LOST = {"Ready": "True"}, {"Ready": "Unknown"}

@@ -21,8 +21,8 @@ from peerd.model.gateway_record import recorded_history, write_record
 from peerd.model.generated import Generate
 from peerd.model.kube.gateway import GatewayAddressField
 from peerd.model.kube.meta import ObjectKey
-from tests.support.clusters import Cluster, pod, put, remote_gateway, service, system
-from tests.support.peering import service as exported
+from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
+from tests.support.rigs.peering import service as exported
 from tests.unit.derive.builders import NAME
 
 WEST = ObjectKey("istio-system", "west")

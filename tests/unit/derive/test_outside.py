@@ -6,9 +6,9 @@ from peerd.limits import MACHINE_NETWORKS
 from peerd.model.changes import AllocationChange
 from peerd.model.federation import Allocation
 from peerd.model.mesh import Settings
-from tests.support.clusters import namespace, pod, service, system
-from tests.support.worlds import from_scratch
-from tests.support.ztunnel_choice import DOUBLE_HBONE, HBONE, Client, Ztunnel
+from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, HBONE, Client, Ztunnel
+from tests.support.rigs.clusters import namespace, pod, service, system
+from tests.support.rigs.worlds import from_scratch
 from tests.unit.derive.builders import GLOBAL, NAME, gateway, manifest
 
 HOST = NAME.removeprefix("shop/")

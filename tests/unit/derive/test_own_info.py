@@ -4,7 +4,7 @@ import pytest
 
 from peerd.model.federation import DataPlaneAddress, PeerInfo
 from peerd.model.mesh import Settings
-from tests.support.derived import derive, diagnostics
+from tests.support.rigs.derived import derive, diagnostics
 
 WORLD = """
     apiVersion: v1

@@ -20,7 +20,7 @@ from peerd.model.authorization import (
     StringMatch,
 )
 from peerd.model.kube.istio import PeerAuthentication
-from tests.support.ztunnel_rules import violations
+from tests.support.oracles.ztunnel_rules import violations
 
 ROOT = "istio-system"
 STATIC = (f"{ROOT}/istio_converted_static_strict",)

@@ -8,9 +8,9 @@ from peerd.model.changes import ImportChange, ImportedWorkloadChange, PeerChange
 from peerd.model.federation import Capacity, DataPlaneAddress, Freshness, PeerInfo, PeerView
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info
-from tests.support.clusters import Cluster, pod, put, remote_gateway, service, system
-from tests.support.peering import service as exported
-from tests.support.peering import workload
+from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
+from tests.support.rigs.peering import service as exported
+from tests.support.rigs.peering import workload
 from tests.unit.derive.builders import GLOBAL, MEMBER, NAME, gateway, manifest, segment
 
 WEST = ObjectKey("istio-system", "west")

@@ -2,11 +2,11 @@
 
 import pytest
 
-from peerd.derive.federation.node_ports import node_entrance
-from peerd.derive.local.pods import is_ready, named_ports, pod_facts, workload_name
+from peerd.derive.gateways.node_ports import node_entrance
+from peerd.derive.local.pod_facts import is_ready, named_ports, pod_facts, workload_name
 from peerd.model.address import Locality, Port
-from tests.support.clusters import put
-from tests.support.derived import derive, workload
+from tests.support.rigs.clusters import put
+from tests.support.rigs.derived import derive, workload
 
 
 def a_pod(spec=None, status=None, **metadata):

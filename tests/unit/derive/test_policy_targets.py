@@ -3,7 +3,7 @@
 import pytest
 
 from peerd.model.generated import Generate
-from tests.support.clusters import Cluster, namespace, service, system
+from tests.support.rigs.clusters import Cluster, namespace, service, system
 from tests.unit.derive.builders import GLOBAL, manifest, waypoint
 
 USES_WAYPOINT = {"istio.io/use-waypoint": "wp"}

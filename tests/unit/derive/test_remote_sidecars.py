@@ -4,8 +4,8 @@ import pytest
 
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import Generate, IstiodFlags
-from tests.support.beside import manifests
-from tests.support.clusters import Cluster, pod, remote_gateway, service, sidecar, system
+from tests.support.oracles.beside import manifests
+from tests.support.rigs.clusters import Cluster, pod, remote_gateway, service, sidecar, system
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
 
 PASSTHROUGH = {"name": "tls-passthrough", "port": 15443, "protocol": "TLS"}

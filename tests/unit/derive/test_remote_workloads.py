@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from peerd.derive.federation.remote_endpoints import remote_ports, split
+from peerd.derive.routing.remote_endpoints import remote_ports, split
 from peerd.model.address import Port
 from peerd.model.federation import FederatedPort
 

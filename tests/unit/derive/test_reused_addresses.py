@@ -9,8 +9,8 @@ from peerd.model.address import Workload
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
-from tests.support.derived import changes, derive
-from tests.support.worlds import Seen, finish
+from tests.support.rigs.derived import changes, derive
+from tests.support.rigs.worlds import Seen, finish
 
 
 def pod(name, day, state, *, addresses=("10.2.0.7",), host=False):

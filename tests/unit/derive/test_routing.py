@@ -13,9 +13,9 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import DATA_PLANE, Affected, Effect, Health, Probed, ProbedAddress, Reason
 from peerd.observe.page import findings
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED, service_conditions
-from tests.support import kube_objects
-from tests.support.clusters import Cluster, gone, node, pod, put, remote_gateway, service, system
-from tests.support.ztunnel_choice import Client, RefusedError, Ztunnel
+from tests.support.builders import kube_objects
+from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
+from tests.support.rigs.clusters import Cluster, gone, node, pod, put, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, gateway, waypoint
 
 HOST = "reviews.shop.mesh.internal"

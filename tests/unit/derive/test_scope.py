@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.derive.federation.scope import LOCAL_ONLY, Reach, check_labels, read_reach
+from peerd.derive.names.scope import LOCAL_ONLY, Reach, check_labels, read_reach
 from peerd.model.federation import FederationScope
 from peerd.model.kube.meta import LabelSelector
 from peerd.model.mesh import MeshConfig, ScopeRule

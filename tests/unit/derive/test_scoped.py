@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.clusters import Cluster, namespace, service, system
+from tests.support.rigs.clusters import Cluster, namespace, service, system
 from tests.unit.derive.builders import GLOBAL, GLOBAL_ONLY, NAME, east, linked, manifest, west
 
 

@@ -1,6 +1,6 @@
 """Global ServiceEntries: which label counts, what is exported, and which problems are reported (D25)."""
 
-from tests.support.clusters import Cluster, namespace, pod, service, system
+from tests.support.rigs.clusters import Cluster, namespace, pod, service, system
 from tests.unit.derive.builders import GLOBAL, manifest
 
 POD = pod("l", "legacy", "10.1.0.1")

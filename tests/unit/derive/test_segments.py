@@ -3,7 +3,7 @@
 import pytest
 
 from peerd.model.federation import FederationScope
-from tests.support.clusters import Cluster, gone, pod, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, MEMBER, NAME, east, linked, segment
 
 SCOPE = {"solo.io/service-scope": "segment"}

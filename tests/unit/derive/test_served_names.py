@@ -1,7 +1,7 @@
 """The current state of each global name: serving clusters, healthy endpoints, stale peers and conflicts."""
 
 from peerd.model.federation import Freshness, ServedName, ServingCluster
-from tests.support.clusters import Cluster, gone, pod, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, LOCAL, NAME, TAKEOVER, east, linked, west
 
 WEST = "istio-system/west"

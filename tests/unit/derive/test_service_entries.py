@@ -7,7 +7,7 @@ from peerd.model.address import HealthPolicy, Mode, NetworkAddress, Visibility, 
 from peerd.model.changes import AllocationChange
 from peerd.model.federation import Allocation
 from peerd.model.mesh import Settings
-from tests.support.derived import derive, diagnostics, service
+from tests.support.rigs.derived import derive, diagnostics, service
 
 ENTRY = """
     apiVersion: networking.istio.io/v1

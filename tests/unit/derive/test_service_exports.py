@@ -6,7 +6,7 @@ import pytest
 from peerd.model.address import ip_text
 from peerd.model.generated import Generate
 from peerd.model.kube.core import ServicePort
-from tests.support.clusters import Cluster, gone, namespace, pod, remote_gateway, service, system
+from tests.support.rigs.clusters import Cluster, gone, namespace, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, NAME, manifest
 
 EXPORTED = "shop/reviews.shop.svc.clusterset.local"

@@ -3,7 +3,7 @@
 import pytest
 
 from peerd.model.address import HealthPolicy, IPFamilies, LoadBalancing, Mode, NetworkAddress, Port, Scope
-from tests.support.derived import derive, service, workload
+from tests.support.rigs.derived import derive, service, workload
 
 SERVICE = """
     apiVersion: v1

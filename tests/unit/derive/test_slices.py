@@ -3,7 +3,7 @@
 import pytest
 
 from peerd.model.address import Port, Workload, WorkloadStatus
-from tests.support.derived import derive
+from tests.support.rigs.derived import derive
 
 SLICE = """
     apiVersion: v1

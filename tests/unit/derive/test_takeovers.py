@@ -5,7 +5,7 @@ import pytest
 from peerd.model.address import LoadBalancing, Mode, Scope
 from peerd.model.changes import TakeoverChange
 from peerd.model.federation import Freshness, Takeover
-from tests.support.clusters import gone, namespace, service
+from tests.support.rigs.clusters import gone, namespace, service
 from tests.unit.derive.builders import GLOBAL, GLOBAL_ONLY, LOCAL, TAKEOVER, east, linked, west
 
 SERVICE = "shop/reviews"

@@ -3,8 +3,8 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.support.clusters import put
-from tests.support.tenants import (
+from tests.support.rigs.clusters import put
+from tests.support.rigs.tenants import (
     ADDRESSES,
     HOSTS,
     TENANT,

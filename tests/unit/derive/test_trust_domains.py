@@ -5,10 +5,10 @@ import pytest
 from peerd.derive.world import World
 from peerd.model.address import Workload
 from peerd.model.mesh import Settings
-from tests.support.clusters import gone, namespace
-from tests.support.derived import diagnostics
-from tests.support.worlds import Seen, finish, from_scratch
-from tests.support.ztunnel_admission import Caller, lets_in
+from tests.support.oracles.ztunnel_admission import Caller, lets_in
+from tests.support.rigs.clusters import gone, namespace
+from tests.support.rigs.derived import diagnostics
+from tests.support.rigs.worlds import Seen, finish, from_scratch
 from tests.unit.derive.builders import gateway, manifest
 from tests.unit.derive.test_mesh import config_map
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.derived import derive
+from tests.support.rigs.derived import derive
 
 OBJECTS = {
     "Service": "apiVersion: v1\nkind: Service\nspec: {clusterIP: 10.96.0.1, ports: [{port: 80}]}",

@@ -9,7 +9,7 @@ from peerd.model.address import (
     NamespacedHostname,
     NetworkAddress,
 )
-from tests.support.derived import derive, diagnostics, service, workload
+from tests.support.rigs.derived import derive, diagnostics, service, workload
 
 WORLD = """
     apiVersion: gateway.networking.k8s.io/v1

@@ -2,10 +2,10 @@
 
 import pytest
 
-from peerd.derive.local.workload_entries import split_locality
+from peerd.derive.workloads.workload_entries import split_locality
 from peerd.model.address import Locality, Port, TunnelProtocol
 from peerd.model.mesh import Settings
-from tests.support.derived import derive, workload
+from tests.support.rigs.derived import derive, workload
 
 SERVICES = """
     apiVersion: v1

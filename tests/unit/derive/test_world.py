@@ -6,8 +6,8 @@ from peerd.model.changes import ObjectChange
 from peerd.model.kube.core import Pod, PodStatus
 from peerd.model.kube.meta import KubeObject, ObjectKey, ObjectMeta
 from peerd.model.mesh import Settings
-from tests.support.golden import cases, derive, input_of
-from tests.support.worlds import Seen, finish
+from tests.support.oracles.golden import cases, derive, input_of
+from tests.support.rigs.worlds import Seen, finish
 
 
 def pod(name, app, ip="10.0.0.1"):

@@ -10,10 +10,10 @@ from peerd.derive.world import World
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
-from tests.support.clusters import pod, service
-from tests.support.random_worlds import histories, populated, settings_of_worlds, worlds
-from tests.support.worlds import PARTS, Inputs, Seen, finish, from_scratch
-from tests.support.ztunnel_rules import world_violations
+from tests.support.builders.random_worlds import histories, populated, settings_of_worlds, worlds
+from tests.support.oracles.ztunnel_rules import world_violations
+from tests.support.rigs.clusters import pod, service
+from tests.support.rigs.worlds import PARTS, Inputs, Seen, finish, from_scratch
 
 relaxed = settings(max_examples=80)
 

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from peerd.gateway.envoy_bootstrap import ADMIN_SOCKET
-from tests.support.envoys import settings
+from tests.support.rigs.envoys import settings
 
 ENVOY = f"""\
 #!{sys.executable} -IS

@@ -20,7 +20,7 @@ from peerd.identity.certificate_signer import sign_request
 from peerd.model.gateway_config import BOOTSTRAP_FILE
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
 from peerd.transport.base import StatusCode, StreamClosed
-from tests.support.envoys import identity_of, make_ca, settings
+from tests.support.rigs.envoys import identity_of, make_ca, settings
 
 
 class Clock:

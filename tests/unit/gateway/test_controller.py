@@ -15,12 +15,12 @@ from peerd.kube.writer import Writer
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from tests.simulation.loop import SimClock
-from tests.support.fake_apiserver import kinds
-from tests.support.fake_apiserver.faults import Faults, refused
-from tests.support.fake_apiserver.storage import Definition
-from tests.support.gateway_objects import INSTALLATION, a_gateway
-from tests.support.kube_objects import kube_object
-from tests.support.virtual import virtual
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.fake_apiserver import kinds
+from tests.support.fakes.fake_apiserver.faults import Faults, refused
+from tests.support.fakes.fake_apiserver.storage import Definition
+from tests.support.rigs.gateway_objects import INSTALLATION, a_gateway
+from tests.support.rigs.virtual import virtual
 
 MORE = (
     Definition("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget"),

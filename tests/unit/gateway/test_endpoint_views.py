@@ -12,7 +12,7 @@ from peerd.model.gateway_config import GatewayEndpoint, GatewayEndpoints, Gatewa
 from peerd.model.resource import Resource
 from peerd.xds.core.messages import Node
 from peerd.xds.core.protobuf import decode_frame
-from tests.support.clusters import gone, node, put
+from tests.support.rigs.clusters import gone, node, put
 
 NAME = "shop/reviews:80"
 

@@ -8,7 +8,7 @@ import pytest
 
 from peerd.gateway.envoy_bootstrap import bootstrap
 from peerd.model.address import Locality
-from tests.support.envoys import settings
+from tests.support.rigs.envoys import settings
 
 
 def bootstrap_of(**given):

@@ -8,7 +8,7 @@ import pytest
 from peerd.gateway.envoy_listeners import IDENTITY_FILE, TRUST_FILE
 from peerd.gateway.envoy_secrets import ROOTS_FILE, merged, read_secret, trust_secret, write, write_secrets
 from peerd.identity.certificate_client import CertificateError
-from tests.support.envoys import identity_of, make_ca, settings
+from tests.support.rigs.envoys import identity_of, make_ca, settings
 
 
 def content(path):

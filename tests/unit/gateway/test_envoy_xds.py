@@ -10,7 +10,7 @@ from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
 from peerd.xds.core.messages import Node
-from tests.support.fake_stream import FakeStream
+from tests.support.fakes.fake_stream import FakeStream
 
 OWN = {"istio-system/ew": OwnGateway("istio-system", "ew", "edge")}
 EDGE = Caller(CallerKind.GATEWAY, SpiffeId("cluster.local", "istio-system", "edge"))

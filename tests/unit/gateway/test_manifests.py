@@ -17,7 +17,7 @@ from peerd.kube.resources import AUTOSCALER, DEPLOYMENT, DISRUPTION_BUDGET, SERV
 from peerd.limits import GATEWAY_TRUST_BYTES, hits
 from peerd.model.kube.gateway import Gateway
 from peerd.publish.gateway_conditions import GatewayFacts, gateway_status, service_addresses
-from tests.support.gateway_objects import INSTALLATION
+from tests.support.rigs.gateway_objects import INSTALLATION
 
 GOLDEN = Path(__file__).parent / "gateway_workloads"
 

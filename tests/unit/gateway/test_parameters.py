@@ -10,7 +10,7 @@ from peerd.kube.drift import drift, removal_patch, transitions, with_transition_
 from peerd.kube.managed_object import ManagedObject, encode
 from peerd.limits import GATEWAY_PARAMETER_BYTES, hits
 from peerd.model.kube.gateway import Gateway
-from tests.support.gateway_objects import INSTALLATION, a_gateway
+from tests.support.rigs.gateway_objects import INSTALLATION, a_gateway
 
 POD = "deployment.spec.template.spec"
 

@@ -6,7 +6,7 @@ import pytest
 
 from peerd.gateway.peer_probe import ProbeError, TlsProbe, check, find_failure
 from peerd.transport.tls import FixedTls, server_context
-from tests.support.mesh_certs import Authority
+from tests.support.builders.mesh_certs import Authority
 
 IDENTITY = "spiffe://cluster.local/ns/istio-eastwest/sa/eastwest"
 

@@ -12,8 +12,8 @@ from peerd.gateway.revocations import Revocations
 from peerd.identity import ca_create
 from peerd.identity.ca_bundle import bundle_of
 from peerd.state.keyed_log import Table
-from tests.support import cas
-from tests.support.clusters import gone, put
+from tests.support.builders import cas
+from tests.support.rigs.clusters import gone, put
 
 ROOT = ca_create.make_root("test", time.time())
 

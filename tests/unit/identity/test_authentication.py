@@ -10,7 +10,7 @@ from peerd.identity.tokens import TokenRefusedError, VerifiedToken
 from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
 from tests.simulation.loop import run
-from tests.support.fake_stream import FakeStream
+from tests.support.fakes.fake_stream import FakeStream
 
 WEST = SpiffeId("west", "istio-system", "peerd")
 

@@ -8,8 +8,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from peerd import limits
 from peerd.identity import ca_create, pem, x509_builder
 from peerd.identity.ca_bundle import BundleError, bundle_of, load_bundle
-from tests.support import cas
-from tests.support.cas import DAY, NOW
+from tests.support.builders import cas
+from tests.support.builders.cas import DAY, NOW
 
 Files = dict[str, bytes]
 

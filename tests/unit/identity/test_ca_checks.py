@@ -11,8 +11,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from peerd.identity import ca_checks, ca_create, own_certificate, pem, x509_builder
 from peerd.identity.ca_bundle import BundleError, load_bundle
 from peerd.identity.x509_builder import Issuer
-from tests.support import cas
-from tests.support.cas import DAY, NOW
+from tests.support.builders import cas
+from tests.support.builders.cas import DAY, NOW
 
 CA = x509.BasicConstraints(ca=True, path_length=None)
 SERVER, CLIENT = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH

@@ -7,7 +7,7 @@ import pytest
 
 from peerd.identity.ca_bundle import BundleError, load_bundle
 from peerd.identity.ca_create import ensure_self_signed
-from tests.support.cas import NOW
+from tests.support.builders.cas import NOW
 
 
 def test_the_root_is_created_once_and_kept(tmp_path):

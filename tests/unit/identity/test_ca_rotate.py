@@ -6,8 +6,8 @@ from cryptography import x509
 from peerd.identity import ca_create, ca_rotate, pem
 from peerd.identity.ca_bundle import BundleError, load_bundle
 from peerd.identity.certificate_signer import sign_request
-from tests.support import cas
-from tests.support.cas import NOW
+from tests.support.builders import cas
+from tests.support.builders.cas import NOW
 
 
 def test_a_whole_rotation_never_breaks_a_leaf(tmp_path):

@@ -8,8 +8,8 @@ import pytest
 from peerd.identity import ca_create, ca_rotate, pem
 from peerd.identity.ca_bundle import BundleError
 from peerd.identity.ca_watch import CaDirectory, expiry_warnings, root_expiry
-from tests.support import cas
-from tests.support.cas import DAY, NOW, Turned
+from tests.support.builders import cas
+from tests.support.builders.cas import DAY, NOW, Turned
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ import pytest
 
 from peerd.identity.certificate_rules import ImpersonationRefusedError, check_impersonation
 from peerd.model.identity import Caller, CallerKind, SpiffeId
-from tests.support.pods import REVIEWS, TRUSTED, ZTUNNEL, Pods
+from tests.support.builders.pods import REVIEWS, TRUSTED, ZTUNNEL, Pods
 
 
 def test_a_ztunnel_may_request_identities_of_pods_on_its_node():

@@ -13,11 +13,11 @@ from peerd.identity.certificate_service import CertificateService
 from peerd.identity.certificate_signer import MAX_TTL
 from peerd.model.identity import Caller, CallerKind, CertificateRequest, SpiffeId
 from peerd.transport.base import StatusCode, StreamClosed
-from tests.support import cas
-from tests.support.cas import DAY, NOW, Turned
-from tests.support.fake_stream import FakeStream
-from tests.support.pods import REVIEWS, TRUSTED, ZTUNNEL, Pods
-from tests.support.ztunnel_ca_rules import check_answer
+from tests.support.builders import cas
+from tests.support.builders.cas import DAY, NOW, Turned
+from tests.support.builders.pods import REVIEWS, TRUSTED, ZTUNNEL, Pods
+from tests.support.fakes.fake_stream import FakeStream
+from tests.support.oracles.ztunnel_ca_rules import check_answer
 
 OWN = "spiffe://td/ns/istio-system/sa/ztunnel"
 

@@ -11,9 +11,9 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from peerd import limits
 from peerd.identity import ca_create, certificate_signer, pem, x509_builder
 from peerd.identity.certificate_signer import MAX_TTL, SigningError, SigningFault, sign_request
-from tests.support import cas
-from tests.support.cas import DAY, NOW
-from tests.support.ztunnel_ca_rules import check_answer
+from tests.support.builders import cas
+from tests.support.builders.cas import DAY, NOW
+from tests.support.oracles.ztunnel_ca_rules import check_answer
 
 REVIEWS = "spiffe://cluster.local/ns/shop/sa/reviews"
 

@@ -16,8 +16,8 @@ from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.tls import client_context
-from tests.support.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.peering import SystemClock
+from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.rigs.peering import SystemClock
 
 OWN = SpiffeId("cluster.local", "istio-system", "peerd")
 

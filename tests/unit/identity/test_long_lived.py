@@ -12,9 +12,9 @@ from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.state import keyed_log
 from peerd.state.journal import StateError
 from peerd.state.keyed_log import Table
-from tests.support.cas import DAY, NOW
-from tests.support.fake_objects import FakeObjects
-from tests.support.virtual import virtual
+from tests.support.builders.cas import DAY, NOW
+from tests.support.fakes.fake_objects import FakeObjects
+from tests.support.rigs.virtual import virtual
 
 GATEWAY = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", "gateway"))
 

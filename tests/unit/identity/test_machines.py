@@ -15,7 +15,7 @@ from peerd.model.kube.core import Namespace
 from peerd.model.kube.istio import WorkloadEntry, WorkloadEntrySpec
 from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.transport.base import StatusCode, StreamClosed
-from tests.support.fake_stream import FakeStream
+from tests.support.fakes.fake_stream import FakeStream
 
 
 def caller(account="legacy", namespace="shop", pod=""):

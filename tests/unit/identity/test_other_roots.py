@@ -10,7 +10,7 @@ from peerd.model.changes import ObjectChange
 from peerd.model.kube.core import ConfigMap, Namespace
 from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.model.mesh import Settings
-from tests.support.cas import NOW
+from tests.support.builders.cas import NOW
 
 ONE = pem.write_certificates(ca_create.make_root("one", NOW).certificate)
 TWO = pem.write_certificates(ca_create.make_root("two", NOW).certificate)

@@ -11,8 +11,8 @@ from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.certificate_signer import SigningError
 from peerd.identity.own_certificate import CaIdentity, OwnTls
 from peerd.model.identity import SpiffeId
-from tests.support import cas
-from tests.support.cas import DAY, NOW, Turned
+from tests.support.builders import cas
+from tests.support.builders.cas import DAY, NOW, Turned
 
 IDENTITY = "spiffe://td/ns/istio-system/sa/peerd"
 

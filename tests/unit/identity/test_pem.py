@@ -6,7 +6,7 @@ import pytest
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, pkcs7
 
 from peerd.identity import pem
-from tests.support import cas
+from tests.support.builders import cas
 
 ONE, TWO = cas.ca("one"), cas.ca("two")
 BOTH = pem.write_certificates(ONE.certificate, TWO.certificate)

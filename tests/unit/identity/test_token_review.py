@@ -12,9 +12,9 @@ from peerd.identity.token_review import BAD_SECONDS, GOOD_SECONDS, TokenReviewVe
 from peerd.identity.tokens import SHOWN_BY, TokenRefusedError, VerifiedToken
 from peerd.kube.base import ApiUnreachableError, Response
 from tests.simulation.loop import SimClock
-from tests.support.fake_apiserver import Faults, Scripted, kinds
-from tests.support.fake_apiserver.server import FakeToken
-from tests.support.virtual import virtual
+from tests.support.fakes.fake_apiserver import Faults, Scripted, kinds
+from tests.support.fakes.fake_apiserver.server import FakeToken
+from tests.support.rigs.virtual import virtual
 
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 ZTUNNEL = FakeToken("istio-system/ztunnel", pod=("ztunnel-1", "u1"))

@@ -5,7 +5,7 @@ import pytest
 from peerd import limits
 from peerd.identity import jwt, local_tokens
 from peerd.identity.tokens import JwksVerifier, TokenRefusedError, VerifiedToken, read_claims
-from tests.support.cas import NOW, Turned
+from tests.support.builders.cas import NOW, Turned
 
 ISSUER = local_tokens.make_issuer()
 

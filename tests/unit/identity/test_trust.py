@@ -12,7 +12,7 @@ from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.peering.core.resources import decode_peer_info, encode_peer_info
 from peerd.transport.tls import public_key_sha256
 from peerd.xds.core.protobuf import decode_frame
-from tests.support.cas import DAY, NOW, bundle_of, cluster_files
+from tests.support.builders.cas import DAY, NOW, bundle_of, cluster_files
 
 OLD, NEW = (ca_create.make_root(name, NOW - 30 * DAY) for name in ("old", "new"))
 OLD_KEY, NEW_KEY = (public_key_sha256(each.certificate) for each in (OLD, NEW))

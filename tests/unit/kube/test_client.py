@@ -5,9 +5,9 @@ import pytest
 from peerd.kube.base import ApiError, ApiUnreachableError, Response
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import Resource
-from tests.support.fake_apiserver import Scripted, kinds
-from tests.support.kube_objects import kube_object
-from tests.support.virtual import virtual
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.fake_apiserver import Scripted, kinds
+from tests.support.rigs.virtual import virtual
 
 PODS = Resource("", "v1", "pods", "Pod")
 ENTRIES = Resource("networking.istio.io", "v1", "serviceentries", "ServiceEntry")

@@ -17,7 +17,7 @@ from peerd.kube.http import Credentials, HttpTransport
 from peerd.kube.kubeconfig import CredentialsError
 from peerd.kube.messages import read_event, read_page
 from tests.support.apiserver import keys, kubeconfig
-from tests.support.http_server import serving
+from tests.support.fakes.http_server import serving
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,7 @@ import pytest
 
 from peerd.kube.client import KubeClient
 from peerd.kube.istiod_webhook import CONFIGURATION, explain, find_problem
-from tests.support.fake_objects import FakeObjects
+from tests.support.fakes.fake_objects import FakeObjects
 
 COMMAND = "kubectl delete validatingwebhookconfiguration istiod-default-validator"
 

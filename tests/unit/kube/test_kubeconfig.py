@@ -14,7 +14,7 @@ from peerd.kube.http import Credentials, HttpTransport
 from peerd.kube.kubeconfig import CredentialsError, choose_proxy
 from tests.support import helm
 from tests.support.apiserver import keys, kubeconfig
-from tests.support.http_server import serving
+from tests.support.fakes.http_server import serving
 
 VERSION = "client.authentication.k8s.io/v1"
 PLUGIN = {"apiVersion": VERSION, "command": "./login", "interactiveMode": "IfAvailable"}

@@ -9,8 +9,8 @@ from peerd.app.parts import SystemClock
 from peerd.kube.base import ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import DURATION, MARGIN, Lease
-from tests.support.fake_objects import FakeObjects, status
-from tests.support.stepping import SteppedTime
+from tests.support.fakes.fake_objects import FakeObjects, status
+from tests.support.fakes.stepping import SteppedTime
 
 
 def a_lease(api, name, clock, changed):

@@ -14,9 +14,9 @@ from peerd.kube.reflector import ABSENT_SECONDS, PAGE_SECONDS, SILENCE_SECONDS, 
 from peerd.kube.resources import Resource
 from peerd.limits import LIST_PAGE_OBJECTS
 from tests.simulation.loop import run
-from tests.support.fake_apiserver import Scripted, kinds, server
-from tests.support.fake_apiserver.faults import error_event, status
-from tests.support.virtual import virtual
+from tests.support.fakes.fake_apiserver import Scripted, kinds, server
+from tests.support.fakes.fake_apiserver.faults import error_event, status
+from tests.support.rigs.virtual import virtual
 
 PODS = Target((Resource("", "v1", "pods", "Pod"),))
 ENTRIES = Target(

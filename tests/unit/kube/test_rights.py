@@ -6,9 +6,9 @@ from peerd.kube.base import ApiError, Response
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import GATEWAY, LEASE, POD, SERVICE_ENTRY
 from peerd.kube.rights import MissingRight, Right, Rights, RightsTransport, refused_right
-from tests.support.fake_apiserver import kinds
-from tests.support.fake_apiserver.faults import refused, status
-from tests.support.stepping import SteppedTime
+from tests.support.fakes.fake_apiserver import kinds
+from tests.support.fakes.fake_apiserver.faults import refused, status
+from tests.support.fakes.stepping import SteppedTime
 
 ENTRY = {"metadata": {"namespace": "shop", "name": "e"}, "spec": {"hosts": ["a.example"]}}
 

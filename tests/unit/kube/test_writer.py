@@ -4,8 +4,8 @@ import pytest
 
 from peerd.kube.notices import NoticeKind
 from peerd.kube.objects import Ref, live_object
-from tests.support.fake_objects import FakeObjects
-from tests.support.writer_rig import ENTRIES, REF, WriterRig, entry
+from tests.support.fakes.fake_objects import FakeObjects
+from tests.support.rigs.writer_rig import ENTRIES, REF, WriterRig, entry
 
 
 class Rig(WriterRig):

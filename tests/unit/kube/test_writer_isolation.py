@@ -12,9 +12,9 @@ from peerd.kube.objects import Ref
 from peerd.kube.resources import Resource
 from peerd.kube.writer import Writer
 from tests.simulation.loop import SimClock
-from tests.support.fake_objects import FakeObjects, status
-from tests.support.virtual import virtual
-from tests.support.writer_rig import ENTRIES, entry
+from tests.support.fakes.fake_objects import FakeObjects, status
+from tests.support.rigs.virtual import virtual
+from tests.support.rigs.writer_rig import ENTRIES, entry
 
 OTHERS = Resource("apps", "v1", "deployments", "Deployment")
 WEBHOOK = Response(500, b'{"message":"Internal error occurred: failed calling webhook \\"v.example.com\\""}')

@@ -6,9 +6,9 @@ from peerd.kube.base import ApiUnreachableError, Response
 from peerd.kube.notices import NoticeKind
 from peerd.kube.objects import Ref, live_object
 from peerd.limits import KUBE_WRITE_S, KUBE_WRITES, OBJECT_WRITES, hits
-from tests.support.fake_apiserver.faults import refused
-from tests.support.fake_objects import status
-from tests.support.writer_rig import ENTRIES, REF, STATUS, WriterRig, condition, conditions, entry
+from tests.support.fakes.fake_apiserver.faults import refused
+from tests.support.fakes.fake_objects import status
+from tests.support.rigs.writer_rig import ENTRIES, REF, STATUS, WriterRig, condition, conditions, entry
 
 
 @pytest.fixture

@@ -10,8 +10,8 @@ from peerd.kube.client import KubeClient
 from peerd.kube.objects import LiveObject, Ref
 from peerd.kube.resources import Resource
 from peerd.kube.writer import Writer
-from tests.support.fake_objects import FakeObjects, status
-from tests.support.stepping import SteppedTime
+from tests.support.fakes.fake_objects import FakeObjects, status
+from tests.support.fakes.stepping import SteppedTime
 
 ENTRIES = Resource("networking.istio.io", "v1", "serviceentries", "ServiceEntry")
 NAMES = [f"autogen.shop.{letter}" for letter in "abcdef"]

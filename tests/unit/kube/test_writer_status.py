@@ -3,7 +3,7 @@
 import pytest
 
 from peerd.kube.objects import LiveObject
-from tests.support.writer_rig import STATUS, WriterRig, condition, conditions
+from tests.support.rigs.writer_rig import STATUS, WriterRig, condition, conditions
 
 
 class Rig(WriterRig):

@@ -18,7 +18,7 @@ from peerd.observe.traffic import Pair
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import TypeView
-from tests.support.page_facts import DAY, NOW, certificate, name, peer, snapshot, stream
+from tests.support.builders.page_facts import DAY, NOW, certificate, name, peer, snapshot, stream
 
 ROOT = pathlib.Path(__file__).parents[3]
 

@@ -8,7 +8,7 @@ import pytest
 
 from peerd import limits
 from peerd.observe.http import HttpServer
-from tests.support.crowds import Clients, first_bytes, is_waiting
+from tests.support.fakes.crowds import Clients, first_bytes, is_waiting
 
 KUBELET, TENANT = "127.0.0.1", "127.0.0.2"
 PROBE, SCRAPE, DEBUG = (b"GET /%s HTTP/1.1\r\n\r\n" % path for path in (b"ready", b"metrics", b"debug"))

@@ -9,7 +9,7 @@ from peerd.observe.page.page import page
 from peerd.peering.core.resources import encode_view
 from peerd.peering.core.session import PeerState
 from peerd.xds.core.protobuf import decode_frame
-from tests.support.page_facts import NAMES, NOW, peer, snapshot
+from tests.support.builders.page_facts import NAMES, NOW, peer, snapshot
 
 
 def shows(cluster, view, state=PeerState.LIVE, **counts):

@@ -4,7 +4,7 @@ from itertools import combinations
 
 from peerd.observe.page.findings import Finding, Level
 from peerd.observe.page.mesh_picture import Link, Site, draw_mesh, group
-from tests.support.html_page import read_page
+from tests.support.oracles.html_page import read_page
 
 LIVE, STALE = Finding(Level.GOOD, "live"), Finding(Level.ERROR, "stale")
 OWN = Site("", "east", Finding(Level.GOOD, "ready"))

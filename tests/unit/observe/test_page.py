@@ -16,8 +16,8 @@ from peerd.observe.page.table import size
 from peerd.observe.traffic import Pair, Traffic
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
-from tests.support.html_page import read_page
-from tests.support.page_facts import DAY, HEALTHY, NAMES, Names, name, peer, snapshot, stream
+from tests.support.builders.page_facts import DAY, HEALTHY, NAMES, Names, name, peer, snapshot, stream
+from tests.support.oracles.html_page import read_page
 
 REFUSED = peer("south", PeerState.REFUSED, "the certificate has expired")
 PROBLEM = Diagnostic("Service/shop/a", "spec.ports", "is wrong", "correct it")

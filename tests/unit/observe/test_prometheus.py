@@ -10,7 +10,7 @@ from aiohttp import web
 from peerd.observe import prometheus
 from peerd.observe.prometheus import Prometheus
 from tests.support.apiserver import keys
-from tests.support.http_server import serving
+from tests.support.fakes.http_server import serving
 
 RECORDED = Path(__file__).with_name("prometheus-traffic.json").read_bytes()
 

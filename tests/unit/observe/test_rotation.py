@@ -11,7 +11,7 @@ from peerd.observe.page.page import page
 from peerd.observe.rotation import Member, Urgency, before_removal, before_signing, stages
 from peerd.operate.roots import members
 from peerd.peering.core.session import PeerState
-from tests.support.page_facts import DAY, NAMES, NOW, peer, snapshot
+from tests.support.builders.page_facts import DAY, NAMES, NOW, peer, snapshot
 
 OLD = Root("a" * 64, "CN=old", NOW + 30 * DAY, "cluster.local", NOW - 300 * DAY)
 NEW = Root("b" * 64, "CN=new", NOW + 3000 * DAY, "cluster.local", NOW - 2 * DAY)

@@ -7,7 +7,7 @@ import yaml
 from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import IDS
 from peerd.operate.check.facts import ClusterFacts
-from tests.support.checked_facts import NOW, cluster, mesh, pod, replica
+from tests.support.builders.checked_facts import NOW, cluster, mesh, pod, replica
 
 TOKEN = "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJwZWVyZCJ9.c2lnbmF0dXJl"
 KEY = "-----BEGIN EC PRIVATE KEY-----\nMHcCAQEE\n-----END EC PRIVATE KEY-----"

@@ -5,7 +5,7 @@ import yaml
 
 from peerd.operate.card import read_card, write_card
 from peerd.operate.errors import NotDoneError
-from tests.support.cards import card
+from tests.support.builders.cards import card
 
 TREE = write_card(card(region="eu"))
 

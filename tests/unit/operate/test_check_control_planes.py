@@ -5,7 +5,7 @@ import pytest
 from peerd.operate.check import control_planes
 from peerd.operate.check.facts import UnknownError
 from peerd.operate.check.findings import Level
-from tests.support.checked_facts import cluster, mesh, metadata, one, overview, problems, replica
+from tests.support.builders.checked_facts import cluster, mesh, metadata, one, overview, problems, replica
 
 REFUSED = {
     "object": "Namespace/istio-system",

@@ -8,7 +8,7 @@ from peerd.operate.check.catalogue import CHECKS
 from peerd.operate.check.facts import UnknownError
 from peerd.operate.check.findings import Level
 from peerd.publish.service_conditions import FEDERATED
-from tests.support.checked_facts import (
+from tests.support.builders.checked_facts import (
     HOURS_AGO,
     SECONDS_AGO,
     cluster,

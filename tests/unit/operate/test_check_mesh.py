@@ -6,7 +6,7 @@ from peerd.identity import ca_create
 from peerd.operate.check import certificates, networks
 from peerd.operate.check.findings import Level
 from peerd.transport.tls import public_key_sha256
-from tests.support.checked_facts import (
+from tests.support.builders.checked_facts import (
     NOW,
     ROOT,
     cluster,

@@ -7,7 +7,7 @@ from peerd.operate.check import report
 from peerd.operate.check.catalogue import CHECKS, IDS, MESH_CHECKS
 from peerd.operate.check.facts import ClusterFacts
 from peerd.operate.check.findings import Level
-from tests.support.checked_facts import NOW, cluster, mesh, peer_row, replica
+from tests.support.builders.checked_facts import NOW, cluster, mesh, peer_row, replica
 
 LOST = replica("east", peers=[peer_row("istio-system/west", "west", "stale", reason="no heartbeat")])
 BROKEN = cluster("east", "west", replicas=(LOST,))

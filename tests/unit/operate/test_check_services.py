@@ -4,7 +4,16 @@ import pytest
 
 from peerd.operate.check import services
 from peerd.operate.check.findings import Level
-from tests.support.checked_facts import cluster, condition, mesh, metadata, one, overview, problems, replica
+from tests.support.builders.checked_facts import (
+    cluster,
+    condition,
+    mesh,
+    metadata,
+    one,
+    overview,
+    problems,
+    replica,
+)
 
 FEDERATED = condition(
     "peering.peerd.io/Federated", message="reviews.shop.mesh.internal is served by clusters east"

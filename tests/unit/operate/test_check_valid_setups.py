@@ -6,7 +6,7 @@ import pytest
 from peerd.operate.check import report
 from peerd.operate.check.catalogue import IDS
 from peerd.operate.check.findings import Level
-from tests.support.checked_facts import (
+from tests.support.builders.checked_facts import (
     ROOT,
     SECONDS_AGO,
     cluster,

@@ -13,8 +13,18 @@ from peerd.operate.check import links
 from peerd.transport import dial as dialling
 from peerd.transport.http2 import Http2Server
 from peerd.transport.tls import FixedTls
-from tests.support.checked_facts import cluster, dial, mesh, one, overview, peer_row, pod, probe, replica
-from tests.support.mesh_certs import Authority
+from tests.support.builders.checked_facts import (
+    cluster,
+    dial,
+    mesh,
+    one,
+    overview,
+    peer_row,
+    pod,
+    probe,
+    replica,
+)
+from tests.support.builders.mesh_certs import Authority
 
 ROOT, OTHER = Authority("root"), Authority("other")
 CONTROL, DATA = "203.0.113.7:15012", "203.0.113.7:15008"

@@ -6,7 +6,7 @@ from peerd.model.federation import GatewayNamespaces
 from peerd.operate.errors import NotDoneError
 from peerd.operate.expose import choose_namespace, common_place, find_present
 from peerd.operate.manifests import east_west_gateway
-from tests.support.cards import overview
+from tests.support.builders.cards import overview
 
 
 def where(run=(), east_west=("istio-system", "istio-eastwest")):

@@ -10,7 +10,7 @@ from peerd.operate.links import Side
 from peerd.operate.manifests import remote_gateway
 from peerd.operate.overview import Certificate, Certificates
 from peerd.publish.link_manifests import link_name
-from tests.support.cards import ISSUER, ROOT, card, gateway, overview
+from tests.support.builders.cards import ISSUER, ROOT, card, gateway, overview
 
 
 def side(**changed):

@@ -9,8 +9,8 @@ from peerd.model.generated import FIELD_MANAGER
 from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
 from peerd.operate.machines.objects import Machine, Port
-from tests.support.fake_apiserver import kinds
-from tests.support.fake_apiserver.storage import Definition
+from tests.support.fakes.fake_apiserver import kinds
+from tests.support.fakes.fake_apiserver.storage import Definition
 
 PORTS = (Port("http", 80, 8080),)
 

@@ -13,7 +13,7 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
 from peerd.operate.machines.folder import Access, files_of, write_folder
 from peerd.operate.machines.objects import Machine, Port, objects_of, read_machine
-from tests.support.derived import derive
+from tests.support.rigs.derived import derive
 
 PORTS = (Port("http-web", 80, 8080), Port("tcp-9", 9, 9))
 

@@ -17,10 +17,10 @@ from peerd.operate.control_plane import find_replicas, running_replicas
 from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
 from peerd.operate.namespaces import component_namespaces
-from tests.support import checked_facts as facts
-from tests.support.fake_apiserver import kinds
-from tests.support.fake_apiserver.server import Definition
-from tests.support.kube_objects import kube_object
+from tests.support.builders import checked_facts as facts
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.fake_apiserver import kinds
+from tests.support.fakes.fake_apiserver.server import Definition
 
 PEERD = {"app.kubernetes.io/name": "peerd"}
 

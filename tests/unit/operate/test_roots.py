@@ -10,7 +10,7 @@ from peerd.operate.check.certificates import roots as check
 from peerd.operate.check.findings import Level
 from peerd.operate.control_plane import PageError
 from peerd.transport.tls import public_key_sha256
-from tests.support.checked_facts import NOW, ROOT, cluster, mesh, overview, replica
+from tests.support.builders.checked_facts import NOW, ROOT, cluster, mesh, overview, replica
 
 OLD, NEW = public_key_sha256(ROOT.certificate), "b" * 64
 LONG_AGO, YESTERDAY, TODAY = "2025-01-01T00:00:00Z", "2025-12-20T00:00:00Z", "2025-12-22T10:00:00Z"

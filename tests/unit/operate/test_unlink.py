@@ -6,7 +6,7 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.link import Wanted, plan
 from peerd.operate.links import Link, Side
 from peerd.operate.unlink import Effect, _check_owner, effect, sentences
-from tests.support.cards import card, overview
+from tests.support.builders.cards import card, overview
 
 WEST, NORTH = "istio-system/to-west", "istio-system/to-north"
 

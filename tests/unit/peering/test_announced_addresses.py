@@ -9,9 +9,9 @@ from peerd.peering import link
 from peerd.peering.core.session import PeerState
 from peerd.peering.targets import resolver_of_announced
 from peerd.transport.address import split_address
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, renamed, service
-from tests.support.ports import unused_ports
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peering import PeeringCluster, renamed, service
+from tests.support.rigs.ports import unused_ports
 
 
 @pytest.fixture(scope="module")

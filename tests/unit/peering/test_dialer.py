@@ -20,8 +20,8 @@ from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer, resolve_host
 from peerd.peering.peers import PeerTable
 from peerd.transport.base import Channel, PeerCertificate, StatusCode, StreamClosed
-from tests.support.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.peering import SystemClock
+from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.rigs.peering import SystemClock
 
 KEY = ObjectKey("istio-system", "west")
 REMOTE = RemotePeer(KEY, "west", "net", ("west.test",), 15012, "cluster.local", "istio-system", "peerd")

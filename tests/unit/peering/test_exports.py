@@ -7,8 +7,8 @@ import pytest
 from peerd.model.address import Locality, Workload
 from peerd.model.federation import Capacity, FederationScope
 from peerd.peering.exports import ExportAnnouncer, PeerExports
-from tests.support.peering import service
-from tests.support.timers import Timers
+from tests.support.fakes.timers import Timers
+from tests.support.rigs.peering import service
 
 NAME = "shop/reviews"
 

@@ -28,7 +28,7 @@ from peerd.peering.core.resources import encode_federated_service, encode_peer_i
 from peerd.peering.core.session import ResumeState
 from peerd.peering.core.storage import ImportStorage, StoredPeer, StoredResource
 from peerd.peering.core.subscription import Put
-from tests.support.peering import service
+from tests.support.rigs.peering import service
 from tests.unit.peering.west import EAST, INFO, KEY, REMOTE, received
 
 NOW = 1_000_000.0

@@ -15,9 +15,9 @@ from peerd.peering.core.resources import encode_federated_service, encode_peer_i
 from peerd.peering.core.session import PeerEvent, PeerState
 from peerd.peering.dialer import Dialer
 from peerd.peering.peers import PeerTable
-from tests.support.delta import FakeClock
-from tests.support.memory_transport import MemoryNetwork
-from tests.support.peering import service
+from tests.support.fakes.memory_transport import MemoryNetwork
+from tests.support.rigs.delta import FakeClock
+from tests.support.rigs.peering import service
 from tests.unit.peering.west import EAST, INFO, KEY, REMOTE, received
 
 MANY = 3 * IMPORT_BATCH

@@ -7,8 +7,8 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.peering import tellers as choice
 from peerd.peering.core.members import CAPABILITY
 from peerd.peering.tellers import Tellers
-from tests.support.mesh_certs import Authority
-from tests.support.peering import PeeringCluster, renamed
+from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peering import PeeringCluster, renamed
 from tests.unit.peering.test_linking import member
 
 

@@ -10,7 +10,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.peering.access import PeerAuthorizer
 from peerd.peering.core.messages import Hello
 from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
-from tests.support.fake_stream import FakeStream
+from tests.support.fakes.fake_stream import FakeStream
 
 OWN = SpiffeId("cluster.local", "istio-system", "peerd")
 WEST = RemotePeer(

@@ -5,7 +5,7 @@ import pytest
 from peerd.peering.core.importer import Importer
 from peerd.peering.core.session import PeerEvent, PeerState
 from peerd.peering.peers import PeerTable, PeerTraffic
-from tests.support.delta import FakeClock
+from tests.support.rigs.delta import FakeClock
 from tests.unit.peering.west import EAST, KEY, REMOTE
 
 

@@ -4,7 +4,7 @@ import asyncio
 
 from peerd.limits import PEER_ROUND_MS
 from peerd.peering.rounds import Rounds
-from tests.support.virtual import virtual
+from tests.support.rigs.virtual import virtual
 
 ROUND = PEER_ROUND_MS.value
 

@@ -16,9 +16,9 @@ from peerd.peering.core.messages import HEARTBEAT_METHOD, Hello
 from peerd.peering.server import PeerService
 from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
 from peerd.xds.core.messages import delta_request, parse_delta_response
-from tests.support.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.mesh_certs import PEERD
-from tests.support.peering import SystemClock, service
+from tests.support.builders.mesh_certs import PEERD
+from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.rigs.peering import SystemClock, service
 
 CERTIFICATE = PeerCertificate((PEERD,), "0" * 64, 2e9)
 

@@ -10,7 +10,7 @@ from peerd.model.resource import FEDERATED_SERVICE, PEER_INFO
 from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info
 from peerd.peering.persistence import ImportJournal
-from tests.support.peering import service
+from tests.support.rigs.peering import service
 from tests.unit.peering.west import EAST, INFO, KEY, REMOTE, received
 
 NOW = 1_000_000.0

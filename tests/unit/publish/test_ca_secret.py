@@ -15,10 +15,10 @@ from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.resources import OPERATOR_CA, SELF_SIGNED_CA
 from peerd.model.generated import GENERATED_LABEL
 from peerd.publish.ca_secret import _changed, open_ca
-from tests.support.cas import NOW, Turned, self_signed_files
-from tests.support.fake_apiserver import kinds
-from tests.support.kube_objects import kube_object
-from tests.support.virtual import virtual
+from tests.support.builders.cas import NOW, Turned, self_signed_files
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.fake_apiserver import kinds
+from tests.support.rigs.virtual import virtual
 
 
 def secret(name, files):

@@ -15,7 +15,7 @@ from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import ObjectKey
 from peerd.publish.cluster_allocations import ClusterAllocations
 from peerd.publish.disk_allocations import REST_SECONDS
-from tests.support.stepping import SteppedTime
+from tests.support.fakes.stepping import SteppedTime
 
 REVIEWS, RATINGS = "reviews.shop.mesh.internal", "ratings.shop.mesh.internal"
 FIRST, SECOND = Allocation(b"\xf0\x40\0\x05", b""), Allocation(b"\xf0\x40\0\x06", b"")

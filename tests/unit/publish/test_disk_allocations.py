@@ -5,7 +5,7 @@ import pytest
 from peerd.model.federation import Allocation
 from peerd.publish.disk_allocations import REST_SECONDS, DiskAllocations
 from peerd.state.keyed_log import Table
-from tests.support.stepping import SteppedTime
+from tests.support.fakes.stepping import SteppedTime
 
 
 def first_free(host, pool, taken):

@@ -24,11 +24,11 @@ from peerd.publish.events import (
 )
 from peerd.publish.remote_secrets import INTERVAL, RemoteSecrets
 from tests.simulation.loop import SimClock
-from tests.support.fake_apiserver import Scripted, kinds
-from tests.support.fake_apiserver.storage import Definition
-from tests.support.fake_objects import FakeObjects, status
-from tests.support.stepping import SteppedTime
-from tests.support.virtual import virtual
+from tests.support.fakes.fake_apiserver import Scripted, kinds
+from tests.support.fakes.fake_apiserver.storage import Definition
+from tests.support.fakes.fake_objects import FakeObjects, status
+from tests.support.fakes.stepping import SteppedTime
+from tests.support.rigs.virtual import virtual
 
 GATEWAYS = Resource("gateway.networking.k8s.io", "v1", "gateways", "Gateway")
 NODES = Resource("", "v1", "nodes", "Node", namespaced=False)

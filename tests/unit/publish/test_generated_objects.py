@@ -4,8 +4,17 @@ from peerd.limits import GENERATED_BYTES, hits
 from peerd.model.federation import FederatedName
 from peerd.model.generated import GeneratedPort
 from peerd.publish.generated_manifests import CLUSTERS
-from tests.support.fake_objects import FakeObjects
-from tests.support.generated_objects import NOBODY, NORTH, WEST, Process, endpoints, entry, key_of, puts
+from tests.support.builders.generated_objects import (
+    NOBODY,
+    NORTH,
+    WEST,
+    Process,
+    endpoints,
+    entry,
+    key_of,
+    puts,
+)
+from tests.support.fakes.fake_objects import FakeObjects
 
 
 async def started(*generated, unheard=NOBODY, api=None):

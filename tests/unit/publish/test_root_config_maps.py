@@ -18,9 +18,9 @@ from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.publish import root_config_maps
 from peerd.publish.root_config_maps import RootConfigMaps
 from tests.simulation.loop import SimClock
-from tests.support.cas import bundle_of, self_signed_files
-from tests.support.fake_apiserver import Faults, Scripted, kinds
-from tests.support.virtual import virtual
+from tests.support.builders.cas import bundle_of, self_signed_files
+from tests.support.fakes.fake_apiserver import Faults, Scripted, kinds
+from tests.support.rigs.virtual import virtual
 
 FIRST, SECOND = bundle_of(self_signed_files()), bundle_of(self_signed_files())
 

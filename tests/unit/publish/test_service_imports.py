@@ -5,8 +5,8 @@ import pytest
 from peerd.model.address import AppProtocol
 from peerd.model.federation import FederatedPort
 from peerd.model.generated import GeneratedServiceImport
-from tests.support.fake_objects import FakeObjects
-from tests.support.generated_objects import NOBODY, WEST, Process, puts
+from tests.support.builders.generated_objects import NOBODY, WEST, Process, puts
+from tests.support.fakes.fake_objects import FakeObjects
 
 NAME = ("serviceimports", "shop", "reviews")
 

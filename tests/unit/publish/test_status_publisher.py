@@ -17,8 +17,8 @@ from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
 from peerd.publish.service_conditions import FEDERATED
 from peerd.publish.status_publisher import PEERD_CONDITIONS, StatusPublisher
-from tests.support.fake_objects import FakeObjects
-from tests.support.stepping import SteppedTime
+from tests.support.fakes.fake_objects import FakeObjects
+from tests.support.fakes.stepping import SteppedTime
 
 WEST = ObjectKey("ns", "west")
 TYPES = {"gateways": Gateway, "gatewayclasses": GatewayClass, "services": Service}

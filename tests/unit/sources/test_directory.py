@@ -10,7 +10,7 @@ from peerd.model.diagnostic import Severity
 from peerd.model.kube.istio import PolicyRule
 from peerd.sources.base import SourceError
 from peerd.sources.directory import DirectorySource
-from tests.support.stepping import SteppedTime
+from tests.support.fakes.stepping import SteppedTime
 
 
 class Sink:

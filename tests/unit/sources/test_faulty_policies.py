@@ -14,7 +14,7 @@ from peerd.model.kube.kinds import AUTHORIZATION_POLICY, PEER_AUTHENTICATION
 from peerd.model.kube.meta import ObjectKey
 from peerd.sources.kubernetes import KindObjects
 from peerd.sources.manifests import parse
-from tests.support.kube_objects import kube_object
+from tests.support.builders.kube_objects import kube_object
 
 POLICY = kube_object(
     "AuthorizationPolicy",

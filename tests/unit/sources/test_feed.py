@@ -9,8 +9,8 @@ import pytest
 from peerd.sources import feed
 from peerd.sources.feed import FeedSource
 from peerd.sources.joined import JoinedSource
-from tests.support.fake_apiserver.kinds import service_entry
-from tests.support.recorded_sink import running
+from tests.support.fakes.fake_apiserver.kinds import service_entry
+from tests.support.fakes.recorded_sink import running
 
 Script = list[list[Any] | Exception]
 ONE, TWO = service_entry("ext", "one.example"), service_entry("ext", "two.example")

@@ -8,8 +8,8 @@ from aiohttp import web
 from peerd.sources import http_feed
 from peerd.sources.choose import choose
 from peerd.sources.http_feed import read_http
-from tests.support.fake_apiserver.kinds import service_entry
-from tests.support.http_server import serving
+from tests.support.fakes.fake_apiserver.kinds import service_entry
+from tests.support.fakes.http_server import serving
 from tests.unit.sources.test_feed import run
 
 ONE = service_entry("ext", "one.example")

@@ -10,7 +10,7 @@ from peerd.kube.messages import ObjectVersion
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
 from peerd.sources.istiod import IstiodWatch
-from tests.support.istiod_stand_in import RIGHT, deployment
+from tests.support.fakes.istiod_stand_in import RIGHT, deployment
 
 KEY = ObjectKey("istio-system", "istiod")
 SAFE = IstiodFlags(True)

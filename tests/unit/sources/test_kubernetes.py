@@ -12,11 +12,11 @@ from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALU
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import ObjectKey
 from peerd.sources.kubernetes import Batcher, KubernetesSource
-from tests.support import recorded_sink
-from tests.support.fake_apiserver import Scripted, kinds
-from tests.support.kube_objects import kube_object
-from tests.support.recorded_sink import RecordedSink
-from tests.support.virtual import virtual
+from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes import recorded_sink
+from tests.support.fakes.fake_apiserver import Scripted, kinds
+from tests.support.fakes.recorded_sink import RecordedSink
+from tests.support.rigs.virtual import virtual
 
 AUTOGEN = ("ServiceEntry", ObjectKey("shop", "autogen"))
 

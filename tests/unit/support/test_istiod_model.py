@@ -4,8 +4,8 @@ import pytest
 
 from peerd.api.istio import workload_pb2
 from peerd.model.address import Service, Workload
-from tests.support.golden import address_json, expected_of, input_of, normalised
-from tests.support.istiod_model import Flags, istiod
+from tests.support.oracles.golden import address_json, expected_of, input_of, normalised
+from tests.support.oracles.istiod_model import Flags, istiod
 
 # The recordings used istiod's defaults: Services select WorkloadEntries, and there is no multi-network.
 DEFAULTS = Flags(services_select_entries=True)

@@ -25,7 +25,7 @@ from peerd.model.address import (
     Workload,
     WorkloadStatus,
 )
-from tests.support.ztunnel_choice import DOUBLE_HBONE, HBONE, TCP, Client, RefusedError, Ztunnel
+from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, HBONE, TCP, Client, RefusedError, Ztunnel
 
 VIP = b"\xf0\x40\x00\x01"
 WAY = NetworkAddress("west", b"\xc6\x33\x64\x14")

@@ -31,7 +31,7 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, PEER_INFO, Resource
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.protobuf import any_header, frame, version_of
-from tests.support.ztunnel_rules import payload_violations, violations, world_violations
+from tests.support.oracles.ztunnel_rules import payload_violations, violations, world_violations
 
 GATEWAY = GatewayAddress(NetworkAddress("net2", b"\xc6\x33\x64\x02"), 15008)
 SAN = "spiffe://cluster.local/ns/ns/sa/default"

@@ -17,7 +17,7 @@ from peerd.transport.http2_frames import frame
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tasks import Turns
 from peerd.transport.visitors import Visitor, Visitors
-from tests.support.virtual import virtual
+from tests.support.rigs.virtual import virtual
 
 KIB, MIB = 1 << 10, 1 << 20
 TENANT = Allowance("namespace shop")

@@ -11,8 +11,8 @@ from peerd.transport import dial as module
 from peerd.transport.dial import DialError, Step, dial
 from peerd.transport.http2 import Http2Server
 from peerd.transport.tls import FixedTls, server_context
-from tests.support.mesh_certs import PEERD, Authority
-from tests.support.ports import unused_ports
+from tests.support.builders.mesh_certs import PEERD, Authority
+from tests.support.rigs.ports import unused_ports
 
 ROOT, OTHER = Authority("root"), Authority("other")
 

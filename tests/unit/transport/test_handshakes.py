@@ -14,9 +14,9 @@ from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.http2_options import FOR_PEERS
 from peerd.transport.log_limit import LogLimit
 from peerd.transport.tls import FixedTls
-from tests.support.crowds import Clients, client_hello, first_bytes, is_waiting
-from tests.support.mesh_certs import Authority
-from tests.support.virtual import virtual
+from tests.support.builders.mesh_certs import Authority
+from tests.support.fakes.crowds import Clients, client_hello, first_bytes, is_waiting
+from tests.support.rigs.virtual import virtual
 
 GATEWAY, OTHER = "127.0.0.1", "127.0.0.2"
 HELLO = client_hello()

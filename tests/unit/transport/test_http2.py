@@ -13,7 +13,7 @@ from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import Http2Channel, Http2Server, join_address, split_address
 from peerd.transport.http2_options import Http2Options
 from peerd.transport.tls import FixedTls
-from tests.support.mesh_certs import Authority
+from tests.support.builders.mesh_certs import Authority
 
 ECHO, FAIL, HOLD, GREET = "/t.T/Echo", "/t.T/Fail", "/t.T/Hold", "/t.T/Greet"
 

@@ -11,7 +11,7 @@ from peerd.transport.address import split_address
 from peerd.transport.http2 import Http2Server
 from peerd.transport.tasks import stop_listening
 from peerd.transport.tls import FixedTls
-from tests.support.mesh_certs import Authority
+from tests.support.builders.mesh_certs import Authority
 
 LOOPS = {"asyncio": asyncio.new_event_loop, "uvloop": uvloop.new_event_loop}
 

@@ -16,8 +16,8 @@ from peerd.transport.tls import (
     public_key_sha256,
     server_context,
 )
-from tests.support.identities import cluster_bundle, material, new_root
-from tests.support.mesh_certs import PEERD
+from tests.support.builders.identities import cluster_bundle, material, new_root
+from tests.support.builders.mesh_certs import PEERD
 
 
 @dataclass

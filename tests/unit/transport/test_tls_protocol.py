@@ -19,7 +19,7 @@ from peerd.transport.http2_options import Http2Options
 from peerd.transport.tasks import Turns
 from peerd.transport.tls import FixedTls, client_context, server_context
 from peerd.transport.tls_protocol import TlsConnection, connect
-from tests.support.mesh_certs import Authority
+from tests.support.builders.mesh_certs import Authority
 
 ECHO = "/t.T/Echo"
 

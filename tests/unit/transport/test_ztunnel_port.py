@@ -21,7 +21,7 @@ from peerd.transport.grpcaio import GrpcChannel
 from peerd.transport.http2 import Http2Server
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tls import TlsMaterial
-from tests.support.mesh_certs import Authority
+from tests.support.builders.mesh_certs import Authority
 
 METHOD = "/peerd.test.Service/Method"
 

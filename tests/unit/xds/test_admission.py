@@ -7,7 +7,7 @@ import pytest
 from peerd.limits import FIRST_ANSWER_BYTES, FIRST_ANSWERS_WAITING, NEW_STREAMS_PER_S, STREAMS, hits
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.admission import Admission, AdmissionLimits, FirstAnswers
-from tests.support.delta import FakeClock
+from tests.support.rigs.delta import FakeClock
 
 
 async def refused(admission):

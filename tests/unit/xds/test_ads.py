@@ -27,8 +27,8 @@ from peerd.xds.core.client import DeltaClient
 from peerd.xds.core.messages import Node, delta_request, parse_delta_response
 from peerd.xds.core.server import DeltaServer
 from peerd.xds.debug import DebugTypes
-from tests.support.delta import NODE, FakeClock, Missing, drop, names, policy, put, ztunnel_store
-from tests.support.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.rigs.delta import NODE, FakeClock, Missing, drop, names, policy, put, ztunnel_store
 
 ZTUNNEL = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", "ztunnel"))
 LOOPBACK = Caller(CallerKind.LOOPBACK)

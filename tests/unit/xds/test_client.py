@@ -12,7 +12,7 @@ from peerd.xds.core.messages import (
     parse_delta_request,
 )
 from peerd.xds.core.protobuf import read_map_entry
-from tests.support.delta import NODE
+from tests.support.rigs.delta import NODE
 
 
 def response(*names, removed=(), version="1", nonce="n"):

@@ -9,7 +9,7 @@ from peerd.xds.core import collection as collections
 from peerd.xds.core.history import Difference
 from peerd.xds.core.protobuf import map_entry
 from peerd.xds.core.store import ResourceStore
-from tests.support.delta import drop
+from tests.support.rigs.delta import drop
 
 
 def put(name, value, alias=""):

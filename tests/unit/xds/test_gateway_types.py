@@ -6,7 +6,7 @@ from peerd.model.resource import ENDPOINT, LISTENER, ResourceChange
 from peerd.xds.core.messages import delta_request, parse_delta_response
 from peerd.xds.core.rules import TypeRules
 from peerd.xds.core.store import ResourceStore
-from tests.support.delta import Driver, resource
+from tests.support.rigs.delta import Driver, resource
 
 RULES = {
     ENDPOINT: TypeRules(),

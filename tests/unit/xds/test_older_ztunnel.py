@@ -25,7 +25,7 @@ from peerd.xds.core.messages import parse_delta_response
 from peerd.xds.core.older import for_older
 from peerd.xds.core.server import Outgoing
 from peerd.xds.older_ztunnels import OlderZtunnels
-from tests.support.delta import NODE, drop, ztunnel_store
+from tests.support.rigs.delta import NODE, drop, ztunnel_store
 from tests.unit.xds.test_ads import response, running, until
 
 PUBLIC = Service("p", "ns", "public", canonical=True)

@@ -2,7 +2,7 @@
 
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.xds.core.rules import TypeRules
-from tests.support.delta import Driver, connected, drop, names, policy, put, ztunnel_store
+from tests.support.rigs.delta import Driver, connected, drop, names, policy, put, ztunnel_store
 
 
 def test_policies_go_before_the_workloads_of_their_revision():

@@ -10,7 +10,17 @@ from peerd.xds.core import history, wildcard
 from peerd.xds.core.messages import DeltaRequest, MalformedMessageError, delta_request
 from peerd.xds.core.rules import Offer, TypeRules
 from peerd.xds.core.subscription import Event
-from tests.support.delta import Driver, Missing, connected, drop, names, policy, put, resource, ztunnel_store
+from tests.support.rigs.delta import (
+    Driver,
+    Missing,
+    connected,
+    drop,
+    names,
+    policy,
+    put,
+    resource,
+    ztunnel_store,
+)
 
 
 class Digests:

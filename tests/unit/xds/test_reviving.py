@@ -9,7 +9,7 @@ In these tests, a service's payload is its health policy. A Pod's payload is its
 import pytest
 
 from peerd.model.resource import ADDRESS, AUTHORIZATION
-from tests.support.delta import Driver, connected, drop, names, put, ztunnel_store
+from tests.support.rigs.delta import Driver, connected, drop, names, put, ztunnel_store
 
 HEALTHY, ALL = b"healthy only", b"all"
 SERVICE = "shop/web.shop.svc.cluster.local"

@@ -29,7 +29,7 @@ from peerd.xds.core.messages import (
 )
 from peerd.xds.core.rules import TypeRules
 from peerd.xds.core.subscription import TRANSITIONS, Event, State, Subscription
-from tests.support.delta import (
+from tests.support.rigs.delta import (
     NODE,
     Driver,
     Missing,

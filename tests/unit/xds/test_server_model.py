@@ -17,7 +17,7 @@ from peerd.xds.ads import ztunnel_rules
 from peerd.xds.core.messages import BehindError, delta_request, parse_delta_request, parse_delta_response
 from peerd.xds.core.names import Interest
 from peerd.xds.core.server import DeltaServer
-from tests.support.delta import NODE, drop, policy, put, resource, ztunnel_store
+from tests.support.rigs.delta import NODE, drop, policy, put, resource, ztunnel_store
 
 WORKLOADS = ("w0", "w1", "w2", "w3", "w4")
 POLICIES = ("ns/p0", "ns/p1", "ns/p2")

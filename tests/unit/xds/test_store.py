@@ -12,7 +12,7 @@ from peerd.xds.core.history import BehindHorizonError, Difference
 from peerd.xds.core.messages import parse_delta_response
 from peerd.xds.core.protobuf import map_entry
 from peerd.xds.core.store import UnknownTypeError
-from tests.support.delta import drop, policy, put, resource, ztunnel_store
+from tests.support.rigs.delta import drop, policy, put, resource, ztunnel_store
 
 
 def publish(store, *changes):

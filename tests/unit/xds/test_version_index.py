@@ -6,7 +6,7 @@ from peerd.model.resource import ADDRESS
 from peerd.model.steps import run_to_end
 from peerd.xds.core.history import Difference, MalformedVersionsError
 from peerd.xds.core.protobuf import map_entry, numbered_field
-from tests.support.delta import drop, put, resource, ztunnel_store
+from tests.support.rigs.delta import drop, put, resource, ztunnel_store
 
 SIZE = 3_500
 NOTHING = Difference((), (), (), whole=False)

@@ -1,0 +1,340 @@
+"""Global names in this cluster: which clusters define them, and the Services that clients receive.
+
+Local endpoints list the global names of their Services, so this part of the graph is derived before
+workloads. Capacities are not computed here, but in summaries.py and remote_endpoints.py.
+"""
+
+import msgspec
+
+from peerd.derive.addresses import GLOBAL_POOL
+from peerd.derive.combined.alias_owners import AliasOwners
+from peerd.derive.combined.takeovers import Takeovers
+from peerd.derive.imports.imported_services import Import, Imports, definition_of, same_description
+from peerd.derive.imports.network_gateways import NetworkGateways
+from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.mesh import Mesh, NamespaceFacts
+from peerd.derive.local.service_entries import Hostnames, ServiceEntries
+from peerd.derive.local.services import SERVICE, ServiceInfo, Services
+from peerd.derive.names.global_names import (
+    Definition,
+    GlobalName,
+    global_load_balancing,
+    global_service,
+    is_distribution,
+    merge,
+    shared_ports,
+    with_service_policy,
+)
+from peerd.derive.names.scope import check_labels
+from peerd.derive.names.scoped_services import ScopedService, ScopedServices
+from peerd.derive.names.segments import Segments
+from peerd.derive.names.service_exports import ServiceExports
+from peerd.derive.problems import keyed, warning
+from peerd.model.address import Mode, ServicePorts, Workload
+from peerd.model.address import Service as WireService
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import Allocation, FederatedService, PeerView, Takeover
+from peerd.model.generated import Generate
+from peerd.model.kube.core import Service
+from peerd.model.kube.istio import WorkloadEntry
+from peerd.model.kube.multicluster import ServiceExport
+from peerd.model.mesh import Settings
+from peerd.model.record import Record
+
+
+class Membership(Record, frozen=True):
+    """A global name and its ports. The endpoints of a local service serve this name too."""
+
+    service: str
+    ports: frozenset[int]
+
+
+class GlobalServices:
+    """Global names with their Services, and the local names that are taken over.
+
+    Tables are keyed by `<namespace>/<host>`, unless a comment names a different key.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        segments: Segments,
+        namespaces: Input[str, NamespaceFacts],
+        objects: Input[str, Service],
+        exports: Input[str, ServiceExport],
+        services: Services,
+        entries: ServiceEntries,
+        workload_entries: Input[str, WorkloadEntry],
+        hostnames: Hostnames,
+        gateways: NetworkGateways,
+        views: Input[str, PeerView],
+        imports: Input[tuple[str, str], FederatedService],
+        imported_workloads: Input[tuple[str, str], Workload],
+        allocations: Input[str, Allocation],
+        recorded: Input[str, Takeover],
+    ) -> None:
+        self._beside_istiod = settings.generate is Generate.BESIDE
+        self._mesh = mesh
+        self._hostnames = hostnames
+        self._allocations = allocations
+        scoped = ScopedServices(
+            engine,
+            settings=settings,
+            mesh=mesh,
+            segments=segments,
+            namespaces=namespaces,
+            objects=objects,
+            exports=exports,
+            services=services,
+            entries=entries,
+            workload_entries=workload_entries,
+            hostnames=hostnames,
+        )
+        self.scoped = scoped.table  # by `<namespace>/<name>` of the service
+        # Finds the Service of a waypoint that is given by its IP address. ServiceEntries are left out,
+        # because their authors can claim any address. A Service's address is allocated by Kubernetes.
+        self.by_address = engine.index(
+            "Services by address",
+            hostnames.table,
+            lambda _key, info: info.service.addresses if info.source == SERVICE else (),
+        )
+        accepted = Imports(
+            engine,
+            settings=settings,
+            mesh=mesh,
+            segments=segments,
+            gateways=gateways,
+            views=views,
+            imports=imports,
+            endpoints=imported_workloads,
+        )
+        self.imports = accepted.table  # by the Gateway's key and the service's `<namespace>/<name>`
+        # This view hides the most frequent changes of an import, for example when the number of endpoints
+        # changes or the peer becomes stale.
+        described = engine.view("descriptions of imports", self.imports, same_description)
+        self._takeovers = Takeovers(
+            engine,
+            settings=settings,
+            namespaces=namespaces,
+            hostnames=hostnames,
+            scoped=self.scoped,
+            imports=described,
+            recorded=recorded,
+        )
+        self.taken_over = self._takeovers.definitions  # by the keys of `imports`
+        self.local_host = self._takeovers.local_host
+        self._aliases = AliasOwners(engine, scoped=self.scoped, imports=described, gateways=gateways)
+        self.definitions = engine.index(
+            "definitions by name",
+            (
+                engine.derive_many("our definitions", self.scoped, _own_definition),
+                engine.derive("peers' definitions", described, lambda _c, _k, each: definition_of(each)),
+                self.taken_over,
+                self._aliases.definitions,
+            ),
+            lambda _key, definition: (definition.key,),
+        )
+        # `names` also includes local names that are taken over.
+        self.names = engine.derive("global names", self.definitions, lambda _ctx, _key, group: merge(group))
+        self.wire = engine.derive("global services", self.names, self._service, joined=(hostnames.table,))
+        self.local_wire = engine.derive("local services", hostnames.table, self._local)
+        # Thousands of remote endpoints depend on the ports. The ports have their own tables, so that these
+        # endpoints are not derived again when only the identities change.
+        self.ports = engine.derive("ports of global services", self.wire, _ports)
+        self.local_ports = engine.derive("ports of local services", self.local_wire, _ports)
+        self._memberships = engine.derive_many("global names of services", self.scoped, self._membership)
+        # The key is the host, without the namespace.
+        self.wanted = engine.derive_many(
+            "global hosts that need addresses", self.names, self._wanted, joined=(hostnames.table,)
+        )
+        self.takeovers = self._takeovers.to_record(engine, self.names)  # by `<namespace>/<name>`
+        checked = ServiceExports(
+            engine,
+            settings=settings,
+            exports=exports,
+            objects=objects,
+            scoped=self.scoped,
+            names=self.names,
+        )
+        self.diagnostics = (
+            *scoped.diagnostics,
+            *checked.diagnostics,
+            engine.derive_many(
+                "namespace scope diagnostics",
+                namespaces,
+                lambda _ctx, name, facts: keyed(check_labels(f"Namespace/{name}", facts.labels), "scope"),
+            ),
+            engine.derive_many("conflict diagnostics", self.names, _conflicts),
+            self._aliases.diagnostics,
+            engine.derive_many("entries with shared names", hostnames.table, self._check_service_entry),
+            self._takeovers.diagnostics,
+            accepted.diagnostics,
+        )
+
+    def own_service(self, ctx: Context, name: GlobalName) -> ServiceInfo | None:
+        """Return our Service behind a global name, if we export it under that name."""
+        if not name.own:
+            return None
+        scoped = ctx.get(self.scoped, f"{name.namespace}/{name.name}")
+        if scoped is None or scoped.definition is None:
+            return None
+        return scoped.info if name.host in {scoped.definition.host, *scoped.aliases} else None
+
+    def distribution(self, ctx: Context, name: GlobalName) -> str:
+        """Return the traffic distribution that *name* defines, or the default if it defines none (D26)."""
+        default = "PreferNetwork"
+        if name.host == self.local_host(name.name, name.namespace):
+            policy = self._takeovers.policy(ctx, f"{name.namespace}/{name.name}")
+            if policy.by_rule:
+                return "Any"  # as istiod serves it
+            default = "PreferNetwork" if policy.requested else "Any"
+        return name.distribution if is_distribution(name.distribution) else default
+
+    def served_names(self, ctx: Context, imported: Import) -> list[ServicePorts]:
+        """Return the Services for an import's global name and for its aliases, each with all its ports.
+
+        Names that belong to a user's ServiceEntry are left out.
+        """
+        keys = (imported.key, *self.owned_aliases(ctx, imported.service.resource_name, imported.aliases))
+        return [ports for key in keys if (ports := ctx.get(self.ports, key)) is not None]
+
+    def served_local_name(self, ctx: Context, imported: Import) -> list[ServicePorts]:
+        """Return the Service, with all its ports, for an import's local name after a takeover."""
+        key = f"{imported.service.namespace}/{imported.service.local_host}"
+        ports = ctx.get(self.local_ports, key) or ctx.get(self.ports, key)
+        return [] if ports is None else [ports]
+
+    def owned_aliases(self, ctx: Context, service: str, aliases: tuple[str, ...]) -> tuple[str, ...]:
+        """Return the resource names of those *aliases* that belong to *service* (`<namespace>/<name>`)."""
+        return self._aliases.owned(ctx, service, aliases) if aliases else ()
+
+    def expand(self, ctx: Context, services: tuple[ServicePorts, ...]) -> tuple[ServicePorts, ...]:
+        """Return the *services* of a local workload together with their global names, sorted."""
+        added: list[ServicePorts] = []
+        for entry in services:
+            for membership in ctx.get(self._memberships, entry.service) or ():
+                ports = tuple(port for port in entry.ports if port.service_port in membership.ports)
+                added.append(ServicePorts(membership.service, ports))
+        if not added:
+            return services
+        return tuple(sorted((*services, *added), key=lambda entry: entry.service))
+
+    def _is_defined_here(self, ctx: Context) -> bool:
+        """A global name never replaces an object of this cluster that has the same host name."""
+        return ctx.same(self._hostnames.table) is not None
+
+    def _service(self, ctx: Context, _key: str, name: GlobalName) -> WireService | None:
+        """Return the Service of a global name, once its addresses are recorded (decision D28)."""
+        allocation = ctx.get(self._allocations, name.host)
+        if allocation is None and self._beside_istiod:
+            allocation = Allocation(b"", b"")  # istiod allocates the address and serves the name
+        if allocation is None or self._is_defined_here(ctx):
+            return None
+        if self._beside_istiod and self._is_service_entry(ctx, name):
+            return None
+        network = self._mesh.of(ctx).network
+        return global_service(
+            name, self.distribution(ctx, name), allocation, network, self.own_service(ctx, name)
+        )
+
+    def _wanted(self, ctx: Context, _key: str, name: GlobalName) -> dict[str, str]:
+        if self._beside_istiod or self._is_defined_here(ctx):
+            return {}
+        if self._is_service_entry(ctx, name) and ctx.get(self._allocations, name.host) is None:
+            return {}
+        return {name.host: GLOBAL_POOL}
+
+    def _is_service_entry(self, ctx: Context, name: GlobalName) -> bool:
+        """Return whether *name* is an alias that only peers define, and a local ServiceEntry has that host.
+
+        An alias that already has an address stays in use: a later ServiceEntry cannot take it over.
+        """
+        return name.is_alias and not name.own and bool(ctx.find(self._hostnames.by_host, name.host))
+
+    def _local(self, ctx: Context, key: str, info: ServiceInfo) -> WireService:
+        """Return a local Service. If its name is taken over, the peers' identities are added (§3.4)."""
+        name = ctx.get(self.names, key)
+        service = info.service
+        if info.source != SERVICE:
+            shared = self._of_other_namespace(ctx, service)
+            return service if shared is None else msgspec.structs.replace(service, canonical=False)
+        if name is None:
+            return service
+        balancing = service.load_balancing
+        if balancing is None or balancing.mode is Mode.UNSPECIFIED:
+            balancing = with_service_policy(global_load_balancing(self.distribution(ctx, name)), balancing)
+        return msgspec.structs.replace(
+            service,
+            ports=shared_ports(service.ports, name.common_ports),
+            subject_alt_names=tuple(sorted({*service.subject_alt_names, *name.identities})),
+            load_balancing=balancing,
+        )
+
+    def _of_other_namespace(self, ctx: Context, service: WireService) -> WireService | None:
+        """Return a global service of another namespace that has the same host as the ServiceEntry *service*.
+
+        If several Services have the same host, only one of them is canonical (§4.4). A ServiceEntry must not
+        receive requests that are meant for another service.
+        """
+        if not service.canonical:
+            return None
+        host = service.hostname
+        by_name = host.split(".")[1:2]
+        for namespace in (*by_name, self._aliases.owner(ctx, host).partition("/")[0]):
+            shared = ctx.get(self.wire, f"{namespace}/{host}") if namespace != service.namespace else None
+            if shared is not None:
+                return shared
+        return None
+
+    def _check_service_entry(self, ctx: Context, _key: str, info: ServiceInfo) -> dict[str, Diagnostic]:
+        if info.source == SERVICE:
+            return {}
+        host = info.service.hostname
+        shared = self._of_other_namespace(ctx, info.service)
+        if shared is not None:
+            text = f"is also the global service {shared.namespace}/{shared.name};"
+            text += " outside its own namespace, callers reach that service, not this ServiceEntry"
+            fix = "use a host name of your own"
+        elif owner := self._aliases.owner(ctx, host):
+            text = f"is also an alias of service {owner} in another cluster; here, this ServiceEntry wins"
+            fix = "use a host name that no template of the Segment makes"
+        else:
+            return {}
+        problem = warning(f"{info.source}/{info.object}", f"spec.hosts[{host}]", text, fix)
+        return keyed((problem,), "shared")
+
+    def _membership(
+        self, ctx: Context, _key: str, scoped: ScopedService
+    ) -> dict[str, tuple[Membership, ...]]:
+        definition = scoped.definition
+        if definition is None:
+            return {}
+        aliases = self.owned_aliases(ctx, f"{definition.namespace}/{definition.name}", scoped.aliases)
+        keys = (definition.key, *aliases)
+        services = [service for key in keys if (service := ctx.get(self.wire, key)) is not None]
+        if not services:
+            return {}
+        return {
+            scoped.info.key: tuple(
+                Membership(service.resource_name, frozenset(port.service_port for port in service.ports))
+                for service in services
+            )
+        }
+
+
+def _own_definition(_ctx: Context, key: str, scoped: ScopedService) -> dict[tuple[str, str], Definition]:
+    return {} if scoped.definition is None else {("", key): scoped.definition}
+
+
+def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
+    """Aliases are skipped, because they would repeat the conflicts of their global name."""
+    if name.is_alias:
+        return {}
+    return keyed(name.diagnostics, f"conflict {name.host}")
+
+
+def _ports(_ctx: Context, key: str, service: WireService) -> ServicePorts:
+    return ServicePorts(key, service.ports)

@@ -1,0 +1,154 @@
+"""Takeovers: local names that also reach other clusters (decision D23).
+
+Our own Service, its Namespace or a mesh rule can request a takeover. A peer can request one too, if our
+Gateway for that peer allows it. The request of a Service is recorded, because the takeover must continue
+after the Service is deleted, for as long as peers have the name.
+"""
+
+import msgspec
+
+from peerd.derive.imports.imported_services import Import, definition_of
+from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.local.mesh import NamespaceFacts
+from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.local.services import SERVICE, ServiceInfo, hostname
+from peerd.derive.names import scope
+from peerd.derive.names.global_names import Definition, GlobalName
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import keyed, warning
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import Takeover
+from peerd.model.generated import Generate
+from peerd.model.mesh import Settings
+from peerd.model.record import Record, shared
+
+
+class TakeoverPolicy(Record, frozen=True):
+    """This cluster's decision about the takeover of a local name."""
+
+    requested: bool  # by our Service or Namespace
+    by_rule: bool = False  # a mesh rule requested it
+    peers_may_request: bool = True  # if our Gateway for the peer allows it too
+
+
+_NO_TAKEOVER = TakeoverPolicy(requested=False)
+
+
+class Takeovers:
+    """The definitions of local names that are taken over, keyed like the table of imports."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        namespaces: Input[str, NamespaceFacts],
+        hostnames: Hostnames,
+        scoped: Collection[str, ScopedService],
+        imports: Collection[tuple[str, str], Import],
+        recorded: Input[str, Takeover],
+    ) -> None:
+        self._settings = settings
+        self._beside_istiod = settings.generate is Generate.BESIDE
+        self._namespaces = namespaces
+        self._hostnames = hostnames
+        self._scoped = scoped
+        self._recorded = recorded
+        self._usual = engine.derive("takeover policies of namespaces", namespaces, self._of_namespace)
+        # Peers have thousands of names, but very few of them are in these tables.
+        self._decided = engine.union(
+            "takeover policies",
+            engine.derive_many("takeover policies of services", hostnames.table, self._of_service),
+            engine.derive("takeover policies after services", recorded, self._of_record),
+        )
+        self.definitions = engine.derive("definitions of local names", imports, self._definition)
+        self.diagnostics = engine.derive_many("takeover diagnostics", imports, self._check_domain)
+
+    def policy(self, ctx: Context, service: str) -> TakeoverPolicy:
+        """Return the policy for the local name of *service*, `<namespace>/<name>`."""
+        decided = ctx.get(self._decided, service)
+        if decided is None:
+            decided = ctx.get(self._usual, shared(service.partition("/")[0]))
+        return decided or _NO_TAKEOVER
+
+    def to_record(self, engine: Engine, names: Collection[str, GlobalName]) -> Collection[str, Takeover]:
+        """Return the takeovers to record. A taken-over local name stays in *names* while a peer serves it."""
+        return engine.derive_many("takeovers to record", names, self._to_record)
+
+    def local_host(self, name: str, namespace: str) -> str:
+        return hostname(name, namespace, self._settings.domain)
+
+    def _of_service(self, ctx: Context, _key: str, own: ServiceInfo) -> dict[str, TakeoverPolicy]:
+        """Return the policy for the local name of a Service or ServiceEntry in this cluster."""
+        namespace, host = own.service.namespace, own.service.hostname
+        name = host.removesuffix(f".{namespace}.svc.{self._settings.domain}")
+        if name == host:
+            return {}
+        service = f"{namespace}/{name}"
+        # The host of a user's ServiceEntry is never taken over. Beside istiod, the name of a Service is not
+        # taken over either, because istiod gives a Service no identities (D25).
+        if own.source != SERVICE or self._beside_istiod:
+            return {service: shared(TakeoverPolicy(requested=False, peers_may_request=False))}
+        scoped = ctx.get(self._scoped, service)
+        reach = scope.Reach() if scoped is None else scoped.reach
+        return {service: shared(TakeoverPolicy(reach.takeover, reach.by_rule, not reach.opted_out))}
+
+    def _of_record(self, ctx: Context, service: str, recorded: Takeover) -> TakeoverPolicy | None:
+        """Return the policy if the Service that requested the takeover is gone, but peers have its name."""
+        usual = ctx.get(self._usual, service.partition("/")[0]) or _NO_TAKEOVER
+        if usual.requested or not usual.peers_may_request:
+            return None
+        return shared(TakeoverPolicy(requested=True, by_rule=recorded.by_rule))
+
+    def _of_namespace(self, _ctx: Context, _key: str, facts: NamespaceFacts) -> TakeoverPolicy | None:
+        reach = scope.read_reach({}, facts.labels)
+        policy = TakeoverPolicy(reach.takeover, peers_may_request=not reach.opted_out)
+        return None if policy == _NO_TAKEOVER else shared(policy)
+
+    def _to_record(self, ctx: Context, _key: str, name: GlobalName) -> dict[str, Takeover]:
+        """Record a Service's request for a takeover, and keep the record until no peer has the name."""
+        local_host = self.local_host(name.name, name.namespace)
+        # Beside istiod, a Service's name is taken over only when the Service is gone.
+        if not name.peers or not (self._beside_istiod or name.host == local_host):
+            return {}
+        service = shared(f"{name.namespace}/{name.name}")
+        if ctx.get(self._hostnames.table, f"{name.namespace}/{local_host}") is not None:
+            scoped = ctx.get(self._scoped, service)
+            if scoped is None or not scoped.requests_takeover:
+                return {}
+            return {service: Takeover(scoped.reach.by_rule)}
+        recorded = ctx.get(self._recorded, service)
+        return {} if recorded is None or not self.policy(ctx, service).requested else {service: recorded}
+
+    def _definition(self, ctx: Context, key: tuple[str, str], imported: Import) -> Definition | None:
+        """Return how a peer defines a local name, if that name is taken over."""
+        # In another tenant's segment, the same local name means another service (D25).
+        if not imported.origin.same_names or not self._has_our_local_host(imported):
+            return None
+        policy = self.policy(ctx, key[1])
+        peer_requests = (
+            policy.peers_may_request and imported.origin.may_take_over and imported.service.takeover
+        )
+        if not policy.requested and not peer_requests:
+            return None
+        host, definition = imported.service.local_host, definition_of(imported)
+        return msgspec.structs.replace(definition, key=f"{definition.namespace}/{host}", host=host)
+
+    def _has_our_local_host(self, imported: Import) -> bool:
+        service = imported.service
+        return service.local_host == self.local_host(service.name, service.namespace)
+
+    def _check_domain(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Diagnostic]:
+        """Report a takeover that fails because the peer has another cluster domain."""
+        if not imported.origin.same_names or self._has_our_local_host(imported):
+            return {}
+        if not self.policy(ctx, key[1]).requested:
+            return {}
+        service, cluster = imported.service, imported.origin.cluster
+        problem = warning(
+            f"Service/{service.namespace}/{service.name}",
+            f"metadata.labels[{scope.TAKEOVER}]",
+            f"in cluster {cluster} its local name is {service.local_host}, in another cluster domain",
+            f"use {service.global_host} to reach that cluster",
+        )
+        return keyed((problem,), f"takeover {cluster}")

@@ -1,0 +1,151 @@
+"""This cluster's description for its peers: PeerInfo (decisions D15, D17).
+
+PeerInfo lists the addresses of our own east-west gateways. The lineage is added later, outside derivation,
+because it does not come from any object that derivation reads.
+"""
+
+import msgspec
+
+from peerd.derive import labels
+from peerd.derive.gateways.gateway_config import exposed_port
+from peerd.derive.gateways.node_ports import NodePorts
+from peerd.derive.imports.draining import draining_weight
+from peerd.derive.imports.entrances import hbone_port, select_addresses, sidecar_port, status_addresses
+from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES, gateway_service_account, untrusted
+from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.names.segments import Segments
+from peerd.derive.problems import error, keyed, warning
+from peerd.limits import TOLD_NODES
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import DataPlaneAddress, PeerInfo
+from peerd.model.kube.core import Service
+from peerd.model.kube.gateway import Gateway
+from peerd.model.mesh import Settings
+
+
+class OwnPeerInfo:
+    """The PeerInfo of this cluster, under `ONLY`."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        segments: Segments,
+        gateways: Input[str, Gateway],
+        services: Input[str, Service],
+        nodes: NodePorts,
+    ) -> None:
+        self._settings = settings
+        self._mesh = mesh
+        self._segments = segments
+        own = engine.derive("east-west gateways", gateways, self._own_gateway)
+        self._gateways = engine.index("all east-west gateways", own, lambda _key, _gateway: (ONLY,))
+        # Only the Services of gateways are indexed, so that other Services cause no work here.
+        self._services = engine.index("services of gateways", services, _gateway_of)
+        self._nodes = nodes
+        self.draining = engine.derive("draining of this cluster", mesh.facts, self._draining)
+        self.draining.common = True
+        self.sidecar_port = engine.derive("port for sidecars", mesh.facts, self._sidecar_port)
+        self.sidecar_port.common = True
+        self.table = engine.derive("own peer info", mesh.facts, self._info)
+        self.diagnostics = engine.derive_many(
+            "own gateway diagnostics",
+            own,
+            lambda ctx, key, each: self._check_network(ctx, key, each) | self._check_port(ctx, key, each),
+        )
+
+    def _own_gateway(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
+        is_east_west = gateway.spec.gateway_class_name in EAST_WEST_CLASSES
+        if not is_east_west or untrusted(gateway, self._settings) is not None:
+            return None
+        return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
+
+    def _draining(self, ctx: Context, _key: str, _mesh: object) -> int:
+        return max(map(draining_weight, ctx.find(self._gateways, ONLY)), default=0)
+
+    def _sidecar_port(self, ctx: Context, _key: str, _mesh: object) -> int:
+        """Return the external port through which other clusters reach our sidecars; 0 if there is none."""
+        ports = (self._sidecar_port_of(ctx, gateway) for gateway in ctx.find(self._gateways, ONLY))
+        return next(filter(None, ports), 0)
+
+    def _sidecar_port_of(self, ctx: Context, gateway: Gateway) -> int:
+        port = sidecar_port(gateway)
+        if port and gateway.metadata.annotations.data_plane.lower() == "nodeport":
+            return self._node_ports(ctx, gateway).get(port, 0)
+        return port
+
+    def _node_ports(self, ctx: Context, gateway: Gateway) -> dict[int, int]:
+        services = ctx.find(self._services, str(gateway.key))
+        return {port.port: port.node_port for service in services for port in service.spec.ports}
+
+    def _check_network(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
+        """The most common configuration mistake is that the Gateway's label names the wrong network."""
+        label, network = gateway.metadata.labels.get(labels.NETWORK, ""), self._mesh.of(ctx).network
+        if not label or label == network:
+            return {}
+        problem = error(
+            f"Gateway/{key}",
+            f"metadata.labels[{labels.NETWORK}]",
+            f"is {label!r}, but this cluster's network is {network!r}"
+            f" (label {labels.NETWORK} of Namespace {self._settings.system_namespace})",
+            "make both labels equal; peers receive the label of the Namespace",
+        )
+        return keyed((problem,), "own gateway")
+
+    def _check_port(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
+        """Peers use one sidecar port on all our gateways, so report a gateway that lacks it."""
+        announced = ctx.get(self.sidecar_port, ONLY)
+        if not announced or self._sidecar_port_of(ctx, gateway):
+            return {}
+        problem = warning(
+            f"Gateway/{key}",
+            "spec.listeners",
+            f"has no port for sidecars, but another gateway has {announced}: calls from sidecars fail here",
+            "add the same listener with protocol TLS",
+        )
+        return keyed((problem,), "port for sidecars")
+
+    def _addresses(self, ctx: Context, gateway: Gateway) -> tuple[DataPlaneAddress, ...]:
+        """Return the load balancer's addresses, or the nodes' addresses if an annotation selects NodePort."""
+        port, control_port = hbone_port(gateway) or HBONE_PORT, exposed_port(gateway) or 0
+        if gateway.metadata.annotations.data_plane.lower() != "nodeport":
+            return tuple(
+                msgspec.structs.replace(address, control_port=control_port)
+                for address in status_addresses(gateway, port)
+            )
+        for service in ctx.find(self._services, str(gateway.key)):
+            node_ports = {each.port: each.node_port for each in service.spec.ports}
+            if node_port := node_ports.get(port, 0):
+                nodes = select_addresses(self._nodes.addresses(ctx, service), TOLD_NODES.value)
+                control_node_port = node_ports.get(control_port, 0)
+                return tuple(
+                    DataPlaneAddress("IPAddress", address, node_port, control_node_port) for address in nodes
+                )
+        return ()
+
+    def _info(self, ctx: Context, _key: str, _mesh: object) -> PeerInfo:
+        mesh, segment = self._mesh.of(ctx), self._segments.of(ctx)
+        gateways = ctx.find(self._gateways, ONLY)
+        first = gateways[0] if gateways else None
+        return PeerInfo(
+            cluster=self._settings.cluster_id,
+            network=mesh.network,
+            trust_domain=mesh.identity_domain,
+            lineage="",
+            segment=segment.name,
+            segment_domain=segment.domain,
+            addresses=tuple(address for gateway in gateways for address in self._addresses(ctx, gateway)),
+            gateway_service_account="" if first is None else gateway_service_account(first),
+            gateway_namespace="" if first is None else first.metadata.namespace,
+            draining=ctx.get(self.draining, ONLY) or 0,
+            sidecar_port=ctx.get(self.sidecar_port, ONLY) or 0,
+        )
+
+
+def _gateway_of(_key: str, service: Service) -> tuple[str, ...]:
+    name = service.metadata.labels.get(labels.GATEWAY_NAME)
+    return (f"{service.metadata.namespace}/{name}",) if name else ()

@@ -1,0 +1,266 @@
+"""The summaries of our global services that peers receive, and warnings about unreachable endpoints.
+
+Capacities and identities are sums over local workloads, so a changed Pod only updates these sums, and no
+other Pod is read again (decision D3).
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+
+from peerd.derive import labels
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
+from peerd.derive.local.services import ServiceInfo
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import keyed, warning
+from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
+from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Workload, WorkloadStatus
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import Capacity, FederatedService
+from peerd.model.identity import SpiffeId
+from peerd.model.record import Record
+
+# Service, network, locality, and whether these endpoints accept calls from a gateway themselves.
+_CapacityKey = tuple[str, str, Locality, bool]
+# The service, the endpoints' namespace, their service account, and whether they have only a sidecar.
+_AccountKey = tuple[str, str, str, bool]
+
+_NOWHERE = Locality()
+_NAMED_ENDPOINTS = 3
+"""The maximum number of unreachable endpoints that a message lists by name."""
+
+
+class Account(Record, frozen=True):
+    """A service account whose Pods serve a Service."""
+
+    namespace: str
+    account: str
+
+
+def _capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, int]]:
+    """Return the capacity that a healthy workload adds to its services (D27)."""
+    if workload.status is not WorkloadStatus.HEALTHY:
+        return ()
+    locality = workload.locality or _NOWHERE
+    amount = 1 if workload.capacity is None else workload.capacity
+    ztunnel = has_ztunnel(workload)
+    return [
+        ((entry.service, workload.network, locality, ztunnel or takes_names(workload, entry)), amount)
+        for entry in workload.services
+    ]
+
+
+def _accounts_of(_uid: str, workload: Workload) -> Iterable[tuple[_AccountKey, int]]:
+    """A workload that is not ready counts too, because it may start to answer at any moment (D27)."""
+    account = workload.service_account or "default"
+    if has_ztunnel(workload):
+        return [((entry.service, workload.namespace, account, False), 1) for entry in workload.services]
+    sidecar = has_only_sidecar(workload)
+    return [
+        ((entry.service, workload.namespace, account, sidecar), 1)
+        for entry in workload.services
+        if sidecar or takes_names(workload, entry)
+    ]
+
+
+def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, int]]:
+    return _capacity_of(_uid, workload) if has_only_sidecar(workload) else ()
+
+
+def _unreachable_for(_uid: str, workload: Workload) -> Iterable[str]:
+    """Return the workload's services for which other clusters need a waypoint to reach the workload."""
+    return [entry.service for entry in workload.services if not takes_names(workload, entry)]
+
+
+class Summaries:
+    """FederatedService records under `<namespace>/<name>`."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        mesh: Mesh,
+        global_services: GlobalServices,
+        workloads: tuple[Collection[str, Workload], ...],
+        sidecar_port: Collection[str, int],
+        waypoints_know_names: bool = True,
+    ) -> None:
+        self._sidecar_port = sidecar_port
+        self._mesh = mesh
+        self._waypoints_know_names = waypoints_know_names
+        self._global_services = global_services
+        # Nearly all workloads have a ztunnel. Rules about the others read only this small table.
+        self.without_ztunnel = engine.filter(
+            "workloads without a ztunnel", workloads, lambda workload: not has_ztunnel(workload)
+        )
+        capacity = engine.derive(
+            "capacity", engine.aggregate("capacity sums", workloads, _capacity_of), _capacity
+        )
+        # Key: the local Service's resource name, and whether the endpoints accept calls from a gateway.
+        self._capacity = engine.index("capacity of services", capacity, lambda key, _capacity: (key[::3],))
+        accounts = engine.derive(
+            "accounts", engine.aggregate("account sums", workloads, _accounts_of), _account
+        )
+        # Key: the local Service's resource name, and whether the endpoints have only a sidecar.
+        self._accounts = engine.index("accounts of services", accounts, lambda key, _account: (key[::3],))
+        with_sidecar = engine.derive(
+            "capacity with sidecars",
+            engine.aggregate("sidecar sums", (self.without_ztunnel,), _sidecars_of),
+            _capacity,
+        )
+        self._with_sidecar = engine.index(
+            "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
+        )
+        self._unreachable = engine.index("unreachable endpoints", self.without_ztunnel, _unreachable_for)
+        scoped = global_services.scoped
+        self.table = engine.derive("summaries", scoped, self._summary)
+        self.diagnostics = engine.derive_many("summary diagnostics", scoped, self._check_endpoints)
+
+    def _summary(self, ctx: Context, _key: str, scoped: ScopedService) -> FederatedService | None:
+        definition = scoped.definition
+        if definition is None:
+            return None
+        mesh = self._mesh.of(ctx)
+        sidecars = self.sidecars(ctx, scoped)
+        return FederatedService(
+            name=definition.name,
+            namespace=definition.namespace,
+            global_host=definition.host,
+            local_host=self._global_services.local_host(definition.name, definition.namespace),
+            scope=definition.scope,
+            takeover=scoped.reach.takeover,
+            aliases=scoped.aliases,
+            ports=definition.ports,
+            identities=self._identities(ctx, scoped, mesh, with_sidecars=bool(sidecars)),
+            # We do not export endpoints in other networks.
+            capacity=tuple(each for each in self.capacity(ctx, scoped) if each.network == mesh.network),
+            sidecars=tuple(each for each in sidecars if each.network == mesh.network),
+            distribution=definition.distribution,
+            waypoint=scoped.waypoint,
+            created=definition.created,
+            headless=definition.headless,
+            affinity_seconds=definition.affinity_seconds,
+        )
+
+    def capacity(self, ctx: Context, scoped: ScopedService) -> tuple[Capacity, ...]:
+        """Return the healthy endpoints that other clusters can reach, by network and locality.
+
+        If the service has a waypoint with a healthy Pod, all its endpoints count, because a waypoint can
+        reach endpoints without a ztunnel too.
+        """
+        direct = ctx.find(self._capacity, (scoped.info.key, True))
+        if not _waypoints(scoped.info):
+            return tuple(sorted(direct))
+        if not self._has_working_waypoint(ctx, scoped):
+            return ()
+        sums: Counter[tuple[str, Locality]] = Counter()
+        for capacity in (*direct, *ctx.find(self._capacity, (scoped.info.key, False))):
+            sums[capacity.network, capacity.locality] += capacity.healthy
+        return tuple(sorted(Capacity(*place, healthy) for place, healthy in sums.items()))
+
+    def count_endpoints(self, ctx: Context, service: str) -> int:
+        """Count all healthy endpoints of a local Service. *service* is the Service's resource name."""
+        return sum(
+            each.healthy for direct in (True, False) for each in ctx.find(self._capacity, (service, direct))
+        )
+
+    def sidecars(self, ctx: Context, scoped: ScopedService) -> tuple[Capacity, ...]:
+        """Return the healthy endpoints that have a sidecar and that sidecars of other clusters can reach.
+
+        Callers must not bypass a waypoint, so the result is empty for a service that has a waypoint.
+        """
+        if _waypoints(scoped.info) or not ctx.get(self._sidecar_port, ONLY):
+            return ()
+        return tuple(sorted(ctx.find(self._with_sidecar, scoped.info.key)))
+
+    def is_waypoint_down(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Return whether a service has waypoints, and none that gets calls has a healthy Pod.
+
+        A waypoint whose address belongs to no Service counts as healthy, because nothing is known about it.
+        """
+        waypoints = _waypoints(info)
+        unused = {entry.destination for entry in info.service.weighted_waypoints if not entry.weight}
+        for waypoint in waypoints:
+            services = self._waypoint_services(ctx, waypoint)
+            is_healthy = any(ctx.find(self._capacity, (service, True)) for service in services)
+            if waypoint not in unused and (is_healthy or not services):
+                return False
+        return bool(waypoints)
+
+    def _has_working_waypoint(self, ctx: Context, scoped: ScopedService) -> bool:
+        """Return whether a waypoint accepts calls from other clusters and has a healthy Pod."""
+        return self._waypoints_know_names and not self.is_waypoint_down(ctx, scoped.info)
+
+    def _identities(
+        self, ctx: Context, scoped: ScopedService, mesh: MeshFacts, *, with_sidecars: bool
+    ) -> tuple[str, ...]:
+        """Return the identities that may answer: those of reachable endpoints and of the waypoints."""
+        services = [scoped.info.key]
+        for waypoint in _waypoints(scoped.info):
+            services += self._waypoint_services(ctx, waypoint)
+        identities = {
+            str(SpiffeId(mesh.identity_domain, each.namespace, each.account))
+            for service in services
+            for sidecar in {False, with_sidecars}
+            for each in ctx.find(self._accounts, (service, sidecar))
+        }
+        return tuple(sorted(identities))
+
+    def _waypoint_services(self, ctx: Context, waypoint: GatewayAddress) -> tuple[str, ...]:
+        match waypoint.destination:
+            case NamespacedHostname(namespace, hostname):
+                return (f"{namespace}/{hostname}",)
+            case address:
+                return tuple(service.key for service in ctx.find(self._global_services.by_address, address))
+
+    def _check_endpoints(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        if scoped.definition is None:
+            return {}
+        where = f"{scoped.info.source}/{key}"
+        if _waypoints(scoped.info):
+            return {} if self._has_working_waypoint(ctx, scoped) else self._waypoint_problem(where, scoped)
+        key = scoped.info.key
+        workloads = ctx.find(self._unreachable, key)
+        problems: dict[str, Diagnostic] = {}
+        use_waypoint = "use a waypoint for the Service (istio.io/use-waypoint), or use ambient"
+        for sidecar, reason, fix in (
+            (False, "are outside ambient", "add their Pods to the mesh (istio.io/dataplane-mode=ambient)"),
+            (True, "have a sidecar", use_waypoint if self._waypoints_know_names else "use ambient"),
+        ):
+            names = sorted(workload.name for workload in workloads if workload.sidecar == sidecar)
+            if names:
+                listed = ", ".join(names[:_NAMED_ENDPOINTS])
+                if len(names) > _NAMED_ENDPOINTS:
+                    listed += f" and {len(names) - _NAMED_ENDPOINTS} more"
+                callers = "other clusters cannot reach them"
+                port = ctx.get(self._sidecar_port, ONLY)
+                if sidecar and port:
+                    callers = "only sidecars and ingress gateways of other clusters reach them"
+                text = f"{len(names)} of its endpoints {reason}, {listed}: {callers}"
+                problems |= keyed((warning(where, "spec.selector", text, fix),), f"export {reason}")
+        return problems
+
+    def _waypoint_problem(self, where: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        text = f"its waypoint {scoped.waypoint} has no healthy Pod: other clusters cannot reach it"
+        fix = "repair the waypoint, or remove the label"
+        if not self._waypoints_know_names:
+            text = f"other clusters cannot reach it: waypoint {scoped.waypoint} accepts calls by address only"
+            fix = "run peerd with --mode=split, or remove the label"
+        return keyed((warning(where, f"metadata.labels[{labels.USE_WAYPOINT}]", text, fix),), "waypoint")
+
+
+def _waypoints(info: ServiceInfo) -> tuple[GatewayAddress, ...]:
+    """Return the waypoint of a service, or both of its waypoints during a canary rollout."""
+    service = info.service
+    weighted = tuple(entry.destination for entry in service.weighted_waypoints)
+    return weighted or (() if service.waypoint is None else (service.waypoint,))
+
+
+def _capacity(_ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
+    return Capacity(key[1], key[2], total.amount) if total.amount else None
+
+
+def _account(_ctx: Context, key: _AccountKey, total: Total) -> Account | None:
+    return Account(key[1], key[2]) if total.records else None

@@ -1,1 +1,0 @@
-"""Global services: what this cluster exports and imports, and how requests reach other clusters."""

@@ -1,0 +1,1 @@
+"""What this cluster's east-west gateways serve, and where peers reach them."""

@@ -1,0 +1,322 @@
+"""The configuration of this cluster's east-west gateways (decisions D25, D30, D37).
+
+The listeners come from Gateways of class `istio-eastwest`. The names that other clusters can call come from
+our exports, and so do the endpoints of these names. Nothing else can be reached through a gateway.
+"""
+
+from collections.abc import Iterable, Mapping
+
+from peerd.derive import labels
+from peerd.derive.addresses import parse_address
+from peerd.derive.combined.alias_owners import age_rank
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.gateways.gateway_endpoints import RANKED, Member, places
+from peerd.derive.gateways.sidecar_endpoints import SidecarEndpoints
+from peerd.derive.imports.entrances import hbone_port, sidecar_port
+from peerd.derive.imports.network_gateways import EAST_WEST_CLASS, gateway_service_account, untrusted
+from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.names.global_names import global_load_balancing
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import error, keyed, name_of
+from peerd.derive.workloads.endpoints import takes_names
+from peerd.model.address import (
+    GatewayAddress,
+    Mode,
+    NamespacedHostname,
+    Port,
+    Scope,
+    Workload,
+    WorkloadStatus,
+    parse_number,
+)
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import FederatedService
+from peerd.model.gateway_config import (
+    ANY_IPV4,
+    ANY_IPV6,
+    GatewayCluster,
+    GatewayEndpoints,
+    GatewayListener,
+    ListenerKind,
+    OwnGateway,
+)
+from peerd.model.kube.gateway import Gateway
+from peerd.model.mesh import Settings
+from peerd.model.record import Record
+
+
+def is_own(gateway: Gateway) -> bool:
+    return gateway.spec.gateway_class_name == EAST_WEST_CLASS
+
+
+def exposed_port(gateway: Gateway) -> int | None:
+    """Return the port on which other clusters reach our peer port (D37); 0 if unset, None if invalid."""
+    value = gateway.metadata.labels.get(labels.EXPOSE_ISTIOD)
+    if value is None:
+        return 0
+    return parse_number(value) or None
+
+
+def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
+    """Return a Gateway's listeners by name: one per port on each address that a replica may bind."""
+    addresses = [ANY_IPV4, ANY_IPV6]
+    addresses += [
+        address.value
+        for address in (*gateway.spec.addresses, *gateway.status.addresses)
+        if parse_address(address.value) is not None
+    ]
+    ports = {
+        ListenerKind.HBONE: hbone_port(gateway),
+        ListenerKind.PEERS: exposed_port(gateway),
+        ListenerKind.SIDECARS: sidecar_port(gateway),
+    }
+    configured = (
+        GatewayListener(str(gateway.key), kind, address, port)
+        for kind, port in ports.items()
+        if port
+        for address in dict.fromkeys(addresses)
+    )
+    return {listener.name: listener for listener in configured}
+
+
+class PortEndpoints(Record, frozen=True):
+    """The endpoints of an exported service, and the endpoints that each port leads to.
+
+    If the same Pods serve several ports, these ports share one set of endpoints. So if a service has 200
+    ports and one Pod changes, a gateway gets one message, not 200.
+    """
+
+    names: tuple[tuple[int, str], ...]  # port, name of its endpoints
+    endpoints: tuple[GatewayEndpoints, ...]
+
+
+def clusters(
+    service: FederatedService, names: Mapping[int, str], aliases: Iterable[str]
+) -> dict[str, GatewayCluster]:
+    """Return the authorities that callers can use for an exported service: each host with each port.
+
+    The service's local host name is always included, because any cluster may have taken that name over (D25).
+    *names* maps each port to the name of its endpoints.
+    """
+    hosts = dict.fromkeys((service.global_host, service.local_host, *aliases))
+    authorities = {f"{host}:{port}": name for port, name in names.items() for host in hosts}
+    return {authority: GatewayCluster(authority, name) for authority, name in authorities.items()}
+
+
+def preference(distribution: str) -> tuple[Scope, ...]:
+    """Return a traffic distribution's preferences, but only those that apply within one cluster (D26)."""
+    balancing = global_load_balancing(distribution)
+    if balancing is None or balancing.mode is not Mode.FAILOVER:
+        return ()
+    return tuple(scope for scope in balancing.routing_preference if scope in RANKED)
+
+
+class GatewayConfig:
+    """The tables that configure our gateways, by resource name. `gateways` is by `<namespace>/<name>`."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        global_services: GlobalServices,
+        gateways: Input[str, Gateway],
+        exports: Collection[str, FederatedService],
+        workloads: tuple[Collection[str, Workload], ...],
+        without_ztunnel: Collection[str, Workload],
+    ) -> None:
+        self._settings = settings
+        self._mesh = mesh
+        self._global_services = global_services
+        own = engine.derive("configured gateways", gateways, self._own_gateway)
+        self.gateways = engine.derive("own gateways", own, lambda _ctx, _key, gateway: _account(gateway))
+        self.listeners = engine.derive_many(
+            "gateway listeners", own, lambda _ctx, _key, gateway: listeners(gateway)
+        )
+        by_alias = engine.index("exports by alias", exports, lambda _key, export: export.aliases)
+        self._alias_owners = engine.derive(
+            "exports that own an alias",
+            by_alias,
+            lambda _ctx, _alias, services: min(services, key=age_rank).resource_name,
+        )
+        # Keep only the endpoints of global names and of waypoints, so that other Pods cause no work here.
+        local = f".svc.{settings.domain}"
+
+        def services_of(_uid: str, workload: Workload) -> Iterable[str]:
+            return [
+                entry.service
+                for entry in workload.services
+                if workload.addresses
+                and (not entry.service.endswith(local) or _has_port(entry.ports, HBONE_PORT))
+                and takes_names(workload, entry)
+            ]
+
+        self._members = engine.index("gateway members", workloads, services_of)
+        ports = engine.derive("ports behind gateways", exports, self._ports)
+        self.endpoints = engine.derive_many(
+            "gateway endpoints",
+            ports,
+            lambda _ctx, _key, exported: {entry.name: entry for entry in exported.endpoints},
+        )
+        # The names have their own table, because they change less often than the endpoints do. This saves
+        # work for a service that has thousands of Envoy clusters.
+        self._endpoint_names = engine.derive(
+            "names of gateway endpoints", ports, lambda _ctx, _key, exported: exported.names
+        )
+        self.clusters = engine.derive_many(
+            "gateway clusters", exports, self._clusters, joined=(self._endpoint_names,)
+        )
+        self.sidecars = SidecarEndpoints(
+            engine, exports=exports, without_ztunnel=without_ztunnel, aliases=self._owned_aliases
+        )
+        self.diagnostics = engine.derive_many("gateway port diagnostics", own, _check_ports)
+
+    def _own_gateway(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
+        if not is_own(gateway) or untrusted(gateway, self._settings) is not None:
+            return None
+        return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
+
+    def _clusters(self, ctx: Context, _key: str, service: FederatedService) -> dict[str, GatewayCluster]:
+        names = ctx.same(self._endpoint_names) or ()
+        return clusters(service, dict(names), self._owned_aliases(ctx, service))
+
+    def _owned_aliases(self, ctx: Context, service: FederatedService) -> tuple[str, ...]:
+        """Return the aliases that *service* owns. If our services share an alias, the oldest owns it."""
+        return tuple(
+            alias for alias in service.aliases if ctx.get(self._alias_owners, alias) == service.resource_name
+        )
+
+    def _ports(self, ctx: Context, key: str, service: FederatedService) -> PortEndpoints | None:
+        scoped = ctx.get(self._global_services.scoped, key)
+        if scoped is None:
+            return None
+        numbers = [port.number for port in service.ports]
+        waypoints = self._waypoints(ctx, scoped)
+        if waypoints is None:
+            prefers = preference(service.distribution)
+            name = f"{service.namespace}/{service.global_host}"
+            groups = _group_ports(numbers, self._healthy(ctx, name, scoped.info.key))
+        else:
+            prefers = ()
+            groups = [(numbers, waypoints)] if numbers else []
+        hosts = (service.global_host, service.local_host, *self._owned_aliases(ctx, service))
+        names: dict[int, str] = {}
+        endpoints: list[GatewayEndpoints] = []
+        for ports, members in groups:
+            name = f"{key}:{ports[0]}"
+            names |= dict.fromkeys(ports, name)
+            endpoints.append(GatewayEndpoints(name, places(members, prefers), prefers, hosts, tuple(ports)))
+        return PortEndpoints(tuple((number, names[number]) for number in numbers), tuple(endpoints))
+
+    def _healthy(self, ctx: Context, service: str, local: str = "") -> list[tuple[tuple[Port, ...], Member]]:
+        """Return a service's healthy endpoints on our own network. Only these count as capacity (D27).
+
+        Each endpoint is returned with its ports. The ports of the *local* name are preferred, because peers
+        influence the ports of a global name.
+        """
+        network = self._mesh.of(ctx).network
+        return [
+            (_service_ports(workload, local, service), Member.of(workload))
+            for workload in ctx.find(self._members, service)
+            if workload.status is WorkloadStatus.HEALTHY
+            and workload.network == network
+            and workload.capacity != 0
+            and any(entry.service == service for entry in workload.services)
+        ]
+
+    def _waypoints(self, ctx: Context, scoped: ScopedService) -> list[Member] | None:
+        """Return the Pods of the service's waypoint, or None if the service uses no waypoint (D30).
+
+        During a canary, the service has two waypoints, and the Pods of both are returned.
+
+        An empty list means that the waypoint is missing. The service is then unreachable, because nothing
+        would apply its policies.
+        """
+        service = scoped.info.service
+        if not service.weighted_waypoints:
+            return None if service.waypoint is None else self._waypoint_pods(ctx, service.waypoint)
+        groups = [
+            (self._waypoint_pods(ctx, entry.destination), entry.weight)
+            for entry in service.weighted_waypoints
+        ]
+        # Scale the weights, so that a waypoint's share of traffic does not depend on its number of Pods.
+        sizes = [max(1, sum(member.weight for member in members)) for members, _ in groups]
+        common = sizes[0] * sizes[-1]
+        return [
+            member.times(share * common // size)
+            for (members, share), size in zip(groups, sizes, strict=True)
+            if share
+            for member in members
+        ]
+
+    def _waypoint_pods(self, ctx: Context, waypoint: GatewayAddress) -> list[Member]:
+        destination = waypoint.destination
+        if isinstance(destination, NamespacedHostname):
+            services = [f"{destination.namespace}/{destination.hostname}"]
+        else:
+            services = [service.key for service in ctx.find(self._global_services.by_address, destination)]
+            if not services:
+                # The address belongs to the waypoint itself, which is a Pod or runs outside the cluster.
+                return [Member(destination.address, waypoint.hbone_mtls_port)]
+        return [
+            member
+            for service in services
+            for ports, member in self._healthy(ctx, service)
+            if _has_port(ports, HBONE_PORT)
+        ]
+
+
+def _service_ports(workload: Workload, *services: str) -> tuple[Port, ...]:
+    """Find the first of *services* that the workload serves, and return the workload's ports for it."""
+    ports = {entry.service: entry.ports for entry in workload.services}
+    return next((ports[service] for service in services if service in ports), ())
+
+
+def _has_port(ports: Iterable[Port], number: int) -> bool:
+    return number in [port.service_port for port in ports]
+
+
+def _group_ports(
+    numbers: Iterable[int], endpoints: list[tuple[tuple[Port, ...], Member]]
+) -> list[tuple[list[int], list[Member]]]:
+    """Group the port *numbers* by the Pods (members) that serve them. Return pairs of ports and members.
+
+    Pods made from the same Pod template share one tuple of ports, so each tuple is read only once.
+    """
+    numbers_of: dict[int, frozenset[int]] = {}  # by id() of the tuple; *endpoints* keeps the tuples alive
+    by_numbers: dict[frozenset[int], list[Member]] = {}
+    for ports, member in endpoints:
+        served = numbers_of.get(id(ports))
+        if served is None:
+            served = numbers_of[id(ports)] = frozenset(port.service_port for port in ports)
+        by_numbers.setdefault(served, []).append(member)
+    kinds = list(by_numbers.items())
+    groups: dict[tuple[int, ...], list[int]] = {}
+    for number in numbers:
+        serving = tuple(position for position, (served, _) in enumerate(kinds) if number in served)
+        groups.setdefault(serving, []).append(number)
+    return [
+        (ports, [member for position in serving for member in kinds[position][1]])
+        for serving, ports in groups.items()
+    ]
+
+
+def _account(gateway: Gateway) -> OwnGateway:
+    meta = gateway.metadata
+    return OwnGateway(meta.namespace, meta.name, gateway_service_account(gateway))
+
+
+def _check_ports(_ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
+    where, field = name_of("Gateway", gateway), f"metadata.labels[{labels.EXPOSE_ISTIOD}]"
+    hbone, exposed = hbone_port(gateway), exposed_port(gateway)
+    if exposed is None:
+        value = gateway.metadata.labels[labels.EXPOSE_ISTIOD]
+        text = f"{value!r} is not a port, so peers cannot connect through this gateway"
+        return keyed((error(where, field, text, 'write a port, usually "15012"'),))
+    if exposed and exposed in {hbone, sidecar_port(gateway)}:
+        text = f"port {exposed} is also that of the {'HBONE' if exposed == hbone else 'TLS'} listener"
+        return keyed((error(where, field, text, "use different ports for peers and workloads"),))
+    return {}

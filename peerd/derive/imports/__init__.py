@@ -1,0 +1,1 @@
+"""What this cluster takes from its peers: their links, their gateways and their services."""

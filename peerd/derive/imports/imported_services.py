@@ -1,0 +1,338 @@
+"""Which services of peers this cluster imports (decision D23).
+
+The importer has already refused a peer's self-contradictory data (peerd/peering/core/validation.py). This
+file applies our own cluster's rules, which depend on the peer's istio-remote Gateway, our system namespace
+and our segment.
+"""
+
+from collections.abc import Iterable
+
+import msgspec
+
+from peerd.derive import labels
+from peerd.derive.imports.draining import remaining_share
+from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
+from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.names.alias_templates import TemplateValues, accept_aliases
+from peerd.derive.names.clusterset import TEMPLATE
+from peerd.derive.names.global_names import Definition
+from peerd.derive.names.segments import Segments
+from peerd.derive.problems import keyed, warning
+from peerd.model.address import Locality, ServicePorts, Workload
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import FederatedService, FederationScope, Freshness, PeerView, Segment
+from peerd.model.identity import parse_spiffe_id
+from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.meta import oldest_first
+from peerd.model.mesh import Settings
+from peerd.model.record import Record, shared
+from peerd.model.routing import Health
+
+
+class Link(Record, frozen=True, order=True):
+    """An istio-remote Gateway with a connected peer.
+
+    If several links lead to one cluster, the first link in sort order is used.
+    """
+
+    stale: bool
+    created: str
+    gateway: str
+    cluster: str
+    lineage: str
+
+
+class Links:
+    """Finds links that lead to the same cluster."""
+
+    def __init__(self, engine: Engine, *, gateways: NetworkGateways, views: Input[str, PeerView]) -> None:
+        self._views = views
+        self._table = engine.derive("links to peers", gateways.remote, self._link, joined=(views,))
+        self._by_cluster = engine.index("links by cluster", self._table, lambda _key, link: (link.cluster,))
+        self._preferred = engine.memo("preferred links", self._find_preferred)
+        self.diagnostics = engine.derive_many("duplicate links", self._table, self._diagnostics)
+
+    def preferred(self, ctx: Context, gateway: str) -> tuple[str, ...]:
+        """Return the Gateways that lead to the same cluster as *gateway* and are preferred to it."""
+        return ctx.ask(self._preferred, gateway)
+
+    def _link(self, ctx: Context, key: str, gateway: Gateway) -> Link | None:
+        view = ctx.same(self._views)
+        if view is None or view.info is None or view.freshness is Freshness.EXPIRED:
+            return None
+        return Link(
+            stale=view.freshness is Freshness.STALE,
+            created=oldest_first(gateway.metadata.creation_timestamp),
+            gateway=key,
+            cluster=view.info.cluster,
+            lineage=view.info.lineage,
+        )
+
+    def _find_preferred(self, ctx: Context, gateway: str) -> tuple[str, ...]:
+        own = ctx.get(self._table, gateway)
+        if own is None:
+            return ()
+        links = sorted(ctx.find(self._by_cluster, own.cluster))
+        return tuple(link.gateway for link in links if link < own)
+
+    def _diagnostics(self, ctx: Context, _key: str, own: Link) -> dict[str, Diagnostic]:
+        links = sorted(ctx.find(self._by_cluster, own.cluster))
+        others = ", ".join(link.gateway for link in links if link != own)
+        if not others:
+            return {}
+        if len({link.lineage for link in links}) > 1:
+            text = f"two clusters have the id {own.cluster}: one behind this Gateway, one behind {others}"
+            fix = "give each cluster an id of its own"
+        else:
+            text = f"{others} leads to the same cluster {own.cluster}"
+            fix = "keep one Gateway for each cluster, with all its addresses"
+        text = f"{text}; only {links[0].gateway} is used"
+        return keyed((warning(f"Gateway/{own.gateway}", "spec.addresses", text, fix),), "double")
+
+
+class Origin(Record, frozen=True):
+    """The properties shared by all imports through one Gateway."""
+
+    peer: str  # the key of the istio-remote Gateway
+    cluster: str
+    network: str  # behind the Gateway
+    trust_domain: str
+    stale: bool
+    share: int  # the peer's share of traffic after draining, out of WHOLE (decision D47)
+    may_take_over: bool  # the Gateway allows takeovers
+    # The peer says that it is on our network, and its endpoints are reached one by one (decision D31).
+    flat: bool
+    # The peer's global names are in our segment's domain, so one name means one service in both clusters.
+    same_names: bool
+    locality: Locality  # of the Gateway
+    sidecar_port: int = 0  # the port on which the peer's gateways forward TLS to sidecars
+    gateway_health: Health = Health.GOOD
+    pod_health: Health = Health.GOOD  # only for a peer on our network
+
+
+class Import(Record, frozen=True):
+    """A service that this cluster imports from a peer."""
+
+    origin: Origin
+    key: str  # `<namespace>/<global host>`; stored because many look-ups need it
+    service: FederatedService
+    aliases: tuple[str, ...] = ()  # the aliases that our own templates can make
+
+    @property
+    def is_direct(self) -> bool:
+        """Whether calls go straight to the peer's Pods. Calls to a waypoint need the gateway (D31)."""
+        return self.origin.flat and not self.service.waypoint
+
+    @property
+    def health(self) -> Health:
+        """The health of the way that this import's calls take."""
+        return self.origin.pod_health if self.is_direct else self.origin.gateway_health
+
+
+class Source(Record, frozen=True):
+    """The peer behind a Gateway, and the services that the Gateway allows."""
+
+    preferred: tuple[str, ...]  # Gateways that lead to the same cluster and are preferred to this one
+    domain: str  # of the peer's global names
+    same_segment: bool
+    namespaces: frozenset[str]  # the allowed ones; empty: all
+    origin: Origin
+
+
+class Imports:
+    """The table of imports, keyed by the Gateway's key and the service's `<namespace>/<name>`."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        segments: Segments,
+        gateways: NetworkGateways,
+        views: Input[str, PeerView],
+        imports: Input[tuple[str, str], FederatedService],
+        endpoints: Input[tuple[str, str], Workload],
+    ) -> None:
+        self._settings = settings
+        self._mesh = mesh
+        self._segments = segments
+        self._views = views
+        self._gateways = gateways
+        self._received = imports
+        self._own_templates = (TEMPLATE,) if settings.service_exports else ()
+        self._links = Links(engine, gateways=gateways, views=views)
+        self._endpoints = engine.aggregate("endpoints of imports", (endpoints,), _imports_of)
+        joined = (views, gateways.health)
+        sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
+        self._sources = engine.gradual("sources as imports see them", sources, _same_permissions, self._cost)
+        self.table = engine.derive("imports", imports, self._import)
+        self.diagnostics = self._links.diagnostics
+
+    def _source(self, ctx: Context, key: str, gateway: Gateway) -> Source | None:
+        view = ctx.same(self._views)
+        if view is None or view.info is None:
+            return None
+        segment, own_network = self._segments.of(ctx), self._mesh.of(ctx).network
+        source = source_of(gateway, view, segment, own_network, self._links.preferred(ctx, key))
+        domains = self._segments.peer_domains(ctx, gateway.metadata.annotations.peer_domains)
+        if source is None or source.domain not in domains:
+            return None
+        # Without probes, a silent control plane is the only sign of a dead cluster.
+        least = Health.STALE if source.origin.stale and not self._settings.steering else Health.GOOD
+        link = ctx.same(self._gateways.health)
+        origin = msgspec.structs.replace(
+            source.origin,
+            gateway_health=max(least, self._gateways.best_health(ctx, key, view.info.network)),
+            pod_health=max(least, link.pods) if link is not None and source.origin.flat else least,
+        )
+        return msgspec.structs.replace(source, origin=origin)
+
+    def _cost(self, _source: Source, key: tuple[str, str]) -> int:
+        """On our own network, each endpoint of an import is a Workload that changes with the import."""
+        endpoints = self._endpoints.values.get(key)
+        return 1 if endpoints is None else endpoints.amount
+
+    def _import(self, ctx: Context, key: tuple[str, str], service: FederatedService) -> Import | None:
+        """Return the import, unless the same service comes through a preferred link."""
+        source = ctx.get(self._sources, key[0])
+        imported = self._accept(ctx, source, service)
+        if source is None or imported is None:
+            return None
+        for gateway in source.preferred:
+            other = ctx.get(self._received, (gateway, key[1]))
+            if other is not None and self._accept(ctx, ctx.get(self._sources, gateway), other) is not None:
+                return None
+        return imported
+
+    def _accept(self, ctx: Context, source: Source | None, service: FederatedService) -> Import | None:
+        imported = None if source is None else accept(source, service, self._settings.system_namespace)
+        # Only clusters of one segment share aliases.
+        if source is None or imported is None or not service.aliases or not source.same_segment:
+            return imported
+        aliases = accept_aliases(
+            (*self._own_templates, *self._segments.templates(ctx)),
+            TemplateValues(service.name, service.namespace),
+            service.aliases,
+            reserved=(self._settings.domain, self._segments.of(ctx).domain),
+        )
+        return msgspec.structs.replace(imported, aliases=aliases)
+
+
+def source_of(
+    gateway: Gateway, view: PeerView, segment: Segment, own_network: str, preferred: tuple[str, ...] = ()
+) -> Source | None:
+    """Return the shared properties of imports through *gateway*; None if its peer is unknown or expired."""
+    info = view.info
+    if info is None or view.freshness is Freshness.EXPIRED:
+        return None
+    annotations, gateway_labels = gateway.metadata.annotations, gateway.metadata.labels
+    region, zone, subzone = (
+        gateway_labels.get(label, "") for label in (labels.REGION, labels.ZONE, labels.SUBZONE)
+    )
+    origin = Origin(
+        peer=str(gateway.key),
+        cluster=info.cluster,
+        network=remote_network(gateway, view),
+        trust_domain=info.trust_domain,
+        stale=view.freshness is Freshness.STALE,
+        share=remaining_share(gateway, info),
+        may_take_over=annotations.peer_takeover == "true",
+        # If neither network has a name, we cannot assume that they are the same network.
+        flat=info.network == own_network != "",
+        same_names=info.segment_domain == segment.domain,
+        locality=shared(Locality(region, zone, subzone)),
+        sidecar_port=info.sidecar_port,
+    )
+    return Source(
+        preferred=preferred,
+        domain=info.segment_domain,
+        same_segment=info.segment == segment.name,
+        namespaces=frozenset(name.strip() for name in annotations.peer_namespaces.split(",") if name.strip()),
+        origin=origin,
+    )
+
+
+def accept(source: Source, service: FederatedService, system_namespace: str) -> Import | None:
+    """Return the import of *service*, or None if it is refused.
+
+    The service's names must be in the peer's domain, and its identities must be in the peer's trust domain.
+    The namespace must be allowed by the Gateway's annotation, and must not be the system namespace. A service
+    of scope `segment` must come from our own segment.
+    """
+    prefix = f"{service.name}.{service.namespace}"
+    if (
+        service.namespace == system_namespace
+        or (source.namespaces and service.namespace not in source.namespaces)
+        or service.global_host != f"{prefix}.{source.domain}"
+        or not service.local_host.startswith(f"{prefix}.svc.")
+        or (service.scope is FederationScope.SEGMENT and not source.same_segment)
+        or not all(
+            _is_of_trust_domain(identity, source.origin.trust_domain) for identity in service.identities
+        )
+    ):
+        return None
+    return Import(source.origin, shared(f"{service.namespace}/{service.global_host}"), service)
+
+
+def _same_permissions(old: Source, new: Source) -> bool:
+    """If nothing changes except weight or locality, the imports may be updated over several batches."""
+    return new == msgspec.structs.replace(old, origin=_weighed_like(new.origin, old.origin))
+
+
+def _weighed_like(model: Origin, origin: Origin) -> Origin:
+    """Return *origin* with those fields of *model* that only decide how many calls its endpoints get."""
+    return msgspec.structs.replace(
+        origin,
+        stale=model.stale,
+        share=model.share,
+        locality=model.locality,
+        gateway_health=model.gateway_health,
+        pod_health=model.pod_health,
+    )
+
+
+def same_description(old: Import, new: Import) -> bool:
+    """Return whether two imports are equal except for the location and weight of their endpoints."""
+    origin = msgspec.structs.replace(
+        _weighed_like(new.origin, old.origin), network=new.origin.network, flat=new.origin.flat
+    )
+    service = msgspec.structs.replace(old.service, capacity=new.service.capacity)
+    return new == msgspec.structs.replace(old, origin=origin, service=service)
+
+
+def definition_of(imported: Import) -> Definition:
+    service = imported.service
+    return Definition(
+        key=imported.key,
+        host=service.global_host,
+        name=service.name,
+        namespace=service.namespace,
+        cluster=imported.origin.cluster,
+        peer=imported.origin.peer,
+        ports=shared(service.ports),  # equal in thousands of clusters; sharing makes comparisons fast
+        distribution=service.distribution,
+        scope=service.scope,
+        identities=service.identities,
+        created=service.created,
+        headless=service.headless,
+        affinity_seconds=service.affinity_seconds,
+    )
+
+
+def _is_of_trust_domain(identity: str, trust_domain: str) -> bool:
+    try:
+        return parse_spiffe_id(identity).trust_domain == trust_domain
+    except ValueError:
+        return False
+
+
+def import_key(peer: str, entry: ServicePorts) -> tuple[str, str]:
+    """Return the key of the import that an endpoint of *peer* names in *entry*."""
+    namespace, _, host = entry.service.partition("/")
+    return peer, f"{namespace}/{host.partition('.')[0]}"
+
+
+def _imports_of(key: tuple[str, str], endpoint: Workload) -> Iterable[tuple[tuple[str, str], int]]:
+    return [(import_key(key[0], entry), 1) for entry in endpoint.services]

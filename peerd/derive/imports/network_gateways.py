@@ -1,0 +1,315 @@
+"""Gateways into other networks, and their identities (wire-contract §4.6).
+
+They come from Gateways of class `istio-remote`. If such a Gateway has an HBONE listener, its own addresses
+are used as long as they are not outdated (outdated_links.py). If the Gateway has no HBONE listener, or if it
+prefers NodePort, the addresses that the peer announces are used (decision D15).
+"""
+
+import msgspec
+
+from peerd.derive import labels
+from peerd.derive.addresses import parse_address
+from peerd.derive.imports.draining import check_draining
+from peerd.derive.imports.entrances import Entrances, find_entrances, is_automatic
+from peerd.derive.imports.health import LinkHealth, address_text, link_health, with_health
+from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
+from peerd.derive.local.own_addresses import OwnAddresses
+from peerd.derive.problems import error, keyed, warning
+from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Workload, WorkloadType
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import Freshness, GatewayHistory, NetworkGateway, PeerView
+from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.meta import ObjectKey, oldest_first
+from peerd.model.mesh import Settings
+from peerd.model.routing import Health, Probed
+
+REMOTE_CLASS = "istio-remote"
+EAST_WEST_CLASS = "istio-eastwest"
+EAST_WEST_CLASSES = frozenset({EAST_WEST_CLASS, "istio-east-west"})
+
+
+def trusted_namespaces(gateway_class: str, settings: Settings) -> tuple[str, ...]:
+    """Return the namespaces in which Gateways of this class have an effect; the system namespace is first."""
+    listed = settings.trusted_gateway_namespaces
+    if gateway_class in EAST_WEST_CLASSES:
+        listed = (*settings.gateway_namespaces, *listed)
+    return tuple(dict.fromkeys((settings.system_namespace, *listed)))
+
+
+def untrusted(gateway: Gateway, settings: Settings) -> Diagnostic | None:
+    """Return an error if *gateway* is a multicluster Gateway in an untrusted namespace, otherwise None."""
+    gateway_class, namespace = gateway.spec.gateway_class_name, gateway.metadata.namespace
+    if gateway_class != REMOTE_CLASS and gateway_class not in EAST_WEST_CLASSES:
+        return None
+    trusted = trusted_namespaces(gateway_class, settings)
+    if namespace in trusted:
+        return None
+    fix = f"move the Gateway there, or add {namespace} to --trusted-gateway-namespaces"
+    if gateway_class == EAST_WEST_CLASS:
+        fix += " (or to --gateway-namespaces, so that peerd also runs the gateway)"
+    text = f"Gateways of class {gateway_class} have an effect in {', '.join(trusted)} only"
+    return error(f"Gateway/{gateway.key}", "metadata.namespace", text, fix)
+
+
+def remote_network(gateway: Gateway, view: PeerView | None) -> str:
+    """Return the network in the Gateway's label. Without that label, use the peer's announcement (D15)."""
+    network = gateway.metadata.labels.get(labels.NETWORK, "")
+    return network or ("" if view is None or view.info is None else view.info.network)
+
+
+def gateway_service_account(gateway: Gateway) -> str:
+    """Return the account in the Gateway's annotation, or the Gateway class's default (wire-contract §4.6)."""
+    account = gateway.metadata.annotations.gateway_service_account
+    if account:
+        return account
+    name = gateway.metadata.name
+    return f"{name}-{REMOTE_CLASS}" if gateway.spec.gateway_class_name == REMOTE_CLASS else name
+
+
+def network_gateways(
+    gateway: Gateway, view: PeerView | None, mesh: MeshFacts, entrances: Entrances, *, spare: bool = False
+) -> tuple[NetworkGateway, ...]:
+    """Return the gateways into the network of an istio-remote Gateway: one for each valid address, in order.
+
+    The trust domain comes from the Gateway's annotation (decision D29). Without that annotation, the mesh's
+    trust domain is used. With *spare*, the result includes addresses that are only probed.
+    """
+    network = remote_network(gateway, view)
+    if not network:
+        return ()
+    meta = gateway.metadata
+    trust_domain = meta.annotations.gateway_trust_domain or mesh.identity_domain
+    info = None if view is None else view.info
+    account, namespace = gateway_service_account(gateway), meta.namespace
+    if info is not None and info.gateway_service_account and not meta.annotations.gateway_service_account:
+        account, namespace = info.gateway_service_account, info.gateway_namespace or namespace
+    addresses = [(*entrance, False) for entrance in entrances.used]
+    if spare:
+        addresses += [(*entrance, True) for entrance in entrances.spare]
+    gateways: list[NetworkGateway] = []
+    for address, from_peer, is_spare in addresses:
+        ip = parse_address(address.value)
+        if not 0 < address.port < 65536 or (address.type == "IPAddress" and ip is None):
+            continue
+        # Treat a value as an IP address if it parses as one, even if its type is Hostname.
+        destination: NetworkAddress | NamespacedHostname = (
+            NamespacedHostname(namespace, address.value) if ip is None else NetworkAddress(network, ip)
+        )
+        gateways.append(
+            NetworkGateway(
+                network=network,
+                address=GatewayAddress(destination, address.port),
+                namespace=namespace,
+                service_account=account,
+                trust_domain="" if trust_domain == "cluster.local" else trust_domain,
+                gateway=ObjectKey(meta.namespace, meta.name),
+                value=address.value,
+                address_from_peer=from_peer,
+                network_from_peer=is_automatic(gateway) or not meta.labels.get(labels.NETWORK),
+                cluster=meta.labels.get(labels.CLUSTER) or (info.cluster if info is not None else ""),
+                created=meta.creation_timestamp,
+                spare=is_spare,
+            )
+        )
+    return tuple(gateways)
+
+
+def gateway_workload(gateway: NetworkGateway) -> Workload:
+    """Return the Workload with which ztunnel checks the gateway's certificate (wire-contract §3.4, §4.3).
+
+    If a connection fails before it reaches a Pod, ztunnel's metrics show the cluster and the workload name of
+    this Workload (§5.9).
+    """
+    uid = f"NetworkGateway/{gateway.network}/{gateway.value}/{gateway.address.hbone_mtls_port}"
+    destination = gateway.address.destination
+    has_ip = isinstance(destination, NetworkAddress)
+    return Workload(
+        uid=uid,
+        name=uid,
+        namespace=gateway.namespace,
+        addresses=(destination.address,) if isinstance(destination, NetworkAddress) else (),
+        hostname="" if has_ip else gateway.value,
+        network=gateway.network,
+        trust_domain=gateway.trust_domain,
+        service_account=gateway.service_account,
+        workload_name=gateway.service_account,  # as in Istio, a gateway is named after its account
+        cluster_id=gateway.cluster,
+        workload_type=WorkloadType.DEPLOYMENT,  # istiod leaves it unset (golden: networks)
+    )
+
+
+class NetworkGateways:
+    """NetworkGateway records, keyed by (Gateway namespace, Gateway name, position of the address)."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        gateways: Input[str, Gateway],
+        views: Input[str, PeerView],
+        histories: Input[str, GatewayHistory],
+        probes: Input[str, Probed],
+        own: OwnAddresses,
+        beside: bool = False,
+    ) -> None:
+        self._settings = settings
+        self._mesh = mesh
+        self._own = own
+        self._histories = histories
+        self._beside_istiod = beside
+        # All multicluster classes are checked here, so that no other file has to repeat the check.
+        wrong = engine.derive_many("wrong gateways", gateways, self._check)
+        self.remote = engine.derive("remote gateways", gateways, self._remote)
+        self.entrances = engine.derive(
+            "entrances of peers", self.remote, self._entrances, joined=(views, histories)
+        )
+        joined = (views, self.entrances)
+        self.health = engine.derive(
+            "health of links",
+            self.remote,
+            lambda ctx, _key, link: (
+                link_health(link, ctx.same(probes)) if settings.steering else LinkHealth()
+            ),
+            joined=(probes,),
+        )
+        links = engine.aggregate(
+            "links that answer", (self.health,), lambda _key, link: [(ONLY, 1)] * link.answers
+        )
+        self.answering = engine.view("any link that answers", links, lambda _old, _new: True)
+        self.table = engine.derive_many(
+            "network gateways", self.remote, self._gateways, joined=(*joined, self.health)
+        )
+        self._by_link = engine.index("gateways by link", self.table, lambda _key, each: (str(each.gateway),))
+        # This table also has unused addresses. The key is (Gateway namespace, Gateway name, address).
+        self.probed = engine.derive_many("probed gateways", self.remote, self._probed, joined=joined)
+        self.diagnostics = (
+            wrong,
+            engine.derive_many("outdated links", self.entrances, _check_entrances),
+        )
+        self._views = views
+        self.by_network = engine.index(
+            "gateways by network", self.table, lambda _key, gateway: (gateway.network,)
+        )
+        # Imported endpoints read this view. When a large peer's gateway gets a new address, the peer's
+        # endpoints are updated over several batches (D3).
+        self.gradual = engine.gradual("gateways as imports see them", self.by_network, _same_links)
+        # Workloads name one gateway of their network. Its new address also reaches them over several batches.
+        chosen = engine.derive("gateway of each network", self.by_network, self._choose)
+        self.chosen = engine.gradual("gateways as workloads see them", chosen, _same_links)
+
+    def into(self, ctx: Context, network: str) -> GatewayAddress | None:
+        """Return the gateway address for the workloads of *network*."""
+        chosen = ctx.find(self.chosen, network)
+        return chosen[0].address if chosen else None
+
+    def for_calls(self, ctx: Context, peer: str, network: str) -> tuple[NetworkGateway, ...]:
+        """Return the gateways into *network* that lead to a peer, whatever their health."""
+        return self._select(ctx, peer, network, ctx.find(self.gradual, network))
+
+    def best_health(self, ctx: Context, peer: str, network: str) -> Health:
+        """Return the best health among the gateways that lead to a peer."""
+        # Many peers may share a network, so look at all its gateways only if that is needed.
+        gateways = tuple(each for each in ctx.find(self._by_link, peer) if each.network == network)
+        if self._beside_istiod or not gateways:
+            gateways = ctx.find(self.by_network, network)
+        return min(
+            (each.health for each in self._select(ctx, peer, network, gateways)), default=Health.NO_ADDRESS
+        )
+
+    def _select(
+        self, ctx: Context, peer: str, network: str, gateways: tuple[NetworkGateway, ...]
+    ) -> tuple[NetworkGateway, ...]:
+        """Prefer the peer's own *gateways*. Into another network, those of other links lead to it too."""
+        is_flat = network == self._mesh.of(ctx).network
+        if self._beside_istiod:
+            return () if is_flat else gateways[:1]  # istiod uses one gateway, and only for another network
+        own = tuple(gateway for gateway in gateways if str(gateway.gateway) == peer)
+        return own if own or is_flat else gateways
+
+    def _check(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
+        is_ours = gateway.spec.gateway_class_name in {REMOTE_CLASS, *EAST_WEST_CLASSES}
+        if not is_ours or not ctx.ask(self._mesh.selected, gateway.metadata.namespace):
+            return {}
+        problem = untrusted(gateway, self._settings)
+        return keyed(check_draining(gateway) if problem is None else (problem,))
+
+    def _remote(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
+        if gateway.spec.gateway_class_name != REMOTE_CLASS or untrusted(gateway, self._settings) is not None:
+            return None
+        return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
+
+    def _entrances(self, ctx: Context, _key: str, gateway: Gateway) -> Entrances:
+        view = ctx.same(self._views)
+        return find_entrances(
+            gateway,
+            None if view is None or view.freshness is Freshness.EXPIRED else view.info,
+            lambda host: self._own.may_be_elsewhere(ctx, host, self._settings.domain),
+            ctx.same(self._histories) or GatewayHistory(),
+            home=self._settings.cluster_id,
+            beside_istiod=self._beside_istiod,
+            stale=view is not None and view.freshness is Freshness.STALE,
+        )
+
+    def _find_gateways(self, ctx: Context, gateway: Gateway, *, spare: bool) -> tuple[NetworkGateway, ...]:
+        # Istiod knows only the Gateway, not the data from its peer.
+        view = None if self._beside_istiod else ctx.same(self._views)
+        entrances = ctx.same(self.entrances)
+        if entrances is None:
+            return ()
+        return network_gateways(gateway, view, self._mesh.of(ctx), entrances, spare=spare)
+
+    def _gateways(
+        self, ctx: Context, _key: str, gateway: Gateway
+    ) -> dict[tuple[str, str, int], NetworkGateway]:
+        meta = gateway.metadata
+        gateways = with_health(
+            self._find_gateways(ctx, gateway, spare=False),
+            ctx.same(self.health) or LinkHealth(),
+            beside_istiod=self._beside_istiod,
+        )
+        # The key includes the position to keep the addresses in order, because only the first address is used
+        # (see the quirks in the README of the golden files).
+        return {(meta.namespace, meta.name, position): entry for position, entry in enumerate(gateways)}
+
+    def _probed(
+        self, ctx: Context, _key: str, gateway: Gateway
+    ) -> dict[tuple[str, str, str], NetworkGateway]:
+        meta = gateway.metadata
+        gateways = self._find_gateways(ctx, gateway, spare=True)
+        return {(meta.namespace, meta.name, address_text(entry)): entry for entry in reversed(gateways)}
+
+    def _choose(
+        self, ctx: Context, network: str, gateways: tuple[NetworkGateway, ...]
+    ) -> tuple[NetworkGateway, ...] | None:
+        """Prefer a Gateway labelled with *network*, then the oldest Gateway whose peer announces *network*.
+
+        A peer that announces our own network is ignored. Otherwise, all our workloads would get that peer's
+        gateway. The result is a tuple of one gateway, so it has the same form as a record of `by_network`.
+        """
+        chosen = next((gateway for gateway in gateways if not gateway.network_from_peer), None)
+        if chosen is None and network == self._mesh.of(ctx).network:
+            return None
+        chosen = chosen or min(gateways, key=lambda gateway: oldest_first(gateway.created))
+        # Health is left out, so that a failed probe does not derive all workloads of the network again.
+        return (msgspec.structs.replace(chosen, health=Health.GOOD),)
+
+
+def _same_links(old: tuple[NetworkGateway, ...], new: tuple[NetworkGateway, ...]) -> bool:
+    return {each.gateway for each in old} == {each.gateway for each in new}
+
+
+def _check_entrances(_ctx: Context, key: str, entrances: Entrances) -> dict[str, Diagnostic]:
+    where, field = f"Gateway/{key}", "spec.addresses"
+    problems: dict[str, Diagnostic] = {}
+    if entrances.outdated is not None:
+        problem = warning(where, field, entrances.outdated.message, entrances.outdated.fix)
+        problems.update(keyed((problem,), "outdated"))
+    if entrances.refused:
+        addresses = ", ".join(entrances.refused)
+        text = f"peerd ignores the peer's gateway address {addresses}: it has another owner or a bad port"
+        fix = "write the gateway's address into spec.addresses, or stop using that address elsewhere"
+        problems.update(keyed((warning(where, field, text, fix),), "gateway"))
+    return problems

@@ -1,0 +1,157 @@
+"""Peers to connect to, from istio-remote Gateways (decisions D14, D15)."""
+
+import re
+
+from peerd.derive import labels
+from peerd.derive.imports.draining import remaining_share
+from peerd.derive.imports.entrances import XDS_LISTENER, Entrances, hbone_port, is_automatic, xds_port
+from peerd.derive.imports.network_gateways import NetworkGateways
+from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.names.segments import Segments
+from peerd.derive.problems import error, keyed, name_of
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import DEFAULT_DOMAIN, HostPort, PeerView, RemotePeer
+from peerd.model.gateway_history import host_port
+from peerd.model.kube.gateway import Gateway
+from peerd.model.mesh import Settings
+
+EXPIRE_AFTER = 86_400
+"""By default, a peer expires after this many seconds of silence."""
+
+_UNITS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86_400}
+_DURATION = re.compile(r"(\d{1,9})([smhd]?)", re.ASCII)
+_SHA256 = re.compile(r"[0-9a-f]{64}")
+
+
+def parse_expiry(text: str) -> int | None:
+    """Convert `90`, `90s`, `10m`, `24h` or `7d` to seconds.
+
+    Return the default if *text* is empty, and None if it is invalid.
+    """
+    if not text:
+        return EXPIRE_AFTER
+    match = _DURATION.fullmatch(text)
+    return None if match is None else int(match[1]) * _UNITS[match[2]]
+
+
+def _addresses(gateway: Gateway) -> tuple[str, ...]:
+    return tuple(address.value for address in gateway.spec.addresses if address.value)
+
+
+def _issuer(gateway: Gateway) -> str:
+    return gateway.metadata.annotations.peer_issuer.replace(":", "").lower()
+
+
+def check(gateway: Gateway) -> tuple[Diagnostic, ...]:
+    where = name_of("Gateway", gateway)
+    problems: list[Diagnostic] = []
+    if not _addresses(gateway):
+        fix = "write the address of the peer's east-west gateway; until then, peerd does not connect"
+        problems.append(error(where, "spec.addresses", "is empty", fix))
+    port = xds_port(gateway)
+    if not 0 < port < 65536:
+        field = f"spec.listeners[{XDS_LISTENER}].port"
+        problems.append(error(where, field, f"{port} is not a port", "write the peer's port, usually 15012"))
+    expiry = gateway.metadata.annotations.peer_expiry
+    if parse_expiry(expiry) is None:
+        field = "metadata.annotations[peering.peerd.io/expire-after]"
+        fix = "write a duration like 90, 90s, 10m or 24h; 0 means never. Until this is corrected, 24h is used"
+        problems.append(error(where, field, f"{expiry!r} is not a duration", fix))
+    issuer = _issuer(gateway)
+    if issuer and not _SHA256.fullmatch(issuer):
+        field = "metadata.annotations[peering.peerd.io/issuer-sha256]"
+        fix = "write the 64 hex digits of the issuer key's SHA-256; until then, peerd does not connect"
+        problems.append(error(where, field, "is not a SHA-256", fix))
+    return tuple(problems)
+
+
+def remote_peer(
+    gateway: Gateway,
+    view: PeerView | None,
+    settings: Settings,
+    trust_domain: str,
+    domains: frozenset[str] = frozenset({DEFAULT_DOMAIN}),
+    *,
+    entrances: Entrances = Entrances(),  # noqa: B008 (it is frozen)
+) -> RemotePeer | None:
+    """Return the peer behind an istio-remote Gateway, or None if the Gateway's configuration is invalid.
+
+    *trust_domain* is the mesh's trust domain, which is used if the Gateway names none. *domains* are the
+    domains that the peer's segment may have. *entrances* are the addresses of the peer's gateway. By default,
+    the peer's control plane must run in the same system namespace as ours, and must use the service account
+    from our settings (D14).
+    """
+    addresses, port, issuer = _addresses(gateway), xds_port(gateway), _issuer(gateway)
+    if not addresses or not 0 < port < 65536 or (issuer and not _SHA256.fullmatch(issuer)):
+        return None
+    meta, annotations = gateway.metadata, gateway.metadata.annotations
+    cluster = meta.labels.get(labels.CLUSTER, "")
+    sent_cluster = "" if view is None or view.info is None else view.info.cluster
+    expiry = parse_expiry(annotations.peer_expiry)
+    return RemotePeer(
+        key=gateway.key,
+        cluster=cluster,
+        network=meta.labels.get(labels.NETWORK, ""),
+        addresses=addresses,
+        port=port,
+        trust_domain=annotations.gateway_trust_domain or trust_domain,
+        namespace=annotations.peer_namespace or settings.system_namespace,
+        service_account=annotations.peer_service_account or settings.peer_service_account,
+        issuer=issuer,
+        expire_after=EXPIRE_AFTER if expiry is None else expiry,
+        created=meta.creation_timestamp,
+        self_peer=settings.cluster_id == (cluster or sent_cluster),
+        domains=domains,
+        announced=_announced(entrances, addresses, port),
+        outdated="" if entrances.outdated is None else entrances.outdated.message,
+        record=entrances.record,
+        automatic=is_automatic(gateway),
+        pending=is_automatic(gateway) and not hbone_port(gateway),
+        revision=annotations.peer_revision,
+        draining=100 - remaining_share(gateway, None if view is None else view.info) // 100,
+    )
+
+
+def _announced(entrances: Entrances, addresses: tuple[str, ...], port: int) -> tuple[HostPort, ...]:
+    """Return the control plane addresses that the peer announces, except those already in the Gateway."""
+    written = {host_port(address, port) for address in addresses}
+    places = (host_port(each.value, each.control_port or port) for each in entrances.announced)
+    return tuple(place for place in places if place not in written)
+
+
+class Peers:
+    """One RemotePeer for each valid istio-remote Gateway, under `<namespace>/<name>`."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        segments: Segments,
+        gateways: NetworkGateways,
+        views: Input[str, PeerView],
+    ) -> None:
+        self._settings = settings
+        self._mesh = mesh
+        self._segments = segments
+        self._views = views
+        self._gateways = gateways
+        joined = (views, gateways.entrances)
+        self.table = engine.derive("peers", gateways.remote, self._peer, joined=joined)
+        self.diagnostics = engine.derive_many(
+            "peer diagnostics",
+            gateways.remote,
+            lambda _ctx, _key, gateway: keyed(check(gateway)) if settings.peering else {},
+        )
+
+    def _peer(self, ctx: Context, _key: str, gateway: Gateway) -> RemotePeer | None:
+        if not self._settings.peering:
+            return None
+        trust_domain = self._mesh.of(ctx).identity_domain
+        domains = self._segments.peer_domains(ctx, gateway.metadata.annotations.peer_domains)
+        view, entrances = ctx.same(self._views), ctx.same(self._gateways.entrances)
+        return remote_peer(
+            gateway, view, self._settings, trust_domain, domains, entrances=entrances or Entrances()
+        )

@@ -1,0 +1,163 @@
+"""What derivation reads of Pods and Nodes (wire-contract §4.2, §4.3)."""
+
+import re
+import sys
+from collections.abc import Callable
+
+from peerd.derive import labels
+from peerd.derive.addresses import parse_address
+from peerd.derive.local.services import valid_port
+from peerd.derive.problems import error, name_of
+from peerd.model.address import (
+    Locality,
+)
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.kube.core import Node, Pod
+from peerd.model.record import Record
+
+_CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
+
+
+def node_locality(node: Node) -> Locality | None:
+    """Pods depend only on the locality of their Node, so the Node's heartbeats cause no derivation."""
+    node_labels = node.metadata.labels
+    locality = Locality(
+        *(node_labels.get(label, "") for label in (labels.REGION, labels.ZONE, labels.SUBZONE))
+    )
+    return None if locality == Locality() else locality
+
+
+def node_ips(node: Node) -> tuple[bytes, ...]:
+    """Return all IP addresses of *node*. A peer's endpoint must not use any of these addresses."""
+    addresses = (parse_address(address.address) for address in node.status.addresses)
+    return tuple(dict.fromkeys(address for address in addresses if address is not None))
+
+
+class PodShape(Record, frozen=True, cache_hash=True):
+    """The fields that the Pods of a Deployment have in common."""
+
+    namespace: str
+    labels: labels.Labels
+    ports: tuple[tuple[str, int], ...]  # the name and number of each named TCP port
+
+    def port_numbers(self) -> dict[str, int]:
+        """If two containers have a port of the same name, the first one is used."""
+        return dict(reversed(self.ports))
+
+
+class PodFacts(Record, frozen=True):
+    """The parts of a Pod that derivation reads; the rest of the object is dropped."""
+
+    name: str
+    uid: str
+    shape: PodShape
+    addresses: tuple[bytes, ...]
+    service_account: str
+    node: str
+    workload_name: str
+    healthy: bool
+    # Traffic is redirected to ztunnel.
+    captured: bool
+    host_network: bool
+    created: str
+    terminating: bool
+
+
+def pod_uid(cluster: str, namespace: str, name: str) -> str:
+    """Return `<cluster>//Pod/<namespace>/<name>`; the empty API group causes the double slash."""
+    return f"{cluster}//Pod/{namespace}/{name}"
+
+
+def workload_name(pod: Pod) -> str:
+    """Return the name of the controller that created the Pod, unless a label overrides it.
+
+    For a ReplicaSet, return the name of its Deployment or Rollout. For a Job, return the name of its CronJob.
+    """
+    meta = pod.metadata
+    override = meta.labels.get(labels.WORKLOAD_NAME)
+    if override is not None:
+        return override
+    if meta.generate_name:
+        for owner in meta.owner_references:
+            if owner.controller:
+                return _controller_name(owner.kind, owner.name, meta.labels) or meta.name
+    return meta.name
+
+
+def _controller_name(kind: str, name: str, pod_labels: dict[str, str]) -> str:
+    if kind == "ReplicaSet":
+        for label in ("pod-template-hash", "rollouts-pod-template-hash"):
+            suffix = pod_labels.get(label, "")
+            if suffix and name.endswith(suffix):
+                return name.removesuffix(f"-{suffix}")
+    elif kind == "ReplicationController":
+        return pod_labels.get("deploymentconfig") or name
+    elif kind == "Job":
+        match = _CRON_JOB.fullmatch(name)
+        if match is not None:
+            return match.group(1)
+    return name
+
+
+def named_ports(pod: Pod) -> tuple[tuple[str, int], ...]:
+    """Return the named TCP ports of the containers, then those of native sidecars."""
+    spec = pod.spec
+    sidecars = (container for container in spec.init_containers if container.restart_policy == "Always")
+    return tuple(
+        (port.name, port.container_port)
+        for container in (*spec.containers, *sidecars)
+        for port in container.ports
+        if port.name and port.protocol == "TCP" and valid_port(port.container_port)
+    )
+
+
+def is_ready(pod: Pod) -> bool:
+    if pod.metadata.deletion_timestamp:
+        return False
+    for condition in pod.status.conditions:
+        if condition.type == "Ready":
+            return condition.status == "True"
+    return False
+
+
+def pod_shape(pod: Pod) -> PodShape:
+    return PodShape(pod.metadata.namespace, labels.freeze(pod.metadata.labels), named_ports(pod))
+
+
+def pod_facts(
+    pod: Pod, shape_of: Callable[[Pod], PodShape] = pod_shape
+) -> tuple[PodFacts | None, tuple[Diagnostic, ...]]:
+    """The facts are None if the Pod is not a workload: it has finished, or has no valid IP address."""
+    status, meta = pod.status, pod.metadata
+    if status.phase in {"Succeeded", "Failed"}:
+        return None, ()
+    texts = [entry.ip for entry in status.pod_ips] or ([status.pod_ip] if status.pod_ip else [])
+    if not texts:
+        return None, ()
+    addresses: list[bytes] = []
+    for text in texts:
+        address = parse_address(text)
+        if address is None:
+            message, fix = f"{text!r} is not an IP address", "write one; the Pod is not served until then"
+            return None, (error(name_of("Pod", pod), "status.podIPs", message, fix),)
+        addresses.append(address)
+    return (
+        # The arguments here and in `Pods._workload` are positional, because a call with keyword arguments
+        # would take four times as long.
+        PodFacts(
+            meta.name,
+            meta.uid,
+            shape_of(pod),
+            tuple(addresses),
+            # These strings are interned, because thousands of Pods have the same account and node.
+            sys.intern(pod.spec.service_account_name),
+            sys.intern(pod.spec.node_name),
+            workload_name(pod),
+            is_ready(pod),
+            meta.annotations.redirection == "enabled",
+            pod.spec.host_network,
+            sys.intern(meta.creation_timestamp),
+            bool(meta.deletion_timestamp),
+        ),
+        (),
+    )

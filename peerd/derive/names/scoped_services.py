@@ -1,0 +1,295 @@
+"""Local Services and ServiceEntries whose labels concern other clusters (decisions D25, D26).
+
+For a ServiceEntry, only its own labels are used. A Namespace's labels apply only to its Services, because
+most ServiceEntries name hosts outside the cluster.
+"""
+
+from collections.abc import Iterable
+
+import msgspec
+
+from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.mesh import Mesh, NamespaceFacts
+from peerd.derive.local.service_entries import Hostnames, ServiceEntries, resolution_of
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo, Services
+from peerd.derive.names.alias_templates import TemplateValues, make_aliases
+from peerd.derive.names.clusterset import TEMPLATE
+from peerd.derive.names.global_names import DISTRIBUTIONS, Definition, is_distribution
+from peerd.derive.names.scope import SCOPE, TAKEOVER, Reach, check_labels, exported_labels, read_reach
+from peerd.derive.names.segments import Segments
+from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.model.address import NamespacedHostname, ip_text
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import FederatedPort, FederationScope
+from peerd.model.kube.core import Service
+from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
+from peerd.model.kube.meta import ObjectMeta
+from peerd.model.kube.multicluster import ServiceExport
+from peerd.model.mesh import Settings
+from peerd.model.record import Record
+
+_SCOPE_FIELD = f"metadata.labels[{SCOPE}]"
+_AFFINITY_SECONDS = 10_800  # the default of Kubernetes
+_NO_TCP_PORT = "has no TCP port, but other clusters can only be reached by TCP"
+
+
+class ScopedService(Record, frozen=True):
+    """A local Service or ServiceEntry that is exported, is taken over, or has a problem with its labels."""
+
+    info: ServiceInfo
+    reach: Reach
+    definition: Definition | None  # of its global name; None: not exported
+    waypoint: str = ""  # `<namespace>/<name>`
+    # True if the Service's own labels request a takeover. The Namespace's labels do not count, because they
+    # remain after the Service is deleted.
+    requests_takeover: bool = False
+    aliases: tuple[str, ...] = ()
+    diagnostics: tuple[Diagnostic, ...] = ()
+
+
+class ScopedServices:
+    """ScopedService records under `<namespace>/<name>`. A Service wins over a ServiceEntry with that key."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        segments: Segments,
+        namespaces: Input[str, NamespaceFacts],
+        objects: Input[str, Service],
+        exports: Input[str, ServiceExport],
+        services: Services,
+        entries: ServiceEntries,
+        workload_entries: Input[str, WorkloadEntry],
+        hostnames: Hostnames,
+    ) -> None:
+        self._settings = settings
+        self._mesh = mesh
+        self._segments = segments
+        self._namespaces = namespaces
+        self._objects = objects
+        self._exports = exports
+        self._hostnames = hostnames
+
+        def problems(_ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+            return keyed(scoped.diagnostics, "scope")
+
+        scoped = engine.derive("scoped services", services.table, self._service, joined=(objects, exports))
+        scoped_entries = engine.derive("scoped service entries", entries.admitted, self._entry)
+        self.diagnostics = (
+            engine.derive_many("scope diagnostics", scoped, problems),
+            engine.derive_many("external name diagnostics", objects, self._check_external_name),
+            engine.derive_many("entry scope diagnostics", scoped_entries, problems),
+            engine.derive_many("endpoint scope diagnostics", workload_entries, _check_workload_entry),
+        )
+        self.table = engine.union("scoped", scoped, scoped_entries)
+
+    def _check_external_name(self, ctx: Context, _key: str, service: Service) -> dict[str, Diagnostic]:
+        if service.spec.type != "ExternalName":
+            return {}
+        meta = service.metadata
+        namespace = ctx.get(self._namespaces, meta.namespace)
+        inherited = {} if namespace is None else namespace.labels
+        reach = read_reach(meta.labels, inherited, self._mesh.of(ctx).config.service_scope_configs)
+        if reach.scope is None and not reach.takeover:
+            return {}
+        text = "an ExternalName has no endpoints, so it cannot be global"
+        fix = f"set {SCOPE}=global on a ServiceEntry for that host, or {SCOPE}=cluster on this Service"
+        return keyed((error(name_of("Service", service), "spec.type", text, fix),), "scope")
+
+    def _service(self, ctx: Context, _key: str, info: ServiceInfo) -> ScopedService | None:
+        service = ctx.same(self._objects)
+        if service is None:
+            return None
+        meta, where = service.metadata, name_of("Service", service)
+        namespace = ctx.get(self._namespaces, meta.namespace)
+        inherited = {} if namespace is None else namespace.labels
+        rules = self._mesh.of(ctx).config.service_scope_configs
+        exported = ctx.same(self._exports) is not None
+        reach = read_reach(exported_labels(meta.labels) if exported else meta.labels, inherited, rules)
+        requests_takeover = reach.takeover and read_reach(meta.labels, {}, rules).takeover
+        diagnostics = list(check_labels(where, meta.labels))
+        if reach.takeover and service.spec.cluster_ip == "None":
+            text = f"{info.service.hostname} is headless: it resolves only to Pods of this cluster"
+            fix = "call other clusters by the global name, or give the Service a cluster IP"
+            diagnostics.append(warning(where, f"metadata.labels[{TAKEOVER}]", text, fix))
+        tcp_ports = ((port.port, port.name) for port in service.spec.ports if port.protocol == "TCP")
+        ports = _federated_ports(info, tcp_ports)
+        if reach.scope is not None and not ports:
+            fix = f"add one, or write {SCOPE}=cluster"
+            diagnostics.append(error(where, "spec.ports", _NO_TCP_PORT, fix))
+            reach = msgspec.structs.replace(reach, scope=None)
+        elif reach.scope is not None:
+            diagnostics += _check_other_protocols(where, service)
+        if meta.namespace == self._settings.system_namespace:
+            if read_reach(meta.labels, {}, rules).scope is not None:
+                diagnostics.append(_in_system_namespace(where, "Services"))
+            reach = msgspec.structs.replace(reach, scope=None)
+        if reach.scope is None and not reach.takeover and not reach.opted_out and not diagnostics:
+            return None
+        definition = None
+        aliases: tuple[str, ...] = ()
+        if reach.scope is not None:
+            distribution = (
+                service.spec.traffic_distribution
+                or meta.known.traffic_distribution
+                or ("" if namespace is None else namespace.traffic_distribution)
+            )
+            if distribution and not is_distribution(distribution):
+                if distribution == service.spec.traffic_distribution:  # `find_typos` checks annotations
+                    text = f"unknown {distribution!r}; the global name uses PreferNetwork"
+                    fix = f"write one of {', '.join(DISTRIBUTIONS)}"
+                    diagnostics.append(warning(where, "spec.trafficDistribution", text, fix))
+                distribution = ""
+            # With a solo.io label, the default is PreferNetwork, even for a local name. With a mesh rule,
+            # there is no such default (D26).
+            distribution = distribution or ("" if reach.by_rule else "PreferNetwork")
+            definition = self._definition(
+                ctx, meta, reach.scope, ports=ports, distribution=distribution, source=SERVICE
+            )
+            templates = self._segments.templates(ctx)
+            if exported:
+                definition = _as_exported(definition, service)
+                templates = (TEMPLATE, *templates)
+            aliases = make_aliases(
+                templates,
+                TemplateValues(meta.name, meta.namespace, meta.labels, meta.annotations),
+                reserved=(self._settings.domain, self._segments.of(ctx).domain),
+            )
+        return ScopedService(
+            info,
+            reach,
+            definition,
+            _waypoint_name(info),
+            requests_takeover,
+            aliases,
+            tuple(diagnostics),
+        )
+
+    def _entry(self, ctx: Context, key: str, entry: ServiceEntry) -> ScopedService | None:
+        meta, where = entry.metadata, name_of("ServiceEntry", entry)
+        if SCOPE not in meta.labels:
+            return None
+        infos = ctx.find(self._hostnames.by_object, (SERVICE_ENTRY, key))
+        if not infos:
+            return None
+        # One host is enough, because all hosts of a ServiceEntry have the same endpoints.
+        info = min(infos, key=lambda each: each.service.hostname)
+        scope = read_reach(meta.labels, {}).scope
+        diagnostics = list(check_labels(where, meta.labels))
+        tcp_ports = ((port.number, port.name) for port in entry.spec.ports if port.protocol.upper() != "UDP")
+        ports = _federated_ports(info, tcp_ports)
+        definition = None
+        if scope is not None and resolution_of(entry) == "NONE":
+            fix = "use resolution STATIC, and either list endpoints or select workloads"
+            diagnostics.append(error(where, "spec.resolution", "NONE has no endpoints to share", fix))
+        elif scope is not None and meta.namespace == self._settings.system_namespace:
+            diagnostics.append(_in_system_namespace(where, "ServiceEntries"))
+        elif scope is not None and not ports:
+            fix = "add one, or remove the label"
+            diagnostics.append(error(where, "spec.ports", _NO_TCP_PORT, fix))
+        elif scope is not None:
+            if "." in meta.name:
+                text = "has dots, and other clusters accept only names without them"
+                diagnostics.append(
+                    warning(where, "metadata.name", text, "give the ServiceEntry another name")
+                )
+            namespace = ctx.get(self._namespaces, meta.namespace)
+            distribution = meta.annotations.traffic_distribution or (
+                "" if namespace is None else namespace.traffic_distribution
+            )
+            if not is_distribution(distribution):  # `find_typos` reports it
+                distribution = "PreferNetwork"
+            definition = self._definition(
+                ctx, meta, scope, ports=ports, distribution=distribution, source=SERVICE_ENTRY
+            )
+        if definition is None:
+            return ScopedService(info, Reach(), None, diagnostics=tuple(diagnostics)) if diagnostics else None
+        # A ServiceEntry is never taken over: only Services have local names.
+        return ScopedService(
+            info, Reach(scope), definition, _waypoint_name(info), diagnostics=tuple(diagnostics)
+        )
+
+    def _definition(
+        self,
+        ctx: Context,
+        meta: ObjectMeta,
+        scope: FederationScope,
+        *,
+        ports: tuple[FederatedPort, ...],
+        distribution: str,
+        source: str,
+    ) -> Definition:
+        host = f"{meta.name}.{meta.namespace}.{self._segments.of(ctx).domain}"
+        return Definition(
+            key=f"{meta.namespace}/{host}",
+            host=host,
+            name=meta.name,
+            namespace=meta.namespace,
+            cluster=self._settings.cluster_id,
+            peer="",
+            ports=ports,
+            distribution=distribution,
+            scope=scope,
+            identities=(),
+            created=meta.creation_timestamp,
+            source=source,
+        )
+
+
+def _as_exported(definition: Definition, service: Service) -> Definition:
+    """Add the fields that KEP-1645 requires for a Service with a ServiceExport."""
+    spec, seconds = service.spec, 0
+    if spec.session_affinity == "ClientIP":
+        config = spec.session_affinity_config
+        client = None if config is None else config.client_ip
+        seconds = (0 if client is None else client.timeout_seconds) or _AFFINITY_SECONDS
+    return msgspec.structs.replace(definition, headless=spec.cluster_ip == "None", affinity_seconds=seconds)
+
+
+def _in_system_namespace(where: str, kind: str) -> Diagnostic:
+    """Peers refuse services of the system namespace (D23)."""
+    text = f"{kind} of the system namespace are not shared with other clusters"
+    return error(where, _SCOPE_FIELD, text, "move it to another namespace, or remove the label")
+
+
+def _check_other_protocols(where: str, service: Service) -> Iterable[Diagnostic]:
+    others = [f"{port.port}/{port.protocol}" for port in service.spec.ports if port.protocol != "TCP"]
+    if others:
+        text = f"{', '.join(others)} can be called only in this cluster: only TCP crosses clusters"
+        yield warning(where, "spec.ports", text, "offer it over TCP too, if other clusters need it")
+
+
+def _check_workload_entry(_ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Diagnostic]:
+    if SCOPE not in entry.metadata.labels:
+        return {}
+    text = "has no effect: an endpoint gets its scope from its Service or ServiceEntry"
+    fix = "label that Service or ServiceEntry instead"
+    return keyed((warning(name_of("WorkloadEntry", entry), _SCOPE_FIELD, text, fix),), "scope")
+
+
+def _federated_ports(info: ServiceInfo, ports: Iterable[tuple[int, str]]) -> tuple[FederatedPort, ...]:
+    """Return the *ports* that the service serves, each number only once. *ports* are (number, name) pairs."""
+    served = {port.service_port: port for port in info.service.ports}
+    by_number: dict[int, FederatedPort] = {}
+    for number, name in ports:
+        port = served.get(number)
+        if port is not None and number not in by_number:
+            by_number[number] = FederatedPort(
+                number, name, app_protocol=port.app_protocol, target=port.target_port
+            )
+    return tuple(by_number.values())
+
+
+def _waypoint_name(info: ServiceInfo) -> str:
+    """Return `<namespace>/<name>` of the waypoint's Service, or `<namespace>/<IP address>`."""
+    waypoint = info.service.waypoint
+    if waypoint is None:
+        return ""
+    match waypoint.destination:
+        case NamespacedHostname(namespace, host):
+            return f"{namespace}/{host.partition('.')[0]}"
+        case address:
+            return f"{info.service.namespace}/{ip_text(address.address)}"

@@ -1,0 +1,122 @@
+"""The segment of this cluster, and the domains of global names (decision D25)."""
+
+from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts, NamespaceFacts
+from peerd.derive.names.alias_templates import AliasTemplate, check_template, is_host, valid_templates
+from peerd.derive.problems import error, keyed, name_of
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import DEFAULT_DOMAIN, Segment
+from peerd.model.kube.istio import Segment as SegmentObject
+from peerd.model.mesh import Settings
+
+MEMBERSHIP = "admin.solo.io/segment"
+"""This label on the system namespace names the cluster's segment."""
+
+
+class Segments:
+    """The segment of this cluster, under `ONLY`. The default segment has an empty name."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        namespaces: Input[str, NamespaceFacts],
+        segments: Input[str, SegmentObject],
+    ) -> None:
+        self._system = settings.system_namespace
+        self._cluster_domain = settings.domain
+        self._namespaces = namespaces
+        self._segments = segments
+        self.table = engine.derive("own segment", mesh.facts, self._segment)
+        self.table.common = True
+        self._templates = engine.derive("alias templates", mesh.facts, self._valid_templates)
+        self._templates.common = True
+        self._in_system_namespace = engine.index(
+            "segments of the system namespace",
+            segments,
+            lambda _key, segment: (ONLY,) if segment.metadata.namespace == self._system else (),
+        )
+        self._peer_domains = engine.memo("domains that peers may use", self._allowed_domains)
+        self.diagnostics = (
+            engine.derive_many("segment diagnostics", mesh.facts, self._check_membership),
+            engine.derive_many(
+                "alias diagnostics",
+                segments,
+                lambda _ctx, _key, segment: keyed(_check_segment(segment, self._cluster_domain)),
+            ),
+        )
+
+    def of(self, ctx: Context) -> Segment:
+        return ctx.get(self.table, ONLY) or Segment("", DEFAULT_DOMAIN)
+
+    def templates(self, ctx: Context) -> tuple[AliasTemplate, ...]:
+        return ctx.get(self._templates, ONLY) or ()
+
+    def peer_domains(self, ctx: Context, listed: str) -> frozenset[str]:
+        """Return the domains in which a peer may name its services.
+
+        These are the default domain, the domains of the Segments in our system namespace, and the domains
+        *listed* in the peer's Gateway. A name in another domain could belong to this cluster or a public
+        site.
+        """
+        return ctx.ask(self._peer_domains, listed)
+
+    def _allowed_domains(self, ctx: Context, listed: str) -> frozenset[str]:
+        segments = {segment.spec.domain for segment in ctx.find(self._in_system_namespace, ONLY)}
+        named = {name.strip() for name in listed.split(",")}
+        return frozenset(
+            domain
+            for domain in {DEFAULT_DOMAIN, *segments, *named}
+            if not check_domain(domain, self._cluster_domain)
+        )
+
+    def _own(self, ctx: Context) -> tuple[str, SegmentObject | None]:
+        """Return the name of the cluster's segment, and the Segment object (None if it does not exist)."""
+        system = ctx.get(self._namespaces, self._system)
+        name = "" if system is None else system.labels.get(MEMBERSHIP, "")
+        return name, ctx.get(self._segments, f"{self._system}/{name}") if name else None
+
+    def _segment(self, ctx: Context, _key: str, _mesh: MeshFacts) -> Segment:
+        name, segment = self._own(ctx)
+        if segment is None or check_domain(segment.spec.domain, self._cluster_domain):
+            return Segment(name, DEFAULT_DOMAIN)
+        return Segment(name, segment.spec.domain)
+
+    def _valid_templates(self, ctx: Context, _key: str, _mesh: MeshFacts) -> tuple[AliasTemplate, ...]:
+        _, segment = self._own(ctx)
+        return () if segment is None else valid_templates(segment)
+
+    def _check_membership(self, ctx: Context, _key: str, _mesh: MeshFacts) -> dict[str, Diagnostic]:
+        name, segment = self._own(ctx)
+        problem = "" if segment is None else check_domain(segment.spec.domain, self._cluster_domain)
+        if not name or (segment is not None and not problem):
+            return {}
+        where, field = f"Namespace/{self._system}", f"metadata.labels[{MEMBERSHIP}]"
+        reason = "does not exist" if segment is None else f"has no valid domain: spec.domain {problem}"
+        fix = f"create Segment {self._system}/{name} with a domain; until then, {DEFAULT_DOMAIN} is used"
+        return keyed((error(where, field, f"Segment {name} {reason}", fix),))
+
+
+def check_domain(domain: str, cluster_domain: str) -> str:
+    """Return the error in a segment's domain, or an empty text. Peers also refuse an invalid domain."""
+    if not domain:
+        return "is empty"
+    if not is_host(domain):
+        return f"{domain!r} is not a domain name"
+    if f".{domain}".endswith(f".{cluster_domain}"):
+        return f"{domain!r} is inside the cluster's own domain {cluster_domain}"
+    return ""
+
+
+def _check_segment(segment: SegmentObject, cluster_domain: str) -> tuple[Diagnostic, ...]:
+    where, problems = name_of("Segment", segment), []
+    if problem := check_domain(segment.spec.domain, cluster_domain):
+        fix = f"give the segment its own domain, like mesh.acme; until then, {DEFAULT_DOMAIN} is used"
+        problems.append(error(where, "spec.domain", problem, fix))
+    fix = "correct the template; until then, it makes no names"
+    for position, alias in enumerate(segment.spec.aliases):
+        if problem := check_template(alias.pattern):
+            problems.append(error(where, f"spec.aliases[{position}].pattern", problem, fix))
+    return tuple(problems)

@@ -1,0 +1,1 @@
+"""Where the calls of each global name go, and the remote endpoints that take them there."""

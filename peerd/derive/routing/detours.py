@@ -1,0 +1,78 @@
+"""While our waypoint of a global name has no ready Pod, calls go to the waypoints of other clusters.
+
+The name then gets another waypoint: a Service whose endpoints are the peers that have a waypoint for the
+name. ztunnel calls a waypoint on another network through that network's gateway. The name has a waypoint at
+every moment, so no call reaches a Pod directly (decision D60).
+"""
+
+import msgspec
+
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.routing.decision import Routing, detour_key
+from peerd.model.address import GatewayAddress, NamespacedHostname, Port, Service, ServicePorts
+from peerd.model.routing import Reason
+
+_PORTS = (Port(HBONE_PORT, HBONE_PORT),)
+
+
+class Detours:
+    """`down` has the Services of names whose waypoint is down, and `services` has what replaces them.
+
+    *for_machines* has other versions of some global Services (outside.py). Beside an istiod there are no
+    detours, because istiod serves the names.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        global_services: GlobalServices,
+        routing: Routing,
+        for_machines: Collection[str, Service],
+        beside: bool,
+    ) -> None:
+        self._global_services = global_services
+        self._routing = routing
+        self._for_machines = for_machines
+        self._beside_istiod = beside
+        with_waypoint = engine.filter(
+            "services with a waypoint",
+            (global_services.local_wire, global_services.wire),
+            lambda service: service.waypoint is not None or bool(service.weighted_waypoints),
+        )
+        self.down = engine.derive("names whose waypoint is down", with_waypoint, self._down)
+        self.services = engine.derive_many("detours", self.down, self._services)
+
+    def of(self, ctx: Context, key: str) -> ServicePorts | None:
+        """Return what a peer with a waypoint serves in place of the name *key*, while there is a detour."""
+        detour = detour_key(key)
+        return None if ctx.get(self.services, detour) is None else ServicePorts(detour, _PORTS)
+
+    def _down(self, ctx: Context, key: str, service: Service) -> Service | None:
+        name = ctx.get(self._global_services.names, key)
+        if name is None:
+            return None
+        is_down = self._routing.own(ctx, f"{name.namespace}/{name.name}", key) is Reason.WAYPOINT_DOWN
+        return service if is_down else None
+
+    def _services(self, ctx: Context, key: str, service: Service) -> dict[str, Service]:
+        detour = detour_key(key)
+        if self._beside_istiod or not self._routing.ranks.has(ctx, detour):
+            return {}
+        host = detour.partition("/")[2]
+        waypoint = GatewayAddress(NamespacedHostname(service.namespace, host), HBONE_PORT)
+        served = ctx.get(self._for_machines, key) or service
+        return {
+            detour: Service(
+                name=service.name,
+                namespace=service.namespace,
+                hostname=host,
+                ports=_PORTS,
+                subject_alt_names=service.subject_alt_names,
+                load_balancing=service.load_balancing,
+                canonical=True,
+            ),
+            key: msgspec.structs.replace(served, waypoint=waypoint, weighted_waypoints=()),
+        }

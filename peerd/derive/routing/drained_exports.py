@@ -1,0 +1,77 @@
+"""What draining does to our exports, and the warning for names that are drained everywhere (decision D47)."""
+
+from collections.abc import Iterable
+
+import msgspec
+
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.local.services import SERVICE
+from peerd.derive.problems import keyed, warning
+from peerd.derive.routing.decision import DRAINED, Routing
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import FederatedService, count_healthy
+from peerd.model.routing import Reason
+
+
+class DrainedExports:
+    """`offers` are the exports as peers receive them. Only draining makes them differ from *exports*."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        global_services: GlobalServices,
+        exports: Collection[str, FederatedService],
+        hostnames: Hostnames,
+        routing: Routing,
+        own_draining: Collection[str, int],
+    ) -> None:
+        self._global_services = global_services
+        self._hostnames = hostnames
+        self._routing = routing
+        self._own_draining = own_draining
+        drained = engine.aggregate("drained capacity", (global_services.imports,), _drained)
+        self.offers = engine.derive("offers", exports, self._offer)
+        self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
+
+    def _offer(self, ctx: Context, _key: str, service: FederatedService) -> FederatedService:
+        """Set the share that an export offers to peers that do not support draining.
+
+        If no other cluster serves the name, these peers keep sending their traffic to this cluster.
+        """
+        share = 100 - (ctx.get(self._own_draining, ONLY) or 0)
+        if not share:
+            share = 0 if self._a_peer_serves(ctx, f"{service.namespace}/{service.global_host}") else 100
+        return service if share == 100 else msgspec.structs.replace(service, offered=share)
+
+    def _a_peer_serves(self, ctx: Context, key: str) -> bool:
+        return self._routing.ranks.has(ctx, key, range(DRAINED))
+
+    def _check(self, ctx: Context, place: tuple[str, str], total: Total) -> dict[str, Diagnostic]:
+        """Warn if draining has no effect because all clusters that serve one of our Services are drained."""
+        service, key = place
+        if not total.amount or self._a_peer_serves(ctx, key):
+            return {}
+        if (
+            self._routing.own(ctx, service, key) is Reason.SERVING
+            and ctx.get(self._own_draining, ONLY) != 100
+        ):
+            return {}
+        namespace, _, rest = service.partition("/")
+        host = self._global_services.local_host(rest, namespace)
+        local = ctx.get(self._hostnames.table, f"{namespace}/{host}")
+        if local is None or local.source != SERVICE:
+            return {}
+        name = key.partition("/")[2]
+        text = f"all clusters that serve {name} are drained, so they still get new connections"
+        fix = "stop draining one cluster (solo.io/draining-weight), or run the service elsewhere too"
+        return keyed((warning(f"Service/{service}", "(endpoints)", text, fix),), "draining")
+
+
+def _drained(_key: tuple[str, str], imported: Import) -> Iterable[tuple[tuple[str, str], int]]:
+    if not imported.origin.share:
+        yield (imported.service.resource_name, imported.key), count_healthy(imported.service.capacity)

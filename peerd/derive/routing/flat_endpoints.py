@@ -1,0 +1,260 @@
+"""Endpoints of peers on our own network (decision D31).
+
+Each endpoint becomes one Workload, which clients reach at the endpoint's own address.
+
+The importer has already refused a peer's self-contradictory data (peerd/peering/core/validation.py). This
+file adds two rules. An endpoint serves only names that we import from the endpoint's peer. The endpoint's
+address must have no other owner.
+"""
+
+import hashlib
+from itertools import chain
+
+import msgspec
+import xxhash
+
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.imports.imported_services import Import, import_key
+from peerd.derive.imports.network_gateways import NetworkGateways, gateway_workload
+from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.local.own_addresses import OwnAddresses
+from peerd.derive.problems import keyed, warning
+from peerd.derive.routing.address_owners import AddressOwners, Candidate, Claimant, claimant_of
+from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.remote_endpoints import fill_locality
+from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import NetworkGateway
+from peerd.model.kube.meta import oldest_first
+from peerd.model.record import Record, shared
+from peerd.model.routing import WHOLE, Route
+
+
+class _FlatService(Record, frozen=True):
+    """The parts of an import that its endpoints need. Other changes do not derive the endpoints again."""
+
+    key: str  # `<namespace>/<global host>`
+    namespace: str
+    trust_domain: str
+    claimant: Claimant
+    names: tuple[ServicePorts, ...]  # the local Services whose calls go to the endpoints now
+    route: Route
+    locality: Locality  # of the Gateway
+
+
+class FlatEndpoints:
+    """Workloads under their uid, `autogenflat.<cluster>.<namespace>.<name>.<12 hex>`.
+
+    `gateways` are the Workloads of gateways into other networks. They are derived here because peers can send
+    gateway addresses too, and these need the same check of ownership.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        mesh: Mesh,
+        global_services: GlobalServices,
+        gateways: NetworkGateways,
+        routing: Routing,
+        imported: Input[tuple[str, str], Workload],
+        own: OwnAddresses,
+        slices: Collection[str, Workload],
+        entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
+        allocated: Collection[bytes, str],
+    ) -> None:
+        self._global_services = global_services
+        self._gateways = gateways
+        self._routing = routing
+        self._created = engine.derive(
+            "ages of links",
+            gateways.remote,
+            lambda _c, _k, gateway: oldest_first(gateway.metadata.creation_timestamp),
+        )
+        imports = engine.filter(
+            "imports from our network", (global_services.imports,), lambda each: each.is_direct
+        )
+        # All endpoints of a name get their new weight in one batch. Otherwise, a few of them could receive
+        # nearly all requests for a moment.
+        self._services = engine.derive("services on our network", imports, self._service)
+        # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
+        candidates = engine.derive("endpoints on our network", imported, self._candidate)
+        self._owners = AddressOwners(
+            engine,
+            mesh=mesh,
+            global_services=global_services,
+            gateways=gateways,
+            candidates=candidates,
+            own=own,
+            slices=slices,
+            entries=entries,
+            allocated=allocated,
+        )
+        self.gateways = engine.union(
+            "gateway workloads",
+            engine.derive_many("present gateway workloads", gateways.table, self._gateway),
+            engine.derive_many("old gateways of imports", gateways.gradual.replaced, self._old_gateways),
+            engine.derive_many("old gateways of workloads", gateways.chosen.replaced, self._old_gateways),
+        )
+        self.owned = engine.derive("endpoints that own their address", candidates, self._workload)
+        self.wire = engine.derive_many("flat workloads", self.owned, lambda _c, _k, each: {each.uid: each})
+        self.diagnostics = (
+            engine.derive_many("address conflicts", candidates, self._check_addresses),
+            engine.derive_many("gateway address conflicts", gateways.table, self._check_gateway),
+        )
+
+    def _service(self, ctx: Context, key: tuple[str, str], imported: Import) -> _FlatService | None:
+        origin = imported.origin
+        created = ctx.get(self._created, origin.peer)
+        if created is None:
+            return None
+        names = self._global_services.served_names(ctx, imported)
+        if ctx.get(self._global_services.taken_over, key) is not None:
+            names += self._global_services.served_local_name(ctx, imported)
+        if not names:
+            return None  # none of the import's names has an address yet
+        route, names = self._routing.choose(ctx, imported, names)
+        return _FlatService(
+            key=imported.key,
+            namespace=imported.service.namespace,
+            trust_domain=origin.trust_domain,
+            claimant=shared(Claimant(created, origin.peer, origin.cluster)),
+            names=tuple(names),
+            route=shared(route),
+            locality=origin.locality,
+        )
+
+    def _candidate(self, ctx: Context, key: tuple[str, str], workload: Workload) -> Candidate | None:
+        served = [
+            (service, entry)
+            for entry in workload.services
+            if (service := self._find(ctx, key[0], entry)) is not None and _is_allowed(workload, service)
+        ]
+        if not served:
+            return None
+        # An endpoint that gets no calls stays, but serves no Service (see `remote_workloads`).
+        used = [(each, entry) for each, entry in served if each.names and _is_used(workload, each.route)]
+        services = [_with_targets(name, entry) for service, entry in used for name in service.names]
+        first = (used or served)[0][0]
+        count = first.route.weight(1 if workload.capacity is None else workload.capacity)
+        capacity = None if workload.capacity is None and count == 1 else count
+        uid = _uid(first.claimant.cluster, workload)
+        locality = fill_locality(workload.locality or Locality(), first.locality)
+        workload = msgspec.structs.replace(
+            workload,
+            uid=uid,
+            # ztunnel finds its own Pods by name and node, so a peer's endpoint must not have the name and
+            # node of a local Pod (§3.1).
+            name=uid,
+            node="",
+            network_gateway=self._gateways.into(ctx, workload.network),  # like all workloads of this network
+            services=shared(tuple(sorted(services, key=lambda joined: joined.service))),
+            locality=None if locality == Locality() else shared(locality),
+            capacity=capacity,
+        )
+        return Candidate(workload, first.claimant)
+
+    def _find(self, ctx: Context, peer: str, entry: ServicePorts) -> _FlatService | None:
+        service = ctx.get(self._services, import_key(peer, entry))
+        return service if service is not None and service.key == entry.service else None
+
+    def _workload(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> Workload | None:
+        return own.workload if self._owns(ctx, own.claimant, own.workload) else None
+
+    def _gateway(
+        self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
+    ) -> dict[str, Workload]:
+        workload = gateway_workload(gateway)
+        return {workload.uid: workload} if self._owns_gateway(ctx, gateway, workload) else {}
+
+    def _old_gateways(
+        self, ctx: Context, _network: str, replaced: tuple[tuple[NetworkGateway, ...], ...]
+    ) -> dict[str, Workload]:
+        """Return each replaced gateway that endpoints still use, unless its address has a new owner."""
+        workloads = {}
+        for gateway in chain.from_iterable(replaced):
+            address = gateway.address.destination
+            if not isinstance(address, NetworkAddress) or not (
+                self._owners.is_ours(ctx, address, claimant_of(gateway))
+                or self._owners.claimants(ctx, address)
+            ):
+                workload = gateway_workload(gateway)
+                workloads[workload.uid] = workload
+        return workloads
+
+    def _owns_gateway(self, ctx: Context, gateway: NetworkGateway, workload: Workload) -> bool:
+        return not gateway.address_from_peer or self._owns(ctx, claimant_of(gateway), workload)
+
+    def _check_gateway(
+        self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
+    ) -> dict[str, Diagnostic]:
+        workload = gateway_workload(gateway)
+        if self._owns_gateway(ctx, gateway, workload):
+            return {}
+        addresses = ", ".join(map(ip_text, workload.addresses))
+        text = f"peerd ignores the peer's gateway address {addresses}: it has another owner"
+        fix = "write the gateway's address into spec.addresses, or stop using that address elsewhere"
+        where = f"Gateway/{gateway.gateway}"
+        return keyed((warning(where, "spec.addresses", text, fix),), f"gateway {addresses}")
+
+    def _owns(self, ctx: Context, claimant: Claimant, workload: Workload) -> bool:
+        addresses = (NetworkAddress(workload.network, ip) for ip in workload.addresses)
+        return all(
+            not self._owners.is_ours(ctx, address, claimant)
+            and self._owners.claimants(ctx, address)[0].gateway == claimant.gateway
+            for address in addresses
+        )
+
+    def _check_addresses(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> dict[str, Diagnostic]:
+        """Report one address conflict per pair of clusters, because thousands of addresses may conflict."""
+        problems: dict[str, Diagnostic] = {}
+        where, field = f"Gateway/{own.claimant.gateway}", "spec.addresses"
+        fix = "use Pod addresses that do not overlap, or put each cluster in its own network"
+        for ip in own.workload.addresses:
+            address = NetworkAddress(own.workload.network, ip)
+            conflict = f"endpoints of {own.workload.cluster_id} have addresses, like {ip_text(ip)}, that"
+            if self._owners.is_ours(ctx, address, own.claimant):
+                text = f"{conflict} this cluster also has; only ours are used"
+                problems.update(keyed((warning(where, field, text, fix),), "flat"))
+            claimants = self._owners.claimants(ctx, address)
+            other = next((each for each in claimants if each.gateway != own.claimant.gateway), None)
+            if other is not None:
+                text = (
+                    f"{conflict} {other.cluster} also has; only those of {claimants[0].cluster} are used,"
+                    " because its Gateway is older or first by name"
+                )
+                problems.update(keyed((warning(where, field, text, fix),), f"flat {other.gateway}"))
+        return problems
+
+
+def _is_allowed(workload: Workload, service: _FlatService) -> bool:
+    """Return whether a peer may send this endpoint for its service (decision D23)."""
+    return (
+        workload.cluster_id == service.claimant.cluster
+        and (workload.trust_domain or "cluster.local") == service.trust_domain
+        and workload.namespace == service.namespace
+    )
+
+
+def _with_targets(name: ServicePorts, entry: ServicePorts) -> ServicePorts:
+    """Return the ports of the local Service *name*, with the target ports of an endpoint's *entry* (§3.3)."""
+    targets = {port.service_port: port.target_port or port.service_port for port in entry.ports}
+    numbers = (port.service_port for port in name.ports)
+    return ServicePorts(name.service, tuple(Port(each, targets[each]) for each in numbers if each in targets))
+
+
+def _is_used(workload: Workload, route: Route) -> bool:
+    """Return whether this endpoint gets calls, which depends on how much its peer is drained.
+
+    Local endpoints have weight 1, and no weight can be lower. So instead of lowering weights, draining omits
+    some of the peer's endpoints.
+    """
+    if route.share == WHOLE or route.scale > 1:
+        return True
+    return xxhash.xxh64_intdigest(workload.uid.encode()) % WHOLE < route.share
+
+
+def _uid(cluster: str, workload: Workload) -> str:
+    digest = hashlib.sha256(workload.uid.encode()).hexdigest()[:12]
+    return f"autogenflat.{cluster}.{workload.namespace}.{workload.name}.{digest}"

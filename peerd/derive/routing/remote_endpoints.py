@@ -1,0 +1,259 @@
+"""Endpoints of global services in other networks: one Workload for many endpoints behind a gateway.
+
+Endpoints on our own network are in flat_endpoints.py.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+from functools import lru_cache
+
+import xxhash
+
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.imports.health import healthiest
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.imports.network_gateways import NetworkGateways
+from peerd.derive.incremental.engine import Context, Engine, Total
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.problems import keyed, warning
+from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.detours import Detours
+from peerd.limits import PLACES
+from peerd.model.address import (
+    GatewayAddress,
+    Locality,
+    NamespacedHostname,
+    NetworkAddress,
+    Port,
+    ServicePorts,
+    TunnelProtocol,
+    Workload,
+    ip_text,
+)
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import Capacity, FederatedPort, NetworkGateway
+from peerd.model.record import shared
+from peerd.model.routing import Route
+
+
+def split(capacity: int, gateways: int) -> tuple[int, ...]:
+    """Split *capacity* evenly (D27). The first gateways get the remainder. Every gateway gets at least 1."""
+    share, rest = divmod(capacity, gateways)
+    return tuple(max(1, share + (position < rest)) for position in range(gateways))
+
+
+def merge_places(capacities: tuple[Capacity, ...], limit: int) -> tuple[Capacity, ...]:
+    """Return at most *limit* capacities. While there are too many, merge subzones, then zones, then regions.
+
+    The limit is needed because each locality becomes one endpoint per gateway. Localities are merged instead
+    of dropped, so that a cluster with a hundred racks keeps its whole capacity.
+    """
+    for parts in (2, 1, 0):
+        if len(capacities) <= limit:
+            break
+        sums: Counter[tuple[str, Locality]] = Counter()
+        for capacity in capacities:
+            place = (capacity.locality.region, capacity.locality.zone)[:parts]
+            sums[capacity.network, Locality(*place)] += capacity.healthy
+        capacities = tuple(Capacity(network, place, healthy) for (network, place), healthy in sums.items())
+    return capacities[:limit]
+
+
+def remote_workloads(
+    imported: Import,
+    gateways: Iterable[NetworkGateway],
+    services: tuple[ServicePorts, ...],
+    *,
+    own_network: str,
+    route: Route = Route(),  # noqa: B008 (it is frozen)
+) -> dict[str, Workload]:
+    """Return the Workloads of an import by uid: one for each combination of network, locality and gateway.
+
+    *services* are this cluster's Services that lead to the import. They list only ports that the peer has.
+    Without a gateway there is no Workload. For a peer on *own_network*, the cluster name is added to the
+    network name, because ztunnel uses gateways only for other networks.
+
+    A Workload that gets no calls stays, but serves no Service. If it were removed, a ztunnel that reconnects
+    after our restart would keep the old one until the peer has synced, which a dead peer never does (D13).
+    """
+    by_address = {gateway.address: gateway for gateway in gateways}
+    workloads: dict[str, Workload] = {}
+    for capacity in merge_places(imported.service.capacity, PLACES.value):
+        entrances = [gateway for gateway in by_address.values() if gateway.network == capacity.network]
+        healthy = route.weight(capacity.healthy)
+        if not healthy or not entrances:
+            continue
+        locality = shared(fill_locality(capacity.locality, imported.origin.locality))
+        is_flat = capacity.network == own_network
+        network = shared(f"{own_network}/{imported.origin.cluster}") if is_flat else capacity.network
+        used = healthiest(entrances)
+        shares = dict(zip(used, split(healthy, len(used)), strict=True))
+        for gateway in entrances:
+            uid = remote_uid(imported, _text(capacity.network, locality, gateway.address))
+            workloads[uid] = Workload(
+                uid=uid,
+                name=uid,
+                namespace=imported.service.namespace,
+                network=network,
+                tunnel_protocol=TunnelProtocol.HBONE,
+                trust_domain=""
+                if imported.origin.trust_domain == "cluster.local"
+                else imported.origin.trust_domain,
+                cluster_id=imported.origin.cluster,
+                network_gateway=gateway.address,
+                services=services if gateway in shares else (),
+                locality=None if locality == Locality() else locality,
+                capacity=shares.get(gateway, 1),
+            )
+    return workloads
+
+
+@lru_cache(maxsize=1 << 12)
+def remote_ports(theirs: tuple[FederatedPort, ...], ports: tuple[Port, ...]) -> tuple[Port, ...]:
+    """Keep each of a Service's *ports* if the peer has it too. Each gets a non-zero target port (§3.3)."""
+    targets = {port.number: port.target or port.number for port in theirs}
+    return tuple(
+        Port(port.service_port, port.target_port or targets[port.service_port])
+        for port in ports
+        if port.service_port in targets
+    )
+
+
+def fill_locality(locality: Locality, gateway: Locality) -> Locality:
+    """Fill the gaps in a peer's locality from the labels of its Gateway (D27)."""
+    return Locality(
+        locality.region or gateway.region, locality.zone or gateway.zone, locality.subzone or gateway.subzone
+    )
+
+
+def remote_uid(imported: Import, text: str) -> str:
+    """Return the uid of one Workload of an import. *text* differs for each Workload of that import."""
+    digest = f"{xxhash.xxh32_intdigest(text.encode()):08x}"
+    return f"autogen.{imported.origin.cluster}.{imported.service.namespace}.{imported.service.name}.{digest}"
+
+
+@lru_cache(maxsize=1 << 14)
+def _text(network: str, locality: Locality, gateway: GatewayAddress) -> str:
+    """Return the text that is hashed into a uid. Many services share this text."""
+    match gateway.destination:
+        case NetworkAddress(_, address):
+            place = ip_text(address)
+        case NamespacedHostname(namespace, hostname):
+            place = f"{namespace}/{hostname}"
+    port = str(gateway.hbone_mtls_port)
+    return "\0".join((network, locality.region, locality.zone, locality.subzone, place, port))
+
+
+# Gateway, cluster, trust domain, networks with capacity, and whether the calls need a gateway.
+_Origin = tuple[str, str, str, tuple[str, ...], bool]
+
+
+class RemoteEndpoints:
+    """Remote Workloads under their uid."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        mesh: Mesh,
+        global_services: GlobalServices,
+        gateways: NetworkGateways,
+        routing: Routing,
+        detours: Detours,
+        beside: bool = False,
+    ) -> None:
+        self._beside_istiod = beside
+        self._mesh = mesh
+        self._global_services = global_services
+        self._gateways = gateways
+        self._routing = routing
+        self._detours = detours
+        imports = global_services.imports
+        self.wire = engine.derive_many(
+            "remote workloads", imports, self._workloads, joined=(global_services.taken_over,)
+        )
+        # Problems are checked per peer, because all services of a peer have the same problems.
+        origins = engine.aggregate("origins of imports", (imports,), _origin)
+        self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)
+
+    def _workloads(self, ctx: Context, _key: tuple[str, str], imported: Import) -> dict[str, Workload]:
+        names = self._global_services.served_names(ctx, imported)
+        if ctx.same(self._global_services.taken_over) is not None:
+            names += self._global_services.served_local_name(ctx, imported)
+        if not names:
+            return {}  # none of the import's names has an address yet
+        own = self._mesh.of(ctx).network
+        networks = {capacity.network for capacity in imported.service.capacity}
+        if imported.is_direct or not imported.origin.flat:
+            networks.discard(own)
+        gateways = [
+            gateway
+            for network in sorted(networks)
+            for gateway in self._gateways.for_calls(ctx, imported.origin.peer, network)
+        ]
+        entries = [ServicePorts(to.service, remote_ports(imported.service.ports, to.ports)) for to in names]
+        if imported.service.waypoint:
+            entries += filter(None, [self._detours.of(ctx, name.service) for name in names])
+        route, entries = self._routing.choose(ctx, imported, entries)
+        services = shared(tuple(sorted(entries, key=lambda entry: entry.service)))
+        return remote_workloads(imported, gateways, services, own_network=own, route=route)
+
+    def _check_origin(self, ctx: Context, origin: _Origin, _total: Total) -> dict[str, Diagnostic]:
+        """Report why none of a peer's endpoints can be used. The warning appears on the peer's Gateway."""
+        peer, cluster, trust_domain, networks, needs_gateway = origin
+        mesh, where = self._mesh.of(ctx), f"Gateway/{peer}"
+        problems: list[Diagnostic] = []
+        if trust_domain != mesh.identity_domain:
+            # The receiving ztunnel accepts only callers of its own trust domain (wire-contract §3.4, D29).
+            problems.append(
+                warning(
+                    where,
+                    "metadata.annotations[gateway.istio.io/trust-domain]",
+                    f"cluster {cluster} has trust domain {trust_domain}, and this cluster has"
+                    f" {mesh.identity_domain}, so the ztunnels of {cluster} refuse requests"
+                    " from this cluster",
+                    "use one trust domain; only control planes and gateways can connect across trust domains",
+                )
+            )
+        for network in networks:
+            if network == mesh.network == "":
+                problems.append(
+                    warning(
+                        where,
+                        "metadata.labels[topology.istio.io/network]",
+                        f"neither this cluster nor {cluster} has a network name, so peerd does not know"
+                        f" whether the Pods of {cluster} can be reached; it does not use them",
+                        "label both system namespaces with a network; use the same network if Pods can"
+                        " reach each other",
+                    )
+                )
+            elif not needs_gateway or self._gateways.for_calls(ctx, peer, network):
+                continue
+            elif network == mesh.network:
+                problems.append(self._waypoint_without_gateway(where, cluster))
+            else:
+                problems.append(
+                    warning(
+                        where,
+                        "spec.listeners",
+                        f"there is no gateway into network {network!r} of cluster {cluster}",
+                        "add an HBONE listener (port 15008) and an address, or expose the peer's gateway",
+                    )
+                )
+        return keyed(problems, "import")
+
+    def _waypoint_without_gateway(self, where: str, cluster: str) -> Diagnostic:
+        text = (
+            f"calls do not reach the services of cluster {cluster} that have a waypoint:"
+            " they need its east-west gateway, even within one network"
+        )
+        fix = f"run an east-west gateway in {cluster} (peerd multicluster expose), or remove the waypoints"
+        if self._beside_istiod:
+            fix = "run peerd with --mode=split, because istiod uses no gateway within one network"
+        return warning(where, "spec.listeners", text, fix)
+
+
+def _origin(_key: tuple[str, str], imported: Import) -> Iterable[tuple[_Origin, int]]:
+    networks = tuple(sorted({capacity.network for capacity in imported.service.capacity}))
+    origin = imported.origin
+    yield (origin.peer, origin.cluster, origin.trust_domain, networks, not imported.is_direct), 1

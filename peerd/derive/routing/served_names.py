@@ -1,0 +1,98 @@
+"""The clusters that serve each global name now. This is computed only on request, not at each change.
+
+A Service's status is derived separately (name_status.py), because it must not change when Pods come and go.
+"""
+
+import math
+from collections.abc import Iterator
+
+import msgspec
+
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.incremental.engine import Collection
+from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.local.services import SERVICE
+from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
+from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
+from peerd.model.routing import WHOLE, ClusterRoute, Effect, Route, effect_of
+
+
+class ServedNames:
+    """Reads the derived tables. Any thread may use this class, not only the thread that derives the tables.
+
+    While a batch is being derived, an answer may show only some changes of that batch. `healthy` is None if
+    the number of healthy endpoints is not derived yet.
+    """
+
+    def __init__(
+        self,
+        cluster: str,
+        global_services: GlobalServices,
+        exports: Collection[str, FederatedService],
+        hostnames: Hostnames,
+        unusual: Collection[str, tuple[ClusterRoute, ...]],
+    ) -> None:
+        self._cluster = cluster
+        self._names = global_services.names.values
+        self._definitions = global_services.definitions.values
+        self._imports = global_services.imports.values
+        self._exports = exports.values
+        self._hostnames = hostnames.table.values
+        self._unusual = unusual.values
+
+    def keys(self) -> list[str]:
+        """Return `<namespace>/<host>` of all names, sorted."""
+        return sorted(list(self._names))  # noqa: C414 (derivation may add a name while a thread sorts)
+
+    def affected(self) -> list[str]:
+        """Return the keys of the names whose calls fail or avoid a cluster, sorted."""
+        routes = list(self._unusual.items())
+        return sorted(key for key, each in routes if effect_of(each) is not Effect.NONE)
+
+    def get(self, key: str) -> ServedName | None:
+        """Return the clusters that serve a name, with our own cluster first; None for an unknown name."""
+        name, definitions = self._names.get(key), self._definitions.get(key, ())
+        if name is None:
+            return None
+        unusual = self._unusual.get(key, ())
+        routes = {each.peer: each.route for each in unusual}
+        clusters = (*self._own(key, name), *sorted(map(self._peer, filter(_of_peer, definitions))))
+        return ServedName(
+            name=name.name,
+            namespace=name.namespace,
+            host=name.host,
+            clusters=tuple(_routed(each, routes.get(each.gateway)) for each in clusters),
+            conflict=" | ".join(conflict.message for conflict in conflicts_of(definitions)),
+            effect=effect_of(unusual),
+        )
+
+    def _own(self, key: str, name: GlobalName) -> Iterator[ServingCluster]:
+        """Yield this cluster if it exports the name, or if a local Service has this name (a takeover)."""
+        local = self._hostnames.get(key)
+        if name.own or (local is not None and local.source == SERVICE):
+            summary = self._exports.get(f"{name.namespace}/{name.name}")
+            yield ServingCluster(self._cluster, healthy=_healthy(summary))
+
+    def _peer(self, definition: Definition) -> ServingCluster:
+        accepted = self._imports.get((definition.peer, f"{definition.namespace}/{definition.name}"))
+        return ServingCluster(
+            cluster=definition.cluster,
+            gateway=definition.peer,
+            healthy=None if accepted is None else _healthy(accepted.service),
+            stale=accepted is not None and accepted.origin.stale,
+        )
+
+
+def _routed(cluster: ServingCluster, route: Route | None) -> ServingCluster:
+    if route is None:
+        return cluster
+    share = math.ceil(100 * route.share / WHOLE) if route.is_called else 0
+    return msgspec.structs.replace(cluster, share=share, reason=route.reason)
+
+
+def _of_peer(definition: Definition) -> bool:
+    return bool(definition.peer)
+
+
+def _healthy(summary: FederatedService | None) -> int | None:
+    return None if summary is None else count_healthy(summary.capacity)

@@ -1,0 +1,93 @@
+"""The routes that need an explanation, for status, metrics and pages.
+
+Nearly all clusters simply serve their names, so only the other routes are stored.
+"""
+
+from collections.abc import Iterable
+
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Context, Engine, Total
+from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.detours import Detours
+from peerd.model.address import Service
+from peerd.model.federation import count_healthy
+from peerd.model.routing import WHOLE, Affected, ClusterRoute, Effect, Health, Reason, Route
+
+_Routes = dict[tuple[str, str], ClusterRoute]  # by the name's resource name and the link
+
+
+class UnusualRoutes:
+    """`by_name` has the routes by the resource name of a name. `affected` has their numbers by link."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        cluster: str,
+        global_services: GlobalServices,
+        routing: Routing,
+        detours: Detours,
+    ) -> None:
+        self._cluster = cluster
+        self._global_services = global_services
+        self._routing = routing
+        self._detours = detours
+        unusual = engine.filter("unusual imports", (global_services.imports,), _is_unusual)
+        routes = (
+            engine.derive_many(
+                "routes of unusual imports", unusual, self._of_import, joined=(global_services.taken_over,)
+            ),
+            engine.derive_many("routes around our waypoints", detours.down, self._around_waypoint),
+        )
+        self.by_name = engine.index(
+            "unusual routes by name", engine.union("unusual routes", *routes), lambda key, _route: (key[0],)
+        )
+        self.affected = engine.derive(
+            "names that links affect", engine.aggregate("effects of links", routes, _effects), _affected
+        )
+
+    def _of_import(self, ctx: Context, _key: tuple[str, str], imported: Import) -> _Routes:
+        origin, service = imported.origin, imported.service
+        aliases = self._global_services.owned_aliases(ctx, service.resource_name, imported.aliases)
+        local = ctx.same(self._global_services.taken_over)
+        return {
+            (key, origin.peer): ClusterRoute(
+                origin.cluster, origin.peer, self._routing.route(ctx, imported, key)
+            )
+            for key in (imported.key, *aliases, *(() if local is None else (local.key,)))
+            if ctx.get(self._detours.down, key) is None
+        }
+
+    def _around_waypoint(self, ctx: Context, key: str, _service: Service) -> _Routes:
+        """All calls of this name need a waypoint, so only the peers that have one can get them."""
+        detour = self._detours.of(ctx, key)
+        routes = {
+            (key, ""): ClusterRoute(self._cluster, "", Route(Reason.WAYPOINT_DOWN, 0, last=detour is None))
+        }
+        for each in ctx.find(self._global_services.definitions, key):
+            imported = ctx.get(self._global_services.imports, (each.peer, f"{each.namespace}/{each.name}"))
+            if imported is not None:
+                route = Route(Reason.NO_WAYPOINT, 0)
+                if detour is not None and imported.service.waypoint:
+                    route = self._routing.route(ctx, imported, detour.service)
+                routes[key, each.peer] = ClusterRoute(each.cluster, each.peer, route)
+        return routes
+
+
+def _is_unusual(imported: Import) -> bool:
+    return (
+        imported.health is not Health.GOOD
+        or imported.origin.share != WHOLE
+        or not count_healthy(imported.service.capacity)
+    )
+
+
+def _effects(_key: tuple[str, str], each: ClusterRoute) -> Iterable[tuple[str, int]]:
+    """Each affected name is one record of the link's sum, and each failing name adds 1 to the amount."""
+    effect = each.route.effect
+    return ((each.peer, int(effect is Effect.FAILING)),) if each.peer and effect is not Effect.NONE else ()
+
+
+def _affected(_ctx: Context, _peer: str, total: Total) -> Affected:
+    return Affected(moved=total.records - total.amount, failing=total.amount)

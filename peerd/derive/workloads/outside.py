@@ -1,0 +1,146 @@
+"""Machines in other networks, which can reach global names only through gateways (docs/machines.md).
+
+A ztunnel resolves a name only if the name's Service has an address on the caller's network. A ztunnel reaches
+endpoints of another network only through their gateway. It also accepts only the identities that the Service
+lists (wire-contract §3.2, §3.4). So if there are WorkloadEntries in other networks, peerd adds three things:
+Service addresses on those networks, our own gateway, and the identities of our own endpoints.
+"""
+
+import msgspec
+
+from peerd.derive import labels
+from peerd.derive.addresses import parse_address
+from peerd.derive.imports.network_gateways import gateway_workload
+from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.local.mesh import ONLY, Mesh, NamespaceFacts
+from peerd.limits import MACHINE_NETWORKS, hit
+from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Service, Workload
+from peerd.model.federation import FederatedService, NetworkGateway, PeerInfo
+from peerd.model.kube.istio import WorkloadEntry
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.record import Record
+
+
+class Networks(Record, frozen=True):
+    """The networks that have machines, except our own network."""
+
+    names: tuple[str, ...]
+
+
+class Outside:
+    """Extra data for machines in other networks. Without such machines, nothing is changed or added.
+
+    `gateways` are the Workloads of our own east-west gateway.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        mesh: Mesh,
+        namespaces: Input[str, NamespaceFacts],
+        entries: Input[str, WorkloadEntry],
+        info: Collection[str, PeerInfo],
+    ) -> None:
+        self._mesh = mesh
+        self._namespaces = namespaces
+        machines = engine.derive("machines in other networks", entries, self._network)
+        all_machines = engine.index("all machines in other networks", machines, lambda _key, _name: (ONLY,))
+        self._networks = engine.derive(
+            "networks of machines", all_machines, lambda _ctx, _key, names: _networks(names)
+        )
+        self._networks.common = True  # every global service reads this table
+        self._entrances = engine.derive("own entrance for machines", info, self._own_entrance)
+        self.gateways = engine.derive_many(
+            "own gateways for machines", self._entrances, lambda _ctx, _key, entrance: entrance.workloads
+        )
+
+    def gateway(self, ctx: Context, network: str) -> GatewayAddress | None:
+        """Return the address of our own gateway, if *network* is ours and there are machines elsewhere."""
+        if network != self._mesh.of(ctx).network:
+            return None
+        entrance = ctx.get(self._entrances, ONLY)
+        return None if entrance is None else entrance.address
+
+    def services(
+        self,
+        engine: Engine,
+        services: Collection[str, Service],
+        exports: Collection[str, FederatedService],
+    ) -> Collection[str, Service]:
+        """Return the global *services*, extended for machines in other networks.
+
+        Without such machines, the result is empty. *exports* contain the identities of our endpoints.
+        """
+
+        def extend(ctx: Context, _key: str, service: Service) -> Service | None:
+            networks = ctx.get(self._networks, ONLY)
+            if networks is None:
+                return None
+            own = ctx.get(exports, f"{service.namespace}/{service.name}")
+            identities = () if own is None else own.identities
+            return msgspec.structs.replace(
+                service,
+                addresses=(
+                    *service.addresses,
+                    *(
+                        NetworkAddress(network, own.address)
+                        for network in networks.names
+                        for own in service.addresses
+                    ),
+                ),
+                subject_alt_names=tuple(sorted({*service.subject_alt_names, *identities})),
+            )
+
+        return engine.derive("global services for machines", services, extend)
+
+    def _network(self, ctx: Context, _key: str, entry: WorkloadEntry) -> str | None:
+        """Return a machine's network, if it is not our network and the Namespace allows machines."""
+        network, meta = entry.spec.network, entry.metadata
+        if not network or meta.annotations.redirection != "enabled" or network == self._mesh.of(ctx).network:
+            return None
+        namespace = ctx.get(self._namespaces, meta.namespace)
+        allowed = namespace is not None and namespace.labels.get(labels.MACHINES) == "true"
+        return network if allowed else None
+
+    def _own_entrance(self, ctx: Context, _key: str, info: PeerInfo) -> "_Entrance | None":
+        if ctx.get(self._networks, ONLY) is None:
+            return None
+        gateways = []
+        for address in info.addresses:
+            ip = parse_address(address.value)
+            gateways.append(
+                NetworkGateway(
+                    network=info.network,
+                    address=GatewayAddress(
+                        NamespacedHostname(info.gateway_namespace, address.value)
+                        if ip is None
+                        else NetworkAddress(info.network, ip),
+                        address.port,
+                    ),
+                    namespace=info.gateway_namespace,
+                    service_account=info.gateway_service_account,
+                    trust_domain="" if info.trust_domain == "cluster.local" else info.trust_domain,
+                    gateway=ObjectKey(info.gateway_namespace, ""),
+                    value=address.value,
+                    cluster=info.cluster,
+                )
+            )
+        if not gateways:
+            return None
+        workloads = (gateway_workload(gateway) for gateway in gateways)
+        return _Entrance(gateways[0].address, {workload.uid: workload for workload in workloads})
+
+
+class _Entrance(Record, frozen=True):
+    """Our own gateway: its first address (used for `network_gateway`) and its Workloads by uid."""
+
+    address: GatewayAddress
+    workloads: dict[str, Workload]
+
+
+def _networks(networks: tuple[str, ...]) -> Networks:
+    names = sorted(set(networks))
+    if len(names) > MACHINE_NETWORKS.value:
+        hit(MACHINE_NETWORKS)
+    return Networks(tuple(names[: MACHINE_NETWORKS.value]))

@@ -1,0 +1,58 @@
+"""Finds Pods whose address now belongs to another Pod or to a node.
+
+A Pod that hangs in Terminating, or whose node is lost, keeps its address in its status after the network has
+given that address away. ztunnel prefers the workload that speaks HBONE, so calls to the new owner would fail.
+"""
+
+from collections.abc import Callable
+
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.own_addresses import OwnAddresses
+from peerd.derive.local.pod_facts import PodFacts
+
+_TERMINATING, _NOT_READY, _READY = range(3)
+
+
+class ReusedAddresses:
+    """`lost` has a record for each Pod that lost an address to another Pod. *uid* gives the key of a Pod."""
+
+    def __init__(self, engine: Engine, own: OwnAddresses, uid: Callable[[PodFacts], str]) -> None:
+        self._nodes = own.nodes
+        shared = engine.filter("addresses of several Pods", (own.pods,), lambda pods: len(pods) > 1)
+        losers = engine.derive_many(
+            "former owners of addresses",
+            shared,
+            lambda _ctx, address, pods: {(uid(pod), address): address for pod in _former_owners(pods)},
+        )
+        self.lost = engine.index("lost addresses by Pod", losers, lambda key, _address: (key[0],))
+
+    def has_lost(self, ctx: Context, pod: PodFacts) -> bool:
+        """The caller's collection must be joined with `lost`."""
+        if ctx.same(self.lost) is not None:
+            return True
+        if pod.terminating and not pod.host_network:
+            return any(ctx.find(self._nodes, address) for address in pod.addresses)
+        return False
+
+
+def _former_owners(sharing: tuple[PodFacts, ...]) -> list[PodFacts]:
+    """A Pod loses to a newer Pod in the same or a better state. A terminating Pod loses to any ready Pod.
+
+    Otherwise both stay, because nothing says which status is outdated.
+    """
+    pods = [pod for pod in sharing if not pod.host_network]  # Pods on a node's network share its address
+    newest = {
+        state: max((pod.created for pod in pods if _state(pod) >= state), default=None)
+        for state in (_TERMINATING, _NOT_READY, _READY)
+    }
+
+    def loses(pod: PodFacts) -> bool:
+        if pod.created < (newest[_state(pod)] or ""):
+            return True
+        return pod.terminating and (newest[_READY] is not None or newest[_NOT_READY] == pod.created)
+
+    return list(filter(loses, pods))
+
+
+def _state(pod: PodFacts) -> int:
+    return _TERMINATING if pod.terminating else _READY if pod.healthy else _NOT_READY

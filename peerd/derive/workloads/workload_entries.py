@@ -1,0 +1,290 @@
+"""WorkloadEntries, and inline endpoints of ServiceEntries: workloads outside Pods (wire-contract §4.3)."""
+
+from collections.abc import Iterable, Mapping
+
+import msgspec
+
+from peerd.derive import labels
+from peerd.derive.addresses import parse_address
+from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.claims import Claims
+from peerd.derive.local.service_entries import ServiceEntries, most_endpoints, resolution_of
+from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, valid_port
+from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.derive.workloads.endpoints import Endpoints, entry_ports
+from peerd.limits import ENTRY_PORTS, hit
+from peerd.model.address import (
+    Locality,
+    NetworkAddress,
+    NetworkMode,
+    ServicePorts,
+    TunnelProtocol,
+    Workload,
+    parse_locality,
+)
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.kube.istio import ServiceEntry, WorkloadEntry, WorkloadEntrySpec
+from peerd.model.kube.meta import ObjectMeta
+from peerd.model.record import Record
+
+_DNS = {"DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}
+
+
+def merged_labels(entry: WorkloadEntry) -> dict[str, str]:
+    """Return the labels of spec and metadata; the labels of metadata win (golden: workload-entries)."""
+    return {**entry.spec.labels, **entry.metadata.labels}
+
+
+def split_locality(text: str) -> Locality | None:
+    locality = parse_locality(text)
+    return locality if locality != Locality() else None
+
+
+def usable_ports(spec: WorkloadEntrySpec) -> dict[str, int]:
+    return {name: number for name, number in spec.ports.items() if valid_port(number)}
+
+
+def capacity(spec: WorkloadEntrySpec) -> int | None:
+    """Return the weight, or None for the default of 1 (wire-contract §1.6)."""
+    return spec.weight if 0 < spec.weight < 1 << 32 else None
+
+
+def check(entry: WorkloadEntry) -> tuple[Diagnostic, ...]:
+    where = name_of("WorkloadEntry", entry)
+    spec = entry.spec
+    problems = [
+        error(where, f"spec.ports[{name}]", f"{number} is not a port", "use a port from 1 to 65535")
+        for name, number in spec.ports.items()
+        if not valid_port(number)
+    ]
+    if not 0 <= spec.weight < 1 << 32:
+        problems.append(warning(where, "spec.weight", f"{spec.weight} is not a weight", "use 1 or more"))
+    if not spec.address and not spec.network:
+        message = "is empty, and no network is set, so no gateway leads to the workload"
+        problems.append(warning(where, "spec.address", message, "name an address, or the network"))
+    return tuple(problems)
+
+
+class Written(Record, frozen=True):
+    """A workload as its owner wrote it, with its creation time."""
+
+    workload: Workload
+    created: str
+
+    @property
+    def places(self) -> tuple[NetworkAddress, ...]:
+        return tuple(NetworkAddress(self.workload.network, address) for address in self.workload.addresses)
+
+
+class Inline(Record, frozen=True):
+    """An inline endpoint of ServiceEntry `entry`. `host` is set if the endpoint serves only that host."""
+
+    entry: str
+    spec: WorkloadEntrySpec
+    host: str = ""
+
+
+class _OfEntry(Record, frozen=True):
+    """The data that a ServiceEntry's endpoints share if they have the same ports."""
+
+    services: tuple[ServicePorts, ...] = ()
+    policies: tuple[str, ...] = ()
+
+
+class WorkloadEntries:
+    """Workloads of WorkloadEntries and of ServiceEntry endpoints, under their uid."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        cluster: str,
+        revision: str,
+        entries: Input[str, WorkloadEntry],
+        service_entries: ServiceEntries,
+        endpoints: Endpoints,
+        claims: Claims,
+    ) -> None:
+        self._claims = claims
+        self._cluster = cluster
+        self._revision = revision
+        self._endpoints = endpoints
+        admitted = engine.derive("workload entries", entries, self._admit)
+        entries_written = engine.derive_many("written entry workloads", admitted, self._entry)
+        # Endpoints are derived one by one, because a ServiceEntry may have thousands of endpoints, and each
+        # endpoint serves all hosts of the entry.
+        self._service_entries = service_entries.admitted
+        self._common = engine.memo("what endpoints of an entry have in common", self._of_entry)
+        inline = engine.derive_many("inline endpoints", self._service_entries, self._inline)
+        endpoints_written = engine.derive("written endpoint workloads", inline, self._endpoint)
+        by_place = engine.index(
+            "entries by address", (entries_written, endpoints_written), lambda _uid, written: written.places
+        )
+        self.first = engine.derive("first entries by address", by_place, _first)
+        self.wire = engine.derive("entry workloads", entries_written, self._limited)
+        self.endpoint_wire = engine.derive("endpoint workloads", endpoints_written, self._limited)
+        self.diagnostics = engine.derive_many("workload entry diagnostics", admitted, self._diagnostics)
+
+    def _admit(self, ctx: Context, _key: str, entry: WorkloadEntry) -> WorkloadEntry | None:
+        ours = labels.in_revision(entry.metadata.labels, self._revision)
+        return entry if ours and ctx.ask(self._endpoints.mesh.selected, entry.metadata.namespace) else None
+
+    def _diagnostics(self, ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Diagnostic]:
+        problems = list(check(entry))
+        routes = self._endpoints.routes(ctx, entry.metadata.namespace, merged_labels(entry))
+        if routes.problem:
+            field = f"metadata.labels[{labels.USE_WAYPOINT}]"
+            fix = "fix the label or the waypoint; until then, traffic bypasses the waypoint"
+            problems.append(warning(name_of("WorkloadEntry", entry), field, routes.problem, fix))
+        return keyed(problems)
+
+    def _limited(self, ctx: Context, _uid: str, written: Written) -> Workload:
+        """Return the workload. If its address has another owner, set its mode to HOST_NETWORK.
+
+        ztunnel finds a workload with this mode only through its services, never by address.
+        """
+        workload = written.workload
+        for place in written.places:
+            first = ctx.get(self.first, place)
+            taken = first is not None and first[1] != workload.namespace
+            if taken or self._claims.is_infrastructure(ctx, place, written.created):
+                return msgspec.structs.replace(workload, network_mode=NetworkMode.HOST_NETWORK)
+        return workload
+
+    def _entry(self, ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Written]:
+        meta, spec = entry.metadata, entry.spec
+        all_labels = merged_labels(entry)
+        frozen = labels.freeze(all_labels)
+        name = meta.annotations.auto_registration_group or all_labels.get(labels.WORKLOAD_NAME, meta.name)
+        uid = f"{self._cluster}/networking.istio.io/WorkloadEntry/{meta.namespace}/{meta.name}"
+        workload = self._workload(
+            ctx,
+            uid=uid,
+            name=meta.name,
+            meta=meta,
+            spec=spec,
+            own_labels=all_labels,
+            waypoint_labels=all_labels,
+            workload_name=name,
+            services=self._services(
+                ctx, self._endpoints.services(ctx, meta.namespace, frozen), usable_ports(spec)
+            ),
+            policies=self._endpoints.policies.listed(ctx, meta.namespace, frozen),
+        )
+        return {uid: Written(workload, meta.creation_timestamp)}
+
+    def _inline(self, _ctx: Context, key: str, entry: ServiceEntry) -> dict[str, Inline]:
+        """Return endpoints by uid.
+
+        If a DNS entry has no endpoints and no selector, one endpoint is made for each host.
+        """
+        meta, spec = entry.metadata, entry.spec
+        most = most_endpoints(entry)
+        if len(spec.endpoints) > most:
+            hit(ENTRY_PORTS)
+        endpoints = [Inline(key, endpoint) for endpoint in spec.endpoints[:most]]
+        if not endpoints and resolution_of(entry) in _DNS and spec.workload_selector is None:
+            endpoints = [Inline(key, WorkloadEntrySpec(address=host), host) for host in spec.hosts]
+        uid = f"{self._cluster}/networking.istio.io/ServiceEntry/{meta.namespace}/{meta.name}"
+        # ztunnel can hold only one endpoint for each address. If an address is listed twice, the last
+        # endpoint is used, as in istiod.
+        return {f"{uid}/{inline.spec.address}": inline for inline in endpoints}
+
+    def _of_entry(self, ctx: Context, asked: tuple[str, str, tuple[tuple[str, int], ...]]) -> _OfEntry:
+        key, host, ports = asked
+        infos = [
+            info
+            for info in ctx.find(self._endpoints.hostnames.by_object, (SERVICE_ENTRY, key))
+            if host in {"", info.service.hostname}
+        ]
+        entry = ctx.get(self._service_entries, key)
+        if entry is None or not infos:
+            return _OfEntry()
+        meta = entry.metadata
+        return _OfEntry(
+            self._services(ctx, infos, dict(ports)),
+            self._endpoints.policies.listed(ctx, meta.namespace, labels.freeze(meta.labels)),
+        )
+
+    def _endpoint(self, ctx: Context, uid: str, inline: Inline) -> Written | None:
+        """Return the workload of an inline endpoint, or None if no host of its entry is served.
+
+        The ServiceEntry's labels determine the policies, the name and the tunnel. The endpoint's own labels
+        determine the waypoint.
+        """
+        entry = ctx.get(self._service_entries, inline.entry)
+        common = ctx.ask(self._common, (inline.entry, inline.host, tuple(usable_ports(inline.spec).items())))
+        if entry is None or not common.services:
+            return None
+        meta = entry.metadata
+        workload = self._workload(
+            ctx,
+            uid=uid,
+            name=meta.name,
+            meta=meta,
+            spec=inline.spec,
+            own_labels=meta.labels,
+            waypoint_labels=None if inline.host else inline.spec.labels,
+            workload_name=meta.name,
+            services=common.services,
+            policies=common.policies,
+        )
+        return Written(workload, meta.creation_timestamp)
+
+    def _services(
+        self, ctx: Context, infos: Iterable[ServiceInfo], ports: Mapping[str, int]
+    ) -> tuple[ServicePorts, ...]:
+        entries = tuple(entry_ports(info, ports) for info in sorted(infos, key=lambda info: info.key))
+        return self._endpoints.global_services.expand(ctx, entries)
+
+    def _workload(
+        self,
+        ctx: Context,
+        *,
+        uid: str,
+        name: str,
+        meta: ObjectMeta,
+        spec: WorkloadEntrySpec,
+        own_labels: Mapping[str, str],
+        waypoint_labels: Mapping[str, str] | None,
+        workload_name: str,
+        services: tuple[ServicePorts, ...],
+        policies: tuple[str, ...],
+    ) -> Workload:
+        mesh = self._endpoints.mesh.of(ctx)
+        network = spec.network or mesh.network
+        address = parse_address(spec.address)
+        native = labels.speaks_hbone_itself(own_labels)
+        hbone = native or meta.annotations.redirection == "enabled"
+        routes = (
+            None if waypoint_labels is None else self._endpoints.routes(ctx, meta.namespace, waypoint_labels)
+        )
+        return Workload(
+            uid=uid,
+            name=name,
+            namespace=meta.namespace,
+            addresses=() if address is None else (address,),
+            hostname=spec.address if address is None else "",
+            network=network,
+            tunnel_protocol=TunnelProtocol.HBONE if hbone else TunnelProtocol.NONE,
+            trust_domain=mesh.trust_domain,
+            service_account=spec.service_account,
+            waypoint=None if routes is None else routes.waypoint,
+            canonical_name=labels.canonical_name(own_labels, workload_name),
+            canonical_revision=labels.canonical_revision(own_labels),
+            workload_name=workload_name,
+            native_tunnel=native,
+            authorization_policies=policies,
+            cluster_id=self._cluster,
+            network_gateway=self._endpoints.gateway(ctx, network),
+            services=services,
+            application_tunnel=None if routes is None else routes.tunnel,
+            locality=split_locality(spec.locality),
+            capacity=capacity(spec),
+            sidecar=labels.has_sidecar(own_labels),
+        )
+
+
+def _first(_ctx: Context, _place: NetworkAddress, entries: tuple[Written, ...]) -> tuple[str, str]:
+    oldest = min(entries, key=lambda each: (each.created, each.workload.uid))
+    return oldest.created, oldest.workload.namespace

@@ -1,0 +1,1 @@
+"""Builds the inputs of tests: objects, manifests, certificates and random worlds."""

@@ -1,0 +1,1 @@
+"""Stand-ins for other programs, for the network and for time."""

@@ -1,0 +1,1 @@
+"""Says what the right answer is: models of ztunnel and istiod, and their recorded answers."""

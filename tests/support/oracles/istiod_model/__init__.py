@@ -1,0 +1,29 @@
+"""A model of istiod, as a test oracle: it computes istiod's resources from the objects of one cluster.
+
+It follows wire-contract §4 and measurements of istiod (docs/beside-istiod.md).
+tests/unit/support/test_istiod_model.py compares the model with recordings of a real istiod. The model covers
+what global services need: Services, ServiceEntries, Pods, WorkloadEntries, inline endpoints, waypoints of
+services, and gateways of other networks. It leaves out policies, EndpointSlices and DNS endpoints. The model
+of istiod's webhook is in tests/support/oracles/istiod_webhook.py.
+"""
+
+from tests.support.oracles.istiod_model.definitions import served
+from tests.support.oracles.istiod_model.networks import Networks
+from tests.support.oracles.istiod_model.objects import Held
+from tests.support.oracles.istiod_model.waypoints import Waypoints
+from tests.support.oracles.istiod_model.workloads import Flags, Workloads
+
+__all__ = ["Flags", "istiod"]
+
+
+def istiod(objects, flags=None, *, cluster="Kubernetes", system="istio-system", domain="cluster.local"):
+    """Return what istiod sends to a ztunnel of *cluster*, by resource name."""
+    held = Held(tuple(objects), system)
+    definitions = served(held, Waypoints(held), domain)
+    networks = Networks(held)
+    records = {each.service.resource_name: each.service for each in definitions}
+    for workload in Workloads(held, definitions, networks, flags or Flags(), cluster).all():
+        records[workload.uid] = workload
+    for workload in networks.workloads():
+        records[workload.uid] = workload
+    return records

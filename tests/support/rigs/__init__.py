@@ -1,0 +1,1 @@
+"""Runs a part of peerd, or whole clusters, for a test."""

@@ -1,0 +1,174 @@
+"""Two linked clusters with everything that `peerd multicluster check` reads, on real API servers.
+
+The peerds are processes. This module writes the objects that other programs would create: ztunnel's Pods,
+istio-cni's DaemonSet and ConfigMap, and the status of the east-west gateways.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable, Collection
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+from peerd.identity import ca_create
+from peerd.identity.x509_builder import Issuer
+from peerd.operate.check import report
+from peerd.operate.check.catalogue import IDS
+from peerd.operate.check.findings import Level
+from peerd.operate.check.gather import gather_all
+from peerd.operate.clusters import open_clusters
+from tests.support.apiserver import ApiServer, kubeconfig
+from tests.support.builders import identities
+from tests.support.builders.kube_objects import SYSTEM, condition, deployment, kube_object, pod
+from tests.support.fakes.gateway_stand_in import gateway_of
+from tests.support.fakes.kubelet import Kubelet, peerd_pod
+from tests.support.oracles import rbac
+from tests.support.rigs.kube_cluster import KubeCluster, Tree
+from tests.support.rigs.ports import unused_ports
+
+GATEWAY_IDENTITY = f"spiffe://cluster.local/ns/{SYSTEM}/sa/istio-eastwest"
+GLOBAL = {"solo.io/service-scope": "global"}
+
+
+class CheckedPair:
+    """East and west, linked in both directions. `kubeconfig` has a context for each."""
+
+    def __init__(self, servers: tuple[ApiServer, ApiServer], root: Path) -> None:
+        self.issuer: Issuer = ca_create.make_root("test", time.time())
+        self.east, self.west = (
+            KubeCluster(name, api, root / name, self.issuer)
+            for name, api in zip(("east", "west"), servers, strict=True)
+        )
+        self.kubeconfig = root / "kubeconfig"
+        self.hbone = dict(zip(("east", "west"), unused_ports(2), strict=True))
+        self.stand_ins: dict[str, AsyncExitStack] = {}
+        self._kubelets = AsyncExitStack()
+
+    async def begin(self) -> None:
+        for cluster in (self.east, self.west):
+            await cluster.prepare()
+            await self.start_gateway(cluster)
+        self.east.link(self.west, hbone=self.hbone["west"])
+        self.west.link(self.east, hbone=self.hbone["east"])
+        await asyncio.gather(self.east.start("east-0"), self.west.start("west-0"))
+        for cluster in (self.east, self.west):
+            (replica,) = cluster.replicas.values()
+            ports = {(f"{SYSTEM}/{replica.name}", 15014): replica.ports["http"]}
+            kubelet = await self._kubelets.enter_async_context(Kubelet(cluster.api, ports))
+            kubelet.logs[f"{SYSTEM}/{replica.name}"] = replica.log
+            await asyncio.to_thread(self._write, cluster, kubelet.node)
+        self._write_kubeconfig()
+
+    def _write(self, cluster: KubeCluster, node: str) -> None:
+        admin = cluster.api.admin
+        admin.create(peerd_pod(f"{cluster.name}-0", node))
+        admin.create(own_gateway(cluster, self.hbone[cluster.name]))
+        admin.create(gateway_pod())
+        admin.create(cni_configuration())
+        admin.create(ztunnel_daemon_set(f"{cluster.name}-net"))
+        cluster.service(f"{cluster.name}-only", "0.10", 1, labels=GLOBAL)
+        cluster.service("both", "0.11", 1, labels=GLOBAL)
+
+    async def start_gateway(self, cluster: KubeCluster) -> None:
+        shown = identities.material(identities.cluster_bundle(self.issuer, cluster.name), GATEWAY_IDENTITY)
+        self.stand_ins[cluster.name] = AsyncExitStack()
+        await self.stand_ins[cluster.name].enter_async_context(gateway_of(shown, self.hbone[cluster.name]))
+
+    async def stop_gateway(self, cluster: KubeCluster) -> None:
+        await self.stand_ins[cluster.name].aclose()
+
+    def _write_kubeconfig(self) -> None:
+        east = self.east.api.access()
+        gone = {"server": f"https://127.0.0.1:{unused_ports(1)[0]}"}
+        contexts = {"east": east, "west": self.west.api.access(), "gone": (gone, east[1])}
+        kubeconfig.write(self.kubeconfig, {**contexts, "reader": self.east.api.access(self._reader())})
+
+    def _reader(self) -> str:
+        """Return a token whose only right is to list east's Gateways and Services."""
+        admin = self.east.api.admin
+        groups, resources = ["gateway.networking.k8s.io", ""], ["gateways", "services"]
+        rules = [{"apiGroups": groups, "resources": resources, "verbs": ["list"]}]
+        admin.create(kube_object("ClusterRole", "reader", rules=rules))
+        rbac.bind(self.east.api, "reader", "reader")
+        return self.east.api.token(SYSTEM, "reader")
+
+    async def check(
+        self,
+        contexts: Collection[str] = ("east", "west"),
+        *,
+        precheck: bool = False,
+        ids: Collection[str] = IDS,
+        dial: bool = True,
+    ) -> report.Report:
+        """Run the check and return its findings. Without *dial*, peers are not dialled, which saves 5 s."""
+        async with open_clusters(str(self.kubeconfig), tuple(contexts)) as clusters:
+            mesh = await gather_all(clusters, precheck=precheck, probes=dial and not precheck)
+            return report.run(mesh, ids)
+
+    async def until(
+        self, done: Callable[[report.Report], object], seconds: float = 90.0, *, dial: bool = True
+    ) -> report.Report:
+        end = time.monotonic() + seconds
+        while True:
+            result = await self.check(dial=dial)
+            if done(result):
+                return result
+            if time.monotonic() > end:
+                raise AssertionError("\n".join(report.text(result, symbols=False, short=True)))
+            await asyncio.sleep(1.0)  # a check takes much processor time
+
+    async def until_fine(self) -> report.Report:
+        return await self.until(lambda result: not result.count(Level.ERROR) + result.count(Level.WARNING))
+
+    async def close(self) -> None:
+        for stand_in in self.stand_ins.values():
+            await stand_in.aclose()
+        await self._kubelets.aclose()
+        for cluster in (self.east, self.west):
+            await cluster.close()
+
+
+def own_gateway(cluster: KubeCluster, hbone: int) -> Tree:
+    """Return the cluster's east-west gateway, with the status that peerd would write."""
+    listeners = [
+        {"name": name, "port": port, "protocol": protocol, "tls": {"mode": "Passthrough"}}
+        for name, port, protocol in (
+            ("cross-network", hbone, "HBONE"),
+            ("xds-tls", cluster.peer_port, "TLS"),
+        )
+    ]
+    conditions = [condition("Accepted"), condition("Programmed")]
+    return kube_object(
+        "Gateway",
+        "istio-eastwest",
+        SYSTEM,
+        labels={
+            "topology.istio.io/network": f"{cluster.name}-net",
+            "istio.io/expose-istiod": str(cluster.peer_port),
+        },
+        spec={"gatewayClassName": "istio-eastwest", "listeners": listeners},
+        status={"addresses": [{"type": "IPAddress", "value": "127.0.0.1"}], "conditions": conditions},
+    )
+
+
+def gateway_pod() -> Tree:
+    tree = pod("istio-eastwest-1", "istio-eastwest", "10.244.0.3", namespace=SYSTEM)
+    tree["metadata"]["labels"] = {"gateway.networking.k8s.io/gateway-name": "istio-eastwest"}
+    return tree
+
+
+def cni_configuration(capture: str = "true", where: str = SYSTEM) -> Tree:
+    """Return the ConfigMap that Istio's chart `cni` writes."""
+    return kube_object(
+        "ConfigMap",
+        "istio-cni-config",
+        where,
+        data={"AMBIENT_ENABLED": "true", "AMBIENT_DNS_CAPTURE": capture},
+    )
+
+
+def ztunnel_daemon_set(network: str, where: str = SYSTEM) -> Tree:
+    """Return the DaemonSet that Istio's chart `ztunnel` writes."""
+    env = [{"name": "NETWORK", "value": network}]
+    container = {"name": "istio-proxy", "image": "istio/ztunnel:1.32.0", "env": env}
+    return deployment("ztunnel", container, kind="DaemonSet", namespace=where)

@@ -1,0 +1,220 @@
+"""Certificates and a bootstrap file for an Envoy that runs without Kubernetes."""
+
+import asyncio
+import json
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from envoy.config.cluster.v3.cluster_pb2 import Cluster
+from envoy.config.endpoint.v3.endpoint_pb2 import ClusterLoadAssignment
+from envoy.config.listener.v3.listener_pb2 import Listener
+from envoy.config.route.v3.route_pb2 import RouteConfiguration
+from envoy.extensions.access_loggers.filters.cel.v3 import cel_pb2  # noqa: F401 (for Any)
+from envoy.extensions.access_loggers.stream.v3 import stream_pb2  # noqa: F401
+from envoy.extensions.filters.http.router.v3 import router_pb2  # noqa: F401
+from envoy.extensions.filters.network.http_connection_manager.v3 import (
+    http_connection_manager_pb2,  # noqa: F401
+)
+from envoy.extensions.filters.network.tcp_proxy.v3 import tcp_proxy_pb2  # noqa: F401
+from envoy.extensions.http.early_header_mutation.header_mutation.v3 import (
+    header_mutation_pb2,  # noqa: F401
+)
+from envoy.extensions.retry.host.previous_hosts.v3 import previous_hosts_pb2  # noqa: F401
+from envoy.extensions.retry.priority.previous_priorities.v3 import previous_priorities_config_pb2  # noqa: F401
+from envoy.extensions.transport_sockets.tls.v3 import tls_pb2  # noqa: F401
+from google.protobuf import json_format
+from google.protobuf.message import Message
+
+from peerd.gateway.companion_settings import GatewaySettings
+from peerd.gateway.envoy_admin import ask
+from peerd.gateway.envoy_bootstrap import bootstrap
+from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
+from peerd.gateway.envoy_listeners import encode_listener, encode_route
+from peerd.gateway.envoy_secrets import write, write_secrets
+from peerd.identity.ca_bundle import CaBundle
+from peerd.identity.certificate_client import Identity, read_identity
+from peerd.model.address import Locality, parse_ip
+from peerd.model.gateway_config import (
+    BOOTSTRAP_FILE,
+    GatewayCluster,
+    GatewayEndpoint,
+    GatewayEndpoints,
+    GatewayListener,
+    GatewayPlace,
+    ListenerKind,
+    envoy_command,
+)
+from peerd.model.identity import SpiffeId
+from peerd.xds.core.protobuf import decode_frame
+from tests.support.builders import identities
+from tests.support.builders.identities import material
+from tests.support.rigs.gateways import ACCOUNT, envoy
+from tests.support.rigs.ports import address_block
+
+CONTROL_PLANE = SpiffeId("cluster.local", "istio-system", "peerd")
+
+
+def settings(
+    directory: Path,
+    *,
+    xds: str = "127.0.0.1:1",
+    block: str = "127.0.0",
+    other_roots: tuple[tuple[str, str], ...] = (),
+    other_pem: tuple[tuple[str, str], ...] = (),
+) -> GatewaySettings:
+    """Return the settings of a gateway at the address `<block>.1`."""
+    return GatewaySettings(
+        namespace="istio-system",
+        name=ACCOUNT,
+        directory=str(directory),
+        xds=xds,
+        ca="127.0.0.1:1",
+        peers="127.0.0.1:1",
+        roots_file=str(directory / "root-cert.pem"),
+        token_file=str(directory / "token"),
+        control_plane=CONTROL_PLANE,
+        ip=f"{block}.1",
+        bind=f"{block}.1",
+        health=f"{block}.1:15021",
+        stats=f"{block}.1:15020",
+        concurrency=1,
+        other_roots=other_roots,
+        other_pem=other_pem,
+    )
+
+
+def make_ca(directory: Path) -> CaBundle:
+    bundle = identities.cluster_bundle(identities.new_root(), "west")
+    (directory / "root-cert.pem").write_bytes(bundle.roots_pem)
+    return bundle
+
+
+def identity_of(ca: CaBundle, given: GatewaySettings) -> Identity:
+    own = material(ca, str(given.identity))
+    return read_identity(
+        own.certificate_chain.decode(), own.private_key.decode(), ca.roots_pem.decode(), given.applicant
+    )
+
+
+def prepare(ca: CaBundle, given: GatewaySettings) -> None:
+    """Write secrets and bootstrap, as the companion does when it has a certificate."""
+    write_secrets(given, identity_of(ca, given))
+    write(Path(given.directory), BOOTSTRAP_FILE, bootstrap(given))
+
+
+class StaticEnvoy:
+    """An Envoy with the hbone listener and fixed clusters. It needs no peerd, so tests can check Envoy alone.
+
+    Args:
+        clusters: endpoint addresses by authority, all with weight 1 and without a locality.
+        places: endpoints with localities and weights; if given, every authority uses these endpoints.
+        locality: the locality of the Envoy itself.
+    """
+
+    def __init__(
+        self,
+        directory: Path,
+        clusters: dict[str, list[str]],
+        *,
+        places: tuple[GatewayPlace, ...] = (),
+        locality: Locality | None = None,
+    ) -> None:
+        self.ca = make_ca(directory)
+        self.block = address_block()
+        self.log = directory / "envoy.log"
+        self.revoked: tuple[str, ...] = ()
+        self._directory = directory
+        self._clusters = clusters
+        self._places = places
+        self._locality = locality
+        self._process: asyncio.subprocess.Process | None = None
+
+    @property
+    def hbone(self) -> tuple[str, int]:
+        return f"{self.block}.1", 15008
+
+    async def start(self) -> None:
+        given = msgspec.structs.replace(
+            settings(self._directory, block=self.block), locality=self._locality or Locality()
+        )
+        prepare(self.ca, given)
+        path = self._directory / BOOTSTRAP_FILE
+        tree = json.loads(path.read_text())
+        del tree["dynamic_resources"]
+        listener = GatewayListener(f"istio-system/{ACCOUNT}", ListenerKind.HBONE, f"{self.block}.1", 15008)
+        listener_tree = _as_tree(Listener(), decode_frame(encode_listener(listener).frame).payload)
+        manager = listener_tree["filter_chains"][0]["filters"][0]["typed_config"]
+        del manager["rds"]
+        manager["route_config"] = _as_tree(
+            RouteConfiguration(), decode_frame(encode_route(self.revoked).frame).payload
+        )
+        tree["static_resources"]["listeners"].append(listener_tree)
+        for authority_, addresses in self._clusters.items():
+            places = self._places or (
+                GatewayPlace(
+                    Locality(), tuple(GatewayEndpoint(parse_ip(a) or b"", 15008, 1) for a in addresses)
+                ),
+            )
+            load = encode_endpoints(GatewayEndpoints("fixed", places))
+            cluster = _as_tree(
+                Cluster(), decode_frame(encode_cluster(GatewayCluster(authority_, "fixed")).frame).payload
+            )
+            cluster |= {
+                "type": "STATIC",
+                "load_assignment": _as_tree(ClusterLoadAssignment(), decode_frame(load.frame).payload),
+            }
+            del cluster["eds_cluster_config"]
+            tree["static_resources"]["clusters"].append(cluster)
+        path.write_text(json.dumps(tree))
+        with self.log.open("wb") as output:
+            self._process = await asyncio.create_subprocess_exec(
+                envoy(), *envoy_command(given.concurrency), cwd=self._directory, stdout=output, stderr=output
+            )
+        async with asyncio.timeout(60):
+            while True:
+                assert self._process.returncode is None, self.log.read_text()
+                try:
+                    _, writer = await asyncio.open_connection(f"{self.block}.1", 15021)
+                except OSError:
+                    await asyncio.sleep(0.02)
+                else:
+                    writer.close()
+                    await writer.wait_closed()
+                    return
+
+    async def statistics(self) -> str:
+        return await ask(self._directory, "GET", "/stats/prometheus")
+
+    async def counter(self, name: str) -> int:
+        """Return the sum of the Prometheus metric *name* over all its labels."""
+        text = await self.statistics()
+        lines = [line for line in text.splitlines() if line.startswith((f"{name}{{", f"{name} "))]
+        return sum(int(float(line.rpartition(" ")[2])) for line in lines)
+
+    async def until_counted(self, name: str) -> None:
+        try:
+            async with asyncio.timeout(60):
+                while not await self.counter(name):  # noqa: ASYNC110 (Envoy can only be polled)
+                    await asyncio.sleep(0.05)
+        except TimeoutError:
+            raise AssertionError(f"{name} stays 0") from None
+
+    async def until_logged(self, text: str) -> None:
+        try:
+            async with asyncio.timeout(60):
+                while text not in self.log.read_text("utf-8", "replace"):  # noqa: ASYNC110 (no event)
+                    await asyncio.sleep(0.05)
+        except TimeoutError:
+            raise AssertionError(f"{text!r} is not logged") from None
+
+    async def stop(self) -> None:
+        if self._process is not None and self._process.returncode is None:
+            self._process.kill()
+            await self._process.wait()
+
+
+def _as_tree(message: Message, payload: bytes) -> dict[str, Any]:
+    message.ParseFromString(payload)
+    tree: dict[str, Any] = json_format.MessageToDict(message, preserving_proto_field_name=True)
+    return tree

@@ -1,0 +1,107 @@
+"""Clusters for tests of the `peerd` command, with a kubeconfig, a load balancer and port-forwards.
+
+    async with operated("east", api_server, tmp_path, root) as east:  # starts one peerd without links
+        write_kubeconfig(tmp_path / "config", {"admin@east": east.api, "admin@west": west.api})
+        result = await peerd("multicluster", "link", "--contexts", "admin@east,admin@west", config=...)
+
+No Envoy runs. The gateway's port 15012 leads straight to peerd, and a stand-in answers on the HBONE port.
+"""
+
+import asyncio
+import io
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import yaml
+from click.testing import CliRunner, Result
+
+from peerd.cli.main import main
+from peerd.identity import ca_create
+from tests.support.apiserver import ApiServer, kubeconfig
+from tests.support.builders import identities
+from tests.support.fakes.balancer import Balancer
+from tests.support.fakes.gateway_stand_in import gateway_of
+from tests.support.fakes.kubelet import Kubelet, peerd_pod
+from tests.support.rigs.kube_cluster import SYSTEM, KubeCluster
+from tests.support.rigs.ports import address_block
+
+ROOT = Path(__file__).parents[3]
+CLASSES = ROOT / "manifests" / "base" / "gateway-classes.yaml"
+GATEWAY = f"spiffe://cluster.local/ns/{SYSTEM}/sa/istio-eastwest"
+Tree = dict[str, Any]
+
+
+class OperatedCluster(KubeCluster):
+    """`gateway_port` is the local port to which the load balancer forwards HBONE."""
+
+    gateway_port = 0
+
+
+@asynccontextmanager
+async def operated(
+    name: str, api: ApiServer, root: Path, issuer: ca_create.Issuer, *, flags: tuple[str, ...] = ()
+) -> AsyncIterator[OperatedCluster]:
+    """Run a cluster with one replica of peerd. The replica is configured to deploy gateways."""
+    cluster = OperatedCluster(name, api, root / name, issuer, flags=("--gateway-image=peerd:test", *flags))
+    address = f"{address_block()}.1"
+    control, data = Balancer(), Balancer()
+    try:
+        await cluster.prepare()
+        for tree in yaml.safe_load_all(CLASSES.read_text()):
+            api.admin.apply(tree)
+        replica = await cluster.start(f"{name}-0")
+        shown = identities.material(identities.cluster_bundle(issuer, name), GATEWAY)
+        ports = {(f"{SYSTEM}/{replica.name}", 15014): replica.ports["http"]}
+        async with gateway_of(shown) as port, Kubelet(api, ports) as kubelet:
+            api.admin.create(peerd_pod(replica.name, kubelet.node))
+            cluster.gateway_port = port
+            control.ports, data.ports = [cluster.peer_port], [port]
+            await control.start(address, 15012)
+            await data.start(address, 15008)
+            cloud = asyncio.create_task(balance(api, address))
+            try:
+                yield cluster
+            finally:
+                cloud.cancel()
+                await asyncio.gather(cloud, return_exceptions=True)
+    finally:
+        await asyncio.gather(control.close(), data.close())
+        await cluster.close()
+
+
+async def balance(api: ApiServer, address: str) -> None:
+    """Give a load balancer to each Service that asks for one, as a cloud does."""
+    seen = 0
+    while True:
+        revision = await asyncio.to_thread(api.revision)
+        services = await asyncio.to_thread(api.admin.items, "v1", "Service") if revision != seen else []
+        for service in services:
+            balancer = service.get("status", {}).get("loadBalancer")
+            if service["spec"].get("type") == "LoadBalancer" and not balancer:
+                named = {"apiVersion": "v1", "kind": "Service", **service}
+                status = {"loadBalancer": {"ingress": [{"ip": address}]}}
+                await asyncio.to_thread(api.admin.set_status, named, status)
+        seen = revision
+        await asyncio.sleep(0.2)
+
+
+def write_kubeconfig(
+    path: Path, contexts: Mapping[str, ApiServer], tokens: Mapping[str, str] | None = None
+) -> Path:
+    """Write one kubeconfig for several clusters. Contexts that are not in *tokens* get admin rights."""
+    return kubeconfig.write(
+        path, {name: api.access((tokens or {}).get(name, "")) for name, api in contexts.items()}
+    )
+
+
+async def peerd(*words: str, config: str | Path, text: str = "", code: int | None = 0) -> Result:
+    """Run a command as an operator does, but in this process. Check that its exit code is *code*."""
+    stdin = io.BytesIO(text.encode())
+    stdin.name = "<stdin>"  # like the real stdin
+    done = await asyncio.to_thread(
+        CliRunner().invoke, main, words, input=stdin, env={"KUBECONFIG": str(config)}, prog_name="peerd"
+    )
+    assert code in {None, done.exit_code}, f"{words}: {done.exit_code}\n{done.output}\n{done.exc_info}"
+    return done
