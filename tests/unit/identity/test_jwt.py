@@ -8,6 +8,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 from hypothesis import given
 from hypothesis import strategies as st
+from jwt import PyJWS
 
 from peerd.identity import jwt
 from peerd.identity.jwt import JwtError
@@ -60,7 +61,7 @@ def test_rs256_verifies():
         "n": _b64(numbers.n.to_bytes(256, "big")),
         "e": _b64(numbers.e.to_bytes(3, "big")),
     }
-    keys = jwt.read_jwks(json.dumps({"keys": [entry]}).encode())
+    keys = KEYS | jwt.read_jwks(json.dumps({"keys": [entry]}).encode())
     for header in ({"alg": "RS256", "kid": "api"}, {"alg": "RS256"}):
         signed = f"{_b64(json.dumps(header).encode())}.{_b64(b'{}')}"
         signature = key.sign(signed.encode(), padding.PKCS1v15(), hashes.SHA256())
@@ -74,17 +75,18 @@ def test_rs256_verifies():
         ("", "is not a JSON Web Token"),
         ("a.b", "is not a JSON Web Token"),
         ("a.b.c.d", "is not a JSON Web Token"),
-        ("!!.e30.e30", "not base64url"),
-        ("e30.e30.", "cannot be read"),
+        ("!!.e30.e30", "is not a JSON Web Token"),
+        ("e30.e30.", "has a wrong signature"),
         (_token({"alg": "none"}, {}, b""), "has a wrong signature"),
         (_token({"alg": "HS256"}, {}, b"x" * 32), "has a wrong signature"),
         (_token({"alg": "RS256"}, {}, b"x" * 64), "has a wrong signature"),
         (_token({"alg": "ES256", "kid": "other"}, {}, b"x" * 64), "key 'other', which is not known"),
         (_token({"alg": "ES256"}, {}, b"\0" * 64), "has a wrong signature"),
         (_token({"alg": "ES256"}, {}, b"x" * 63), "has a wrong signature"),
-        (_token({"alg": 1}, {}, b""), "cannot be read"),
-        ("W10.e30.e30", "cannot be read"),
-        ("ünicode.ä.ö", "not base64url"),
+        (_token({"alg": 1}, {}, b""), "has a wrong signature"),
+        (_token({"alg": "ES256", "kid": []}, {}, b""), "is not a JSON Web Token"),
+        ("W10.e30.e30", "is not a JSON Web Token"),
+        ("ünicode.ä.ö", "is not a JSON Web Token"),
     ],
 )
 def test_an_invalid_token_is_refused(token, message):
@@ -92,12 +94,11 @@ def test_an_invalid_token_is_refused(token, message):
         jwt.verify(token, KEYS)
 
 
-@pytest.mark.parametrize("place", [0, 1], ids=["header", "claims"])
-def test_deeply_nested_json_is_refused(place):
-    parts = [_b64(b'{"alg": "ES256"}'), "e30", "e30"]
-    parts[place] = _b64(b'{"a": ' + b"[" * 10_000 + b"]" * 10_000 + b"}")
-    with pytest.raises(JwtError, match="cannot be read"):
-        jwt.verify(".".join(parts), KEYS)
+def test_deeply_nested_json_is_refused():
+    nested = b'{"a": ' + b"[" * 10_000 + b"]" * 10_000 + b"}"
+    for token in (f"{_b64(nested)}.e30.e30", PyJWS().encode(nested, KEY, "ES256")):
+        with pytest.raises(JwtError, match="is not a JSON Web Token"):
+            jwt.verify(token, KEYS)
 
 
 def test_a_changed_claim_breaks_the_signature():
