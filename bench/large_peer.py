@@ -17,7 +17,6 @@ import msgspec
 
 from bench.derive import put
 from bench.figures import Figures
-from peerd.app.allocator import DiskAllocator
 from peerd.app.parts import SystemClock
 from peerd.app.pipeline import Pipeline
 from peerd.app.run import freeze_objects
@@ -31,6 +30,7 @@ from peerd.model.kube.kinds import GATEWAY
 from peerd.model.mesh import Settings
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.peering.core.importer import IMPORT_BATCH
+from peerd.publish.allocator import DiskAllocator
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.state.keyed_log import Table

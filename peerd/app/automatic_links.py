@@ -1,4 +1,4 @@
-"""Automatic links of one cluster: linking.py chooses them, and link_stores.py stores them."""
+"""Connects the automatic links of one cluster (peerd/linking) to its peers and its API server."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
-from peerd.app.link_stores import ClusterLinks, DirectoryLinks
-from peerd.app.linking import Linking
 from peerd.app.pipeline import derivation_settings
-from peerd.app.problems import Problems
 from peerd.app.views import gateway_namespaces
+from peerd.linking.linker import Linking
+from peerd.linking.stores import ClusterLinks, DirectoryLinks
 from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
+from peerd.observe.problems import Problems
 from peerd.state.keyed_log import Table
 
 if TYPE_CHECKING:

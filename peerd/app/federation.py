@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from peerd import __version__
-from peerd.app.intake import Follower, RemovedPeers
+from peerd.app.intake import Follower
 from peerd.app.parts import Parts
 from peerd.derive.commit import Commit
 from peerd.identity.open_streams import OpenStreams
@@ -38,16 +38,17 @@ from peerd.peering.core.members import CAPABILITY, VIEW_CAPABILITY
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.peers import PeerTable
 from peerd.peering.persistence import ImportJournal
+from peerd.peering.removed_peers import RemovedPeers
 from peerd.transport.base import Handler
 from peerd.transport.tls import TlsSource
 from peerd.xds.connections import ConnectionRegistry
 
 if TYPE_CHECKING:
-    from peerd.app.import_snapshots import ImportSnapshots
     from peerd.peering.access import PeerAuthorizer
     from peerd.peering.dialer import Dialer
     from peerd.peering.exports import ExportAnnouncer
     from peerd.peering.server import PeerService
+    from peerd.publish.import_snapshots import ImportSnapshots
 
 
 class Federation:
@@ -145,9 +146,10 @@ class Federation:
         """Return None if the state directory is the only place for imports."""
         if not self._config.peering or (self._parts.kube is None and not self._config.snapshot_dir):
             return None
-        from peerd.app.import_snapshots import build  # imported late: a directory source rarely needs it
+        from peerd.publish.import_snapshots import build  # imported late: a directory source rarely needs it
 
-        return build(self._config, self._parts, self._importer, permit, report)
+        api = None if self._parts.kube is None else self._parts.kube.transport
+        return build(self._config, api, self._parts.clock, self._importer, permit=permit, report=report)
 
     async def restore_snapshot(self, snapshots: "ImportSnapshots") -> None:
         """Call this when the links are known, and before `sources_synced`."""
@@ -311,7 +313,7 @@ class Federation:
         now = self._parts.clock.time()
         changes = tuple(changes)
         for name, remote in changes:
-            key = _key(name)
+            key = ObjectKey.parse(name)
             self._importer.configure(key, remote, now)
             if remote is not None and not any(self._importer.resume_state(key).versions.values()):
                 self._restored -= {key}  # the stored imports do not match the present Gateway
@@ -326,7 +328,7 @@ class Federation:
             if (concerned := self._connections.authorizer.configure(name, remote)) is not None:
                 self._connections.service.authorize_again(concerned)
         if self._config.peering:
-            self._connections.dialer.configure((_key(name), remote) for name, remote in changes)
+            self._connections.dialer.configure((ObjectKey.parse(name), remote) for name, remote in changes)
             self._add_unsynced(changes)
 
     def _import(self, changes: Sequence[Change]) -> None:
@@ -410,7 +412,7 @@ class Federation:
         return self._unsynced - self._restored
 
     def _add_unsynced(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:
-        keys = {_key(name): remote for name, remote in changes}
+        keys = {ObjectKey.parse(name): remote for name, remote in changes}
         removed = {key for key, remote in keys.items() if remote is None}
         self._unsynced = (self._unsynced - removed) | (frozenset(self._importer.unsynced()) & keys.keys())
 
@@ -445,8 +447,3 @@ class _Connections:
     authorizer: "PeerAuthorizer"
     service: "PeerService"
     exports: "ExportAnnouncer"
-
-
-def _key(name: str) -> ObjectKey:
-    namespace, _, gateway = name.partition("/")
-    return ObjectKey(namespace, gateway)

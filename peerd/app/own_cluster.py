@@ -4,13 +4,11 @@ import asyncio
 from collections.abc import Callable, Iterator, Sequence
 
 from peerd.app.federation import Federation
-from peerd.app.generated_entries import GeneratedEntries
 from peerd.app.identity import Identity
 from peerd.app.intake import Intake
 from peerd.app.kube import Kube
 from peerd.app.parts import Parts
 from peerd.app.pipeline import derivation_settings
-from peerd.app.problems import Problems
 from peerd.app.publishing import Publishing
 from peerd.derive.commit import Commit
 from peerd.kube.resources import SERVICE_IMPORT
@@ -18,6 +16,8 @@ from peerd.model.changes import Change, IstiodChange
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.generated import IstiodFlags
+from peerd.observe.problems import Problems
+from peerd.publish.generated_entries import GeneratedEntries
 
 _INTERVAL = 1.0  # seconds between two checks for unused objects and problems
 

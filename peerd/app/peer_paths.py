@@ -58,13 +58,13 @@ class PeerPaths:
         self._network = commit.network
         self._prober.gateways(commit.ways)
         if self._steering:
-            self._prober.pods((_key(link), uid, pod) for (link, uid), pod in commit.peer_pods)
+            self._prober.pods((ObjectKey.parse(link), uid, pod) for (link, uid), pod in commit.peer_pods)
         for link, affected in commit.affected:
             if affected is None:
-                del self.affected[_key(link)]
+                del self.affected[ObjectKey.parse(link)]
             else:
-                self.affected[_key(link)] = affected
-            self._changed(_key(link))
+                self.affected[ObjectKey.parse(link)] = affected
+            self._changed(ObjectKey.parse(link))
 
     async def run(self, tls: TlsSource) -> None:
         """Probe until cancelled. The probes use our control plane's certificate."""
@@ -93,8 +93,3 @@ class PeerPaths:
                 self._emitted[key] = probed
             self._emit([ProbeChange(key, probed)])
         self._changed(key)
-
-
-def _key(link: str) -> ObjectKey:
-    namespace, _, name = link.partition("/")
-    return ObjectKey(namespace, name)

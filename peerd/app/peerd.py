@@ -7,17 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import structlog
 
-from peerd.app.allocator import Allocator, DiskAllocator
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
 from peerd.app.intake import Intake, LineageCheck
 from peerd.app.listeners import Listeners, check_clash
 from peerd.app.parts import Parts
-from peerd.app.peer_dials import PeerDials
 from peerd.app.peer_paths import PeerPaths
 from peerd.app.pipeline import Pipeline, derivation_settings
-from peerd.app.problems import DERIVED, WAITING_FOR_POLICIES, Problems, waiting_for
-from peerd.app.shared_view import OwnView, share
 from peerd.app.views import (
     Views,
     ca_view,
@@ -27,7 +23,6 @@ from peerd.app.views import (
     stream_views,
     work_view,
 )
-from peerd.app.withholding import AwaitedPeers, Withholding
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.commit import Commit
 from peerd.derive.world import World
@@ -49,6 +44,10 @@ from peerd.model.resource import (
     RENEW_TOKEN_METHOD,
 )
 from peerd.observe.debug import Snapshot, StreamView
+from peerd.observe.peer_dials import PeerDials
+from peerd.observe.problems import DERIVED, WAITING_FOR_POLICIES, Problems, waiting_for
+from peerd.peering.shared_view import OwnView, share
+from peerd.publish.allocator import Allocator, DiskAllocator
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.state.directory import StateLock, lineage, prepare, replica
@@ -58,6 +57,7 @@ from peerd.xds.ads import AdsService, ztunnel_rules
 from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.store import ResourceStore
 from peerd.xds.debug import DebugTypes
+from peerd.xds.withholding import AwaitedPeers, Withholding
 
 if TYPE_CHECKING:
     from peerd.app.automatic_links import AutomaticLinks
@@ -148,7 +148,11 @@ class Peerd:
             None if publishing is None else publishing.lease,
             lambda: self._table(state / "certificates"),
         )
-        self._view = OwnView(self.federation, self.problems)
+        self._view = OwnView(
+            self.federation.table,
+            names=lambda: self.federation.exported,
+            problems=lambda: len(self.problems.present()),
+        )
         self._links = self._build_links(state)
         self._awaited_peers = AwaitedPeers()
         self._dials = PeerDials(self.federation.table, parts.clock)
@@ -474,7 +478,7 @@ class Peerd:
             dials_peers=self._config.peering,
         )
         if self._config.shares_view:
-            self._run(share(self.federation, self._view))
+            self._run(share(self.federation.announce_view, self._view))
         if self._links is not None:
             self._run(self._links.run())
 

@@ -12,7 +12,6 @@ from contextlib import suppress
 import structlog
 
 from peerd.app.pipeline import derivation_settings
-from peerd.app.problems import DERIVED
 from peerd.derive.commit import Commit
 from peerd.gateway.controller import GatewayController
 from peerd.gateway.manifests import Installation
@@ -34,6 +33,7 @@ from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
 from peerd.observe.debug import PublishingView
+from peerd.observe.problems import DERIVED
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerTable
 from peerd.publish.events import NOTICE_REASONS, WARNING, Events, InvolvedObject, reason_of
@@ -150,7 +150,7 @@ class Publishing:
             self._changed.set()
 
     def problem(self, place: str, before: Sequence[Diagnostic], now: Sequence[Diagnostic]) -> None:
-        """Receive the previous and the present diagnostics of a place (`peerd.app.problems.Problems`)."""
+        """Receive the previous and the present diagnostics of a place (`peerd.observe.problems.Problems`)."""
         self._statuses.update_diagnostics(place.removeprefix(DERIVED), before, now)
         for each in before:
             self._new_problems.pop((place, each), None)

@@ -288,7 +288,7 @@ def _ask_mesh(
         say("Only these folders are checked. Use --contexts to check the whole mesh.", error=True)
         return
     # Imported late: these libraries take half a second to import.
-    from peerd.observe.rotation import before_removal, before_signing
+    from peerd.identity.rotation import before_removal, before_signing
     from peerd.operate.roots import obstacles
 
     now = time.time()

@@ -47,11 +47,11 @@ def uninstall(
 ) -> None:
     """Remove what peerd wrote into a cluster."""
     # Imported late: these libraries take half a second to import.
-    from peerd.app.uninstall import StillRunningError, Uninstall
     from peerd.kube.base import ApiError, ApiUnreachableError
     from peerd.kube.client import KubeClient
     from peerd.kube.http import Credentials, HttpTransport
     from peerd.kube.kubeconfig import CredentialsError
+    from peerd.operate.uninstall import StillRunningError, Uninstall
 
     async def run() -> None:
         credentials = Credentials(kubeconfig, context)

@@ -1,10 +1,16 @@
 """All of derivation in one object, from changed inputs to the result.
 
-This file connects the collections, in dependency order. The rules are in one file for each kind of object:
+This file connects the collections, in dependency order. The rules are in these packages:
 
-    local/        workloads and services of this cluster
+    local/        the objects of this cluster, read without regard to other clusters
     policy/       AuthorizationPolicy and PeerAuthentication
-    federation/   exports, imports and global services
+    names/        which global names a service has
+    imports/      links, and the gateways and services of peers
+    combined/     global services: ours and the imported ones under each name
+    workloads/    the workloads of this cluster
+    gateways/     what our east-west gateways serve
+    exports/      what we offer to peers
+    routing/      where calls go
     generated/    objects that peerd writes into its own cluster
     incremental/  the engine that runs all of them
 """
@@ -24,7 +30,7 @@ from peerd.derive.generated.istiod_limits import PolicyTargets, SidecarCallers
 from peerd.derive.generated.placement import Placement
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.imports.peers import Peers
-from peerd.derive.incremental.engine import Collection, Engine, Input
+from peerd.derive.incremental.engine import Collection, Engine, Output
 from peerd.derive.inputs import Inputs
 from peerd.derive.local.claims import Claims
 from peerd.derive.local.mesh import ONLY, Mesh
@@ -44,14 +50,10 @@ from peerd.derive.workloads.outside import Outside
 from peerd.derive.workloads.pods import Pods
 from peerd.derive.workloads.slices import Slices
 from peerd.derive.workloads.workload_entries import WorkloadEntries
-from peerd.model.address import Workload
 from peerd.model.changes import Change
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import FederatedName
-from peerd.model.generated import Generate, Generated
+from peerd.model.generated import Generate
 from peerd.model.mesh import Settings
-
-_Put = tuple[Input[Any, Any], Any, Any]
 
 
 class World:
@@ -67,318 +69,323 @@ class World:
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        self.engine = engine = Engine()
-        self.inputs = inputs = Inputs(engine, settings)
-        cluster, domain, revision = settings.cluster_id, settings.domain, settings.revision
-        beside = settings.generate is Generate.BESIDE
+        self.engine = Engine()
+        self.inputs = Inputs(self.engine, settings)
         self._reported: dict[tuple[str, Any], Exception] = {}
+        self._outputs: list[tuple[str, Output[Any, Any]]] = []
+        self._read_cluster()
+        self._read_links()
+        self._read_entries()
+        self._combine_services()
+        self._derive_workloads()
+        self._export()
+        self._route()
+        self._configure_gateways()
+        if settings.generate is Generate.NOTHING:
+            self._commit_as("takeovers", self.global_services.takeovers)
+        else:
+            self._generate()
+        self.engine.submit([(self.mesh.anchor, ONLY, "mesh")])
 
+    def _commit_as(self, field: str, *tables: Collection[Any, Any]) -> None:
+        """Put the changes of *tables* into the *field* of each `Commit`."""
+        self._outputs += [(field, self.engine.output(table)) for table in tables]
+
+    def _report(self, *tables: Collection[str, Diagnostic]) -> None:
+        self._commit_as("diagnostics", *tables)
+
+    def _read_cluster(self) -> None:
+        engine, settings, inputs = self.engine, self._settings, self.inputs
         self.mesh = mesh = Mesh(engine, settings, inputs.namespaces, inputs.config_maps)
-        waypoints = Waypoints(engine, mesh, inputs.namespaces, inputs.gateways, inputs.gateway_classes)
-        services = Services(
+        self._waypoints = Waypoints(engine, mesh, inputs.namespaces, inputs.gateways, inputs.gateway_classes)
+        self._services = Services(
             engine,
-            domain=domain,
+            domain=settings.domain,
             mesh=mesh,
             namespaces=inputs.namespaces,
-            waypoints=waypoints,
+            waypoints=self._waypoints,
             services=inputs.services,
         )
-        segments = Segments(
-            engine,
-            settings=settings,
-            mesh=mesh,
-            namespaces=inputs.namespaces,
-            segments=inputs.segments,
+        self._segments = Segments(
+            engine, settings=settings, mesh=mesh, namespaces=inputs.namespaces, segments=inputs.segments
         )
-        self.own_addresses = own_addresses = OwnAddresses(
-            engine, pods=inputs.pods, node_ips=inputs.node_ips, services=services.table
+        self.own_addresses = OwnAddresses(
+            engine, pods=inputs.pods, node_ips=inputs.node_ips, services=self._services.table
         )
+        early = engine.derive_many("early diagnostics", inputs.problems, lambda _c, _k, each: keyed(each))
+        self._report(mesh.diagnostics, self._waypoints.diagnostics, *self._segments.diagnostics, early)
+
+    def _read_links(self) -> None:
+        engine, settings, inputs = self.engine, self._settings, self.inputs
         self.gateways = gateways = NetworkGateways(
             engine,
             settings=settings,
-            mesh=mesh,
+            mesh=self.mesh,
             gateways=inputs.gateways,
             views=inputs.views,
             histories=inputs.histories,
             probes=inputs.probes,
-            own=own_addresses,
-            beside=beside,
-        )
-        claims = Claims(
-            engine,
-            settings=settings,
-            mesh=mesh,
-            global_domain=lambda ctx: segments.of(ctx).domain,
-            pods=inputs.pods,
-            node_ips=inputs.node_ips,
-            workload_entries=inputs.workload_entries,
-            own=own_addresses,
-            services=services.table,
-            allocated=inputs.allocated,
-            gateways=gateways.table,
-        )
-        entries = ServiceEntries(
-            engine,
-            revision=revision,
-            mesh=mesh,
-            namespaces=inputs.namespaces,
-            waypoints=waypoints,
-            entries=inputs.service_entries,
-            allocations=inputs.allocations,
-            claims=claims,
-        )
-        self.hostnames = hostnames = Hostnames(engine, services, entries)
-        policies = Policies(
-            engine,
-            revision=revision,
-            mesh=mesh,
-            links=gateways.remote,
-            authorizations=inputs.authorizations,
-            authentications=inputs.authentications,
+            own=self.own_addresses,
+            beside=settings.generate is Generate.BESIDE,
         )
         peers = Peers(
             engine,
             settings=settings,
-            mesh=mesh,
-            segments=segments,
+            mesh=self.mesh,
+            segments=self._segments,
             gateways=gateways,
             views=inputs.views,
         )
-        info = OwnPeerInfo(
+        self._info = OwnPeerInfo(
             engine,
             settings=settings,
-            mesh=mesh,
-            segments=segments,
+            mesh=self.mesh,
+            segments=self._segments,
             gateways=inputs.gateways,
             services=inputs.services,
             nodes=NodePorts(engine, settings, inputs.node_entrances, inputs.pods),
         )
+        self._info_changes = engine.output(self._info.table)
+        self._commit_as("peers", peers.table)
+        self._commit_as("ways", gateways.probed)
+        self._report(*gateways.diagnostics, peers.diagnostics, self._info.diagnostics)
+
+    def _read_entries(self) -> None:
+        engine, settings, inputs = self.engine, self._settings, self.inputs
+        self._claims = Claims(
+            engine,
+            settings=settings,
+            mesh=self.mesh,
+            global_domain=lambda ctx: self._segments.of(ctx).domain,
+            pods=inputs.pods,
+            node_ips=inputs.node_ips,
+            workload_entries=inputs.workload_entries,
+            own=self.own_addresses,
+            services=self._services.table,
+            allocated=inputs.allocated,
+            gateways=self.gateways.table,
+        )
+        self._entries = ServiceEntries(
+            engine,
+            revision=settings.revision,
+            mesh=self.mesh,
+            namespaces=inputs.namespaces,
+            waypoints=self._waypoints,
+            entries=inputs.service_entries,
+            allocations=inputs.allocations,
+            claims=self._claims,
+        )
+        self.hostnames = Hostnames(engine, self._services, self._entries)
+        self._report(self._entries.diagnostics, self.hostnames.diagnostics)
+
+    def _combine_services(self) -> None:
+        engine, settings, inputs = self.engine, self._settings, self.inputs
         self.global_services = names = GlobalServices(
             engine,
             settings=settings,
-            mesh=mesh,
-            segments=segments,
+            mesh=self.mesh,
+            segments=self._segments,
             namespaces=inputs.namespaces,
             objects=inputs.services,
             exports=inputs.service_exports,
-            services=services,
-            entries=entries,
+            services=self._services,
+            entries=self._entries,
             workload_entries=inputs.workload_entries,
-            hostnames=hostnames,
-            gateways=gateways,
+            hostnames=self.hostnames,
+            gateways=self.gateways,
             views=inputs.views,
             imports=inputs.imports,
             imported_workloads=inputs.imported_workloads,
             allocations=inputs.allocations,
             recorded=inputs.takeovers,
         )
-        self.endpoints = endpoints = Endpoints(
+        self._report(*names.diagnostics)
+        # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
+        if settings.generate is not Generate.BESIDE:
+            self._commit_as("wanted_hosts", engine.union("wanted hosts", names.wanted, self._entries.wanted))
+
+    def _derive_workloads(self) -> None:
+        engine, settings, inputs, mesh = self.engine, self._settings, self.inputs, self.mesh
+        policies = Policies(
             engine,
+            revision=settings.revision,
             mesh=mesh,
-            hostnames=hostnames,
-            waypoints=waypoints,
-            policies=policies,
-            gateways=gateways,
-            global_services=names,
-            outside=Outside(
-                engine,
-                mesh=mesh,
-                namespaces=inputs.namespaces,
-                entries=inputs.workload_entries,
-                info=info.table,
-            ),
+            links=self.gateways.remote,
+            authorizations=inputs.authorizations,
+            authentications=inputs.authentications,
         )
-        slices = Slices(
+        outside = Outside(
             engine,
-            cluster=cluster,
-            domain=domain,
             mesh=mesh,
-            hostnames=hostnames,
-            global_services=names,
+            namespaces=inputs.namespaces,
+            entries=inputs.workload_entries,
+            info=self._info.table,
+        )
+        self.endpoints = Endpoints(
+            engine,
+            mesh=mesh,
+            hostnames=self.hostnames,
+            waypoints=self._waypoints,
+            policies=policies,
+            gateways=self.gateways,
+            global_services=self.global_services,
+            outside=outside,
+        )
+        self._slices = slices = Slices(
+            engine,
+            cluster=settings.cluster_id,
+            domain=settings.domain,
+            mesh=mesh,
+            hostnames=self.hostnames,
+            global_services=self.global_services,
             slices=inputs.slices,
             pods=inputs.pods,
         )
-        self.pods = pods = Pods(
+        self.pods = Pods(
             engine,
-            cluster=cluster,
-            domain=domain,
+            cluster=settings.cluster_id,
+            domain=settings.domain,
             pods=inputs.pods,
             localities=inputs.localities,
-            endpoints=endpoints,
+            endpoints=self.endpoints,
             slices=slices,
-            own=own_addresses,
+            own=self.own_addresses,
         )
-        self.workload_entries = workloads = WorkloadEntries(
+        self.workload_entries = entries = WorkloadEntries(
             engine,
-            cluster=cluster,
-            revision=revision,
+            cluster=settings.cluster_id,
+            revision=settings.revision,
             entries=inputs.workload_entries,
-            service_entries=entries,
-            endpoints=endpoints,
-            claims=claims,
+            service_entries=self._entries,
+            endpoints=self.endpoints,
+            claims=self._claims,
         )
+        self.local_workloads = (self.pods.wire, entries.wire, entries.endpoint_wire, slices.wire)
+        self._commit_as("policies", policies.wire)
+        self._report(*policies.diagnostics, slices.diagnostics, entries.diagnostics)
 
-        # Local workloads by uid, one collection for each kind. They are also counted as endpoints of global
-        # services.
-        self.local_workloads: tuple[Collection[str, Workload], ...] = (
-            pods.wire,
-            workloads.wire,
-            workloads.endpoint_wire,
-            slices.wire,
-        )
-        exports = Summaries(
+    def _export(self) -> None:
+        engine, settings, names = self.engine, self._settings, self.global_services
+        self._exports = Summaries(
             engine,
-            mesh=mesh,
+            mesh=self.mesh,
             global_services=names,
             workloads=self.local_workloads,
-            sidecar_port=info.sidecar_port,
+            sidecar_port=self._info.sidecar_port,
             waypoints_know_names=settings.generate.waypoints_know_names,
         )
-        flat_exports = FlatExports(
-            engine, mesh=mesh, domain=domain, global_services=names, workloads=self.local_workloads
+        flat = FlatExports(
+            engine,
+            mesh=self.mesh,
+            domain=settings.domain,
+            global_services=names,
+            workloads=self.local_workloads,
         )
-        placement = Placement(
+        self._commit_as("flat_exports", flat.everybody)
+        self._commit_as("segment_flat_exports", flat.segment)
+        self._report(self._exports.diagnostics)
+
+    def _route(self) -> None:
+        engine, settings, inputs, names = self.engine, self._settings, self.inputs, self.global_services
+        self._placement = Placement(
             engine,
             settings=settings,
-            mesh=mesh,
+            mesh=self.mesh,
             namespaces=inputs.namespaces,
             global_services=names,
-            hostnames=hostnames,
+            hostnames=self.hostnames,
             flags=inputs.istiod,
         )
-        for_machines = endpoints.outside.services(engine, names.wire, exports.table)
-        calls = Calls(
+        for_machines = self.endpoints.outside.services(engine, names.wire, self._exports.table)
+        self._calls = calls = Calls(
             engine,
             settings=settings,
-            mesh=mesh,
+            mesh=self.mesh,
             names=names,
-            hostnames=hostnames,
-            gateways=gateways,
-            exports=exports,
-            own_draining=info.draining,
+            hostnames=self.hostnames,
+            gateways=self.gateways,
+            exports=self._exports,
+            own_draining=self._info.draining,
             for_machines=for_machines,
-            istiod_has_ours=placement.selects_ours,
+            istiod_has_ours=self._placement.selects_ours,
         )
-        self.served_names = ServedNames(cluster, names, exports.table, hostnames, calls.unusual.by_name)
+        self.served_names = ServedNames(
+            settings.cluster_id, names, self._exports.table, self.hostnames, calls.unusual.by_name
+        )
         self.flat = flat = FlatEndpoints(
             engine,
-            mesh=mesh,
+            mesh=self.mesh,
             global_services=names,
-            gateways=gateways,
+            gateways=self.gateways,
             routing=calls.routing,
             imported=inputs.imported_workloads,
-            own=own_addresses,
-            slices=slices.wire,
-            entries=(workloads.first, entries.first),
+            own=self.own_addresses,
+            slices=self._slices.wire,
+            entries=(self.workload_entries.first, self._entries.first),
             allocated=inputs.allocated,
         )
+        services = engine.union(
+            "all services", calls.detours.services, names.local_wire, for_machines, names.wire
+        )
+        gateways = engine.union("all gateway workloads", flat.gateways, self.endpoints.outside.gateways)
+        self._commit_as("addresses", services, gateways, *self.local_workloads, calls.remote.wire, flat.wire)
+        self._commit_as("exports", calls.drained.offers)
+        self._commit_as("peer_pods", flat.owned)
+        self._commit_as("affected", calls.unusual.affected)
+        self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
+
+    def _configure_gateways(self) -> None:
         own = GatewayConfig(
+            self.engine,
+            settings=self._settings,
+            mesh=self.mesh,
+            global_services=self.global_services,
+            gateways=self.inputs.gateways,
+            exports=self._exports.table,
+            workloads=self.local_workloads,
+            without_ztunnel=self._exports.without_ztunnel,
+        )
+        self._commit_as("gateways", own.gateways)
+        self._commit_as("gateway_listeners", own.listeners)
+        self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters)
+        self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints)
+        self._report(own.diagnostics)
+
+    def _generate(self) -> None:
+        """Status and generated objects. They exist only if peerd has a cluster to write to."""
+        engine, settings, inputs, names = self.engine, self._settings, self.inputs, self.global_services
+        status = NameStatus(
+            engine,
+            global_services=names,
+            routing=self._calls.routing,
+            unusual=self._calls.unusual.by_name,
+            without_ztunnel=self._exports.without_ztunnel,
+            sidecar_port=self._info.sidecar_port,
+        )
+        generation = Generation(
             engine,
             settings=settings,
-            mesh=mesh,
+            mesh=self.mesh,
+            segments=self._segments,
+            namespaces=inputs.namespaces,
+            objects=inputs.services,
             global_services=names,
-            gateways=inputs.gateways,
-            exports=exports.table,
-            workloads=self.local_workloads,
-            without_ztunnel=exports.without_ztunnel,
+            hostnames=self.hostnames,
+            flags=inputs.istiod,
+            placement=self._placement,
+            gateways=self.gateways,
+            remote=self._calls.remote.wire,
+            flat=self.flat.wire,
+            routing=self._calls.routing,
         )
-        addresses: list[Collection[str, Any]] = [
-            engine.union("all services", calls.detours.services, names.local_wire, for_machines, names.wire),
-            engine.union("all gateway workloads", flat.gateways, endpoints.outside.gateways),
-            *self.local_workloads,
-            calls.remote.wire,
-            flat.wire,
-        ]
-        # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
-        wanted = engine.union("wanted hosts", *(() if beside else (names.wanted, entries.wanted)))
-        diagnostics: list[Collection[str, Diagnostic]] = [
-            mesh.diagnostics,
-            waypoints.diagnostics,
-            entries.diagnostics,
-            hostnames.diagnostics,
-            *policies.diagnostics,
-            *gateways.diagnostics,
-            peers.diagnostics,
-            *segments.diagnostics,
-            *names.diagnostics,
-            exports.diagnostics,
-            calls.remote.diagnostics,
-            calls.drained.diagnostics,
-            *flat.diagnostics,
-            slices.diagnostics,
-            workloads.diagnostics,
-            own.diagnostics,
-            info.diagnostics,
-            engine.derive_many("early diagnostics", inputs.problems, lambda _c, _k, each: keyed(each)),
-        ]
-
-        # Without a cluster to write to, there are no generated objects and no statuses.
-        generated: list[Collection[str, Generated]] = []
-        statuses: list[Collection[str, FederatedName]] = []
-        takeovers = names.takeovers
-        if settings.generate is not Generate.NOTHING:
-            statuses = [
-                NameStatus(
-                    engine,
-                    global_services=names,
-                    routing=calls.routing,
-                    unusual=calls.unusual.by_name,
-                    without_ztunnel=exports.without_ztunnel,
-                    sidecar_port=info.sidecar_port,
-                ).table
-            ]
-            generation = Generation(
-                engine,
-                settings=settings,
-                mesh=mesh,
-                segments=segments,
-                namespaces=inputs.namespaces,
-                objects=inputs.services,
-                global_services=names,
-                hostnames=hostnames,
-                flags=inputs.istiod,
-                placement=placement,
-                gateways=gateways,
-                remote=calls.remote.wire,
-                flat=flat.wire,
-                routing=calls.routing,
-            )
-            diagnostics.append(
-                PolicyTargets(engine, policies=inputs.authorizations, scoped=names.scoped).diagnostics
-            )
-            if settings.generate.for_istiod:
-                diagnostics.append(
-                    SidecarCallers(engine, workloads=self.local_workloads, imports=names.imports).diagnostics
-                )
-            generated, takeovers = generation.tables, generation.takeovers
-            diagnostics += generation.diagnostics
-
-        tables: dict[str, Iterable[Collection[Any, Any]]] = {
-            "addresses": addresses,
-            "policies": [policies.wire],
-            "exports": [calls.drained.offers],
-            "flat_exports": [flat_exports.everybody],
-            "segment_flat_exports": [flat_exports.segment],
-            "takeovers": [takeovers],
-            "peers": [peers.table],
-            "wanted_hosts": [wanted],
-            "diagnostics": diagnostics,
-            "gateways": [own.gateways],
-            "gateway_listeners": [own.listeners],
-            "gateway_clusters": [own.clusters, own.sidecars.clusters],
-            "gateway_endpoints": [own.endpoints, own.sidecars.endpoints],
-            "generated": generated,
-            "federation": statuses,
-            "ways": [gateways.probed],
-            "peer_pods": [flat.owned],
-            "affected": [calls.unusual.affected],
-        }
-        # Pairs of a field name of `Commit` and an output for that field.
-        self._outputs = [
-            (field, engine.output(table)) for field, sources in tables.items() for table in sources
-        ]
-        self._info = engine.output(info.table)
-        engine.submit([(mesh.anchor, ONLY, "mesh")])
+        self._commit_as("federation", status.table)
+        self._commit_as("generated", *generation.tables)
+        self._commit_as("takeovers", generation.takeovers)
+        targets = PolicyTargets(engine, policies=inputs.authorizations, scoped=names.scoped)
+        self._report(targets.diagnostics, *generation.diagnostics)
+        if settings.generate.for_istiod:
+            callers = SidecarCallers(engine, workloads=self.local_workloads, imports=names.imports)
+            self._report(callers.diagnostics)
 
     @property
     def transformations(self) -> int:
@@ -405,7 +412,7 @@ class World:
         for field, output in self._outputs:
             if output.changes:
                 taken.setdefault(field, []).extend(output.take())
-        info = dict(self._info.take()).get(ONLY)
+        info = dict(self._info_changes.take()).get(ONLY)
         changes: dict[str, Any] = {field: tuple(changed) for field, changed in taken.items()}
         return Commit(revision=revision, info=info, network=facts.network, **changes)
 

@@ -7,10 +7,10 @@ from typing import Any
 
 import msgspec
 
+from peerd.identity.rotation import Member
 from peerd.model.federation import Neighbour, SharedView, Trust
 from peerd.model.identity import CallerKind
 from peerd.observe.debug import Snapshot, time_text
-from peerd.observe.rotation import Member
 from peerd.peering.core.members import VIEW_CAPABILITY
 from peerd.peering.core.resources import decode_view
 from peerd.peering.core.session import PeerState

@@ -7,12 +7,12 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from peerd import limits
+from peerd.identity.rotation import stages
 from peerd.model.generated import IstiodFlags
 from peerd.model.routing import Affected
 from peerd.observe.debug import PublishingView, Snapshot
 from peerd.observe.istiod_metrics import istiod_metrics, short
 from peerd.observe.mesh import linked_clusters
-from peerd.observe.rotation import stages
 from peerd.publish.gateway_conditions import Path
 
 

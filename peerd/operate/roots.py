@@ -5,8 +5,8 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from cryptography import x509
 
 from peerd.identity.pem import name_of
+from peerd.identity.rotation import Member, Obstacle, Urgency, before_signing
 from peerd.model.federation import Root, Trust
-from peerd.observe.rotation import Member, Obstacle, Urgency, before_signing
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, find_replicas, read_page, searched
 from peerd.operate.times import seconds_of

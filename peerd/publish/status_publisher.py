@@ -124,11 +124,11 @@ class StatusPublisher:
             previous = self._names.pop(key, None)
             if previous is not None:
                 _remove(self._service_names, previous.service, key)
-                self._mark("Service", _key(previous.service))
+                self._mark("Service", ObjectKey.parse(previous.service))
             if name is not None:
                 self._names[key] = name
                 self._service_names.setdefault(name.service, {})[key] = name
-                self._mark("Service", _key(name.service))
+                self._mark("Service", ObjectKey.parse(name.service))
 
     def update_diagnostics(
         self, key: str, previous: Iterable[Diagnostic], current: Iterable[Diagnostic]
@@ -151,12 +151,12 @@ class StatusPublisher:
         self._stale = clusters
         for name in self._names.values() if changed else ():
             if changed.intersection(name.clusters):
-                self._mark("Service", _key(name.service))
+                self._mark("Service", ObjectKey.parse(name.service))
 
     def shows(self, diagnostic: Diagnostic) -> bool:
         """Return whether a condition shows the diagnostic. Other diagnostics become Events."""
         kind, _, name = diagnostic.object.partition("/")
-        value = self._objects.get(kind, {}).get(_key(name))
+        value = self._objects.get(kind, {}).get(ObjectKey.parse(name))
         if isinstance(value, Gateway):
             return not self._beside and _is_remote(value)
         return isinstance(value, Service | ServiceExport)
@@ -296,7 +296,7 @@ class StatusPublisher:
     def _mark_name(self, name: str) -> None:
         kind, _, rest = name.partition("/")
         if kind in self._objects:
-            self._mark(kind, _key(rest))
+            self._mark(kind, ObjectKey.parse(rest))
 
 
 def _remove(tables: dict[str, dict[str, _T]], name: str, key: str) -> None:
@@ -325,8 +325,3 @@ def _live_object(value: KubeObject) -> LiveObject:
 
 def _ref(kind: str, key: ObjectKey) -> Ref:
     return Ref(_RESOURCES[kind], key.namespace, key.name, "status")
-
-
-def _key(name: str) -> ObjectKey:
-    namespace, slash, rest = name.partition("/")
-    return ObjectKey(namespace, rest) if slash else ObjectKey("", name)

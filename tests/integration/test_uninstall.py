@@ -3,9 +3,9 @@
 import pytest
 import yaml
 
-from peerd.app.uninstall import StillRunningError, Uninstall
 from peerd.kube.client import KubeClient
 from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE
+from peerd.operate.uninstall import StillRunningError, Uninstall
 from tests.support.builders.cas import revocations
 from tests.support.builders.kube_objects import SYSTEM, condition, deployment, kube_object, namespace
 from tests.support.helm import template

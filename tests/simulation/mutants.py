@@ -14,7 +14,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 ROOMS = ("peerd/xds/core", "peerd/peering")
-FILES = ("peerd/peering/core/steady.py", "peerd/app/withholding.py", "peerd/xds/window.py")
+FILES = ("peerd/peering/core/steady.py", "peerd/xds/withholding.py", "peerd/xds/window.py")
 LEFT_OUT = (
     "debug.py",
     "source.py",

@@ -3,10 +3,7 @@
 import msgspec
 import pytest
 
-from peerd.app import allocator
 from peerd.app import peerd as app
-from peerd.app.allocator import DiskAllocator
-from peerd.app.withholding import Withholding
 from peerd.derive.exports import flat_exports
 from peerd.derive.gateways import gateway_config
 from peerd.derive.gateways.gateway_endpoints import Member
@@ -25,8 +22,11 @@ from peerd.peering.core.steady import SteadyExports
 from peerd.peering.core.subscription import PeerSubscription, Settled
 from peerd.peering.exports import PeerExports
 from peerd.peering.persistence import ImportJournal
+from peerd.publish import allocator
+from peerd.publish.allocator import DiskAllocator
 from peerd.state.keyed_log import KeyedLog
 from peerd.xds.window import MergeWindow
+from peerd.xds.withholding import Withholding
 from tests.simulation.guarantees import (
     BOUNDED_STALENESS,
     COMPLETE,

@@ -56,9 +56,9 @@
     learn service names. With write access, the attacker can give a new Pod wrong imports until the peer syncs,
     but only such imports as the peer itself could send |
   tests:
-    - tests/unit/app/test_import_snapshots.py::test_forged_resources_get_the_checks_and_quotas_of_fresh_ones
-    - tests/unit/app/test_import_snapshots.py::test_imports_are_restored_only_if_the_link_would_accept_their_sender
-    - tests/unit/app/test_import_snapshots.py::test_the_peer_must_confirm_everything_that_came_from_a_snapshot
+    - tests/unit/publish/test_import_snapshots.py::test_forged_resources_get_the_checks_and_quotas_of_fresh_ones
+    - tests/unit/publish/test_import_snapshots.py::test_imports_are_restored_only_if_the_link_would_accept_their_sender
+    - tests/unit/publish/test_import_snapshots.py::test_the_peer_must_confirm_everything_that_came_from_a_snapshot
 - statement: >-
     | `--xds-addr` (15012), TLS 1.2 or 1.3 | a service account of this cluster with a valid token | *ztunnel*: the
     account is in `--trusted-ztunnel-accounts` | read all addresses and policies; get certificates for
@@ -286,7 +286,7 @@
     A tenant can copy a generated object, but the copy cannot set addresses or takeovers for services of other
     namespaces.
   tests:
-    - tests/unit/app/test_generated_entries.py::test_a_copy_of_our_object_cannot_record_addresses_or_takeovers_of_others
+    - tests/unit/publish/test_generated_entries.py::test_a_copy_of_our_object_cannot_record_addresses_or_takeovers_of_others
 - statement: >-
     A WorkloadEntry lets a [machine](docs/machines.md) read addresses only if its Namespace allows machines.
     Only a user who may change the Namespace can allow machines.
@@ -408,7 +408,7 @@
     identify itself as the announced cluster.
   tests:
     - tests/simulation/test_linked.py::test_members_link_to_each_other_and_to_no_others
-    - tests/unit/app/test_linking.py::test_a_link_requires_the_announced_issuer
+    - tests/unit/linking/test_linker.py::test_a_link_requires_the_announced_issuer
     - tests/unit/peering/test_peer_acceptance.py::test_an_automatic_link_adds_a_control_plane_only_once_that_one_has_answered_there
 - statement: >-
     peerd accepts each issuer for only one cluster, unless `linking-allow` names that issuer. So a member
@@ -428,7 +428,7 @@
     - tests/unit/derive/test_automatic_links.py::test_a_link_whose_cluster_never_answered_changes_nothing
     - tests/unit/derive/test_automatic_links.py::test_a_member_does_not_become_the_gateway_of_our_network_or_of_a_written_links
     - tests/unit/derive/test_automatic_links.py::test_a_member_cannot_claim_the_address_of_a_written_link
-    - tests/unit/app/test_linking.py::test_a_link_gets_its_hbone_listener_only_when_its_cluster_has_answered
+    - tests/unit/linking/test_linker.py::test_a_link_gets_its_hbone_listener_only_when_its_cluster_has_answered
 - statement: >-
     A member that has answered keeps its id until its link expires. Another CA gets the link only if it
     answers at the link's own address, or if `linking-allow` names it. The reports of other members alone
@@ -441,14 +441,14 @@
     peerd never links automatically to an address of our Pods, Services or nodes. It links automatically to at
     most 1,000 clusters.
   tests:
-    - tests/unit/app/test_linking.py::test_a_peer_cannot_make_peerd_dial_its_own_addresses
+    - tests/unit/linking/test_linker.py::test_a_peer_cannot_make_peerd_dial_its_own_addresses
     - tests/unit/peering/test_linking.py::test_links_are_limited_and_working_ones_come_first
 - statement: >-
     With [shared views](docs/peering.md#the-whole-mesh) a peer sees our links and their last errors, which may
     contain addresses. It also sees how many global names and problems we have. It sees no names of services,
     Pods or objects.
   tests:
-    - tests/unit/app/test_shared_view.py::test_broken_links_come_first_and_the_view_is_limited
+    - tests/unit/peering/test_shared_view.py::test_broken_links_come_first_and_the_view_is_limited
 - statement: >-
     Our pages show data from other clusters only as plain text of limited length.
   tests:

@@ -75,6 +75,11 @@ class ObjectKey(Record, frozen=True, order=True):
     namespace: str
     name: str
 
+    @classmethod
+    def parse(cls, text: str) -> "ObjectKey":
+        namespace, slash, name = text.partition("/")
+        return cls(namespace, name) if slash else cls("", text)
+
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
 

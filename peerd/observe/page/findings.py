@@ -6,6 +6,7 @@ from enum import IntEnum
 import msgspec
 
 from peerd.identity.ca_checks import DAY, ends_soon, ends_very_soon
+from peerd.identity.rotation import Stage, Urgency, some, stages
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
@@ -21,7 +22,6 @@ from peerd.observe.debug import (
     sync_status,
 )
 from peerd.observe.mesh import MeshCluster
-from peerd.observe.rotation import Stage, Urgency, some, stages
 from peerd.observe.traffic import MINUTES, UNKNOWN, Pair, Traffic
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot

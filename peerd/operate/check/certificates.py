@@ -6,9 +6,9 @@ from itertools import permutations
 
 from peerd.identity.ca_checks import ends_soon, ends_very_soon
 from peerd.identity.pem import PemError, read_certificates
+from peerd.identity.rotation import Stage, Urgency
+from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
-from peerd.observe.rotation import Stage, Urgency
-from peerd.observe.rotation import stages as root_stages
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Level, Line, summary
 from peerd.operate.roots import members as read_members

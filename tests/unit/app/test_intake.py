@@ -1,11 +1,11 @@
 """All followers receive the objects from a source, and peerd notices if the cluster was rebuilt."""
 
 from peerd.app.intake import Intake, LineageCheck
-from peerd.app.problems import Problems
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import ObjectKey, ObjectMeta
+from peerd.observe.problems import Problems
 
 SYSTEM = ObjectKey("", "istio-system")
 

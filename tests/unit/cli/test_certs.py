@@ -16,8 +16,8 @@ from peerd.identity import jwt
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.ca_create import load_root, write_new
 from peerd.identity.pem import write_certificates
+from peerd.identity.rotation import Obstacle
 from peerd.identity.x509_builder import sign_ca, utc
-from peerd.observe.rotation import Obstacle
 
 
 @pytest.fixture

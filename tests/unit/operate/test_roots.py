@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from peerd.observe.rotation import Urgency, before_removal, before_signing
+from peerd.identity.rotation import Urgency, before_removal, before_signing
 from peerd.operate import roots
 from peerd.operate.check.certificates import roots as check
 from peerd.operate.check.findings import Level

@@ -3,23 +3,21 @@
 import asyncio
 from collections.abc import Callable, Iterable
 
-from peerd.app.federation import Federation
-from peerd.app.problems import Problems
 from peerd.limits import VIEW_CHARACTERS, VIEW_NEIGHBOURS, hit
 from peerd.model.federation import Neighbour, SharedView
 from peerd.peering.core.session import PeerState
-from peerd.peering.peers import PeerSnapshot
+from peerd.peering.peers import PeerSnapshot, PeerTable
 
 # Seconds between updates. A shorter pause would be costly, because each update goes to every peer.
 _PAUSE = 5.0
 
 
-async def share(federation: Federation, look: Callable[[], SharedView]) -> None:
+async def share(announce: Callable[[SharedView], None], look: Callable[[], SharedView]) -> None:
     announced: SharedView | None = None
     while True:
         view = look()
         if view != announced:
-            federation.announce_view(view)
+            announce(view)
             announced = view
             if view.more:
                 hit(VIEW_NEIGHBOURS)
@@ -29,18 +27,18 @@ async def share(federation: Federation, look: Callable[[], SharedView]) -> None:
 class OwnView:
     """This cluster's view. It is cached: with thousands of peers, a rebuild takes a fraction of a second."""
 
-    def __init__(self, federation: Federation, problems: Problems) -> None:
-        self._federation = federation
+    def __init__(self, table: PeerTable, *, names: Callable[[], int], problems: Callable[[], int]) -> None:
+        self._table = table
+        self._names = names
         self._problems = problems
         self._seen: tuple[int, ...] = ()
         self._view = SharedView()
 
     def __call__(self) -> SharedView:
-        federation, problems = self._federation, len(self._problems.present())
-        seen = (federation.table.changes, federation.exported, problems)
-        if seen != self._seen:
+        counts = self._names(), self._problems()
+        if (seen := (self._table.changes, *counts)) != self._seen:
             self._seen = seen
-            self._view = view_of(federation.table.snapshot(), federation.exported, problems)
+            self._view = view_of(self._table.snapshot(), *counts)
         return self._view
 
 

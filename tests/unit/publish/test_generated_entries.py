@@ -5,7 +5,6 @@ import random
 import msgspec
 import pytest
 
-from peerd.app.generated_entries import GeneratedEntries
 from peerd.derive.addresses import GLOBAL_POOL
 from peerd.derive.commit import Commit
 from peerd.kube.client import KubeClient
@@ -14,6 +13,7 @@ from peerd.model.changes import AllocationChange, GeneratedChange, TakeoverChang
 from peerd.model.federation import Takeover
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
 from peerd.model.kube.meta import ObjectKey
+from peerd.publish.generated_entries import GeneratedEntries
 from peerd.publish.generated_manifests import RESOURCES
 from tests.support.fakes.fake_objects import FakeObjects, status
 from tests.support.fakes.stepping import SteppedTime

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
-from peerd.app.linking import Linking
+from peerd.linking.linker import Linking
 from peerd.model.address import parse_ip
 from peerd.model.federation import DataPlaneAddress, Freshness, Member, PeerInfo
 from peerd.model.identity import SpiffeId

@@ -5,9 +5,9 @@ import asyncio
 import pytest
 from structlog.testing import capture_logs
 
-from peerd.app.allocator import RECORDS_PER_BATCH, DiskAllocator
 from peerd.derive.commit import Commit
 from peerd.model.federation import Allocation, Takeover
+from peerd.publish.allocator import RECORDS_PER_BATCH, DiskAllocator
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.state.journal import StateError

@@ -1,15 +1,14 @@
 """The view that a cluster shares with other clusters. It describes the cluster's links."""
 
 import asyncio
-from types import SimpleNamespace
 
 import msgspec
 
-from peerd.app.shared_view import share, view_of
 from peerd.limits import VIEW_CHARACTERS, VIEW_NEIGHBOURS, hits
 from peerd.model.federation import SharedView
 from peerd.peering.core.resources import decode_view, encode_view
 from peerd.peering.core.session import PeerState
+from peerd.peering.shared_view import share, view_of
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.builders.page_facts import peer
 from tests.support.rigs.virtual import virtual
@@ -38,9 +37,7 @@ def test_the_name_of_a_gateway_is_not_shown():
 async def test_a_large_mesh_reaches_the_limit_only_when_its_view_changes():
     """Otherwise the limit would count as reached all the time, and an alert would fire."""
     views, before = [], hits(VIEW_NEIGHBOURS)
-    sharing = asyncio.ensure_future(
-        share(SimpleNamespace(announce_view=views.append), lambda: SharedView(1, 0, (), 7))
-    )
+    sharing = asyncio.ensure_future(share(views.append, lambda: SharedView(1, 0, (), 7)))
     await asyncio.sleep(600)
     sharing.cancel()
     assert len(views) == 1

@@ -9,11 +9,11 @@ import contextlib
 
 import pytest
 
-from peerd.app.intake import RemovedPeers
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.gateway import Gateway, GatewaySpec
 from peerd.model.kube.meta import ObjectKey, ObjectMeta
+from peerd.peering.removed_peers import RemovedPeers
 
 WEST = ObjectKey("istio-system", "west")
 

@@ -4,11 +4,11 @@ import msgspec
 import pytest
 
 from peerd import limits
+from peerd.identity.rotation import Member, Urgency, before_removal, before_signing, stages
 from peerd.model.federation import PeerInfo, Root, Trust
 from peerd.observe.mesh import mesh_page
 from peerd.observe.metrics import Metrics
 from peerd.observe.page.page import page
-from peerd.observe.rotation import Member, Urgency, before_removal, before_signing, stages
 from peerd.operate.roots import members
 from peerd.peering.core.session import PeerState
 from tests.support.builders.page_facts import DAY, NAMES, NOW, peer, snapshot

@@ -2,8 +2,8 @@
 
 from structlog.testing import capture_logs
 
-from peerd.app.problems import Problems
 from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.observe.problems import Problems
 
 
 def problem(name, message="is no address", **fields):

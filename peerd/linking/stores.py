@@ -1,18 +1,20 @@
-"""Where automatic links are kept (`LinkStore` in linking.py)."""
+"""Where automatic links are kept (`LinkStore` in linker.py)."""
 
 import asyncio
 import datetime as dt
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any
+from typing import Any, Protocol
 
 import msgspec
 import structlog
 
-from peerd.app.publishing import Publishing
 from peerd.derive.imports.entrances import is_automatic
 from peerd.kube.base import ApiError, ApiUnreachableError
+from peerd.kube.client import KubeClient
+from peerd.kube.lease import Lease
 from peerd.kube.objects import Ref
 from peerd.kube.resources import GATEWAY
+from peerd.kube.writer import Writer
 from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
 from peerd.model.generated import FIELD_MANAGER
@@ -108,6 +110,16 @@ def _change(tree: dict[str, Any]) -> ObjectChange:
     # Copy the addresses to the status, as a gateway controller would.
     gateway = decode_tree(kinds.GATEWAY, {**tree, "status": {"addresses": tree["spec"]["addresses"]}})
     return ObjectChange(GATEWAY.kind, gateway.key, gateway)
+
+
+class Publishing(Protocol):
+    """The means to write into our own cluster."""
+
+    writer: Writer
+    lease: Lease
+    objects: KubeClient
+
+    async def has_ended(self, revision: str) -> bool: ...
 
 
 class ClusterLinks:

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import structlog
 
-from peerd.app.allocator import Allocator
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.commit import Commit
 from peerd.kube.lease import Permit
@@ -14,6 +13,7 @@ from peerd.model.changes import Change, GeneratedChange, ObjectChange, TakeoverC
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import Takeover
+from peerd.publish.allocator import Allocator
 from peerd.publish.cluster_allocations import ClusterAllocations
 from peerd.publish.generated_manifests import is_trusted, recorded_takeover
 from peerd.publish.generated_objects import GeneratedObjects

@@ -10,7 +10,6 @@ import pytest
 from msgspec import msgpack
 from msgspec.structs import replace
 
-from peerd.app.import_snapshots import ImportSnapshots
 from peerd.kube.base import ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.limits import PEER_RESOURCE_BYTES, SNAPSHOT_BYTES, SNAPSHOT_FILE_BYTES, SNAPSHOT_PAUSE_S, hits
@@ -27,6 +26,7 @@ from peerd.peering.core.resources import (
 )
 from peerd.peering.core.snapshot import decode_snapshot, encode_snapshot
 from peerd.peering.persistence import ImportJournal
+from peerd.publish.import_snapshots import ImportSnapshots
 from peerd.publish.snapshot_stores import InConfigMap, InDirectory
 from peerd.xds.core.address import encode_address
 from tests.simulation.loop import run

@@ -3,9 +3,9 @@
 import pytest
 from structlog.testing import capture_logs
 
-from peerd.app.withholding import AwaitedPeers, Withholding
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS, AUTHORIZATION
+from peerd.xds.withholding import AwaitedPeers, Withholding
 from tests.support.rigs.clusters import Cluster, remote_gateway, service
 
 GLOBAL = "shop/reviews.shop.mesh.internal"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import structlog
 
-from peerd.app.parts import Parts
+from peerd.kube.base import ApiTransport
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import AlwaysAllowed, Permit, while_held
 from peerd.kube.resources import IMPORTS_CONFIG_MAP
@@ -179,8 +179,10 @@ def _mark(peer: HeldPeer) -> object:
 
 def build(
     config: ServeConfig,
-    parts: Parts,
+    api: ApiTransport | None,
+    clock: Clock,
     importer: Importer,
+    *,
     permit: Permit | None,
     report: Callable[[Iterable[Diagnostic]], None],
 ) -> ImportSnapshots:
@@ -188,10 +190,10 @@ def build(
     namespace = config.system_namespace
     store: SnapshotStore | None = None
     about = f"ConfigMap/{namespace}/{IMPORTS_CONFIG_MAP}"
-    if parts.kube is not None:
-        store = InConfigMap(KubeClient(parts.kube.transport), namespace)
+    if api is not None:
+        store = InConfigMap(KubeClient(api), namespace)
     if config.snapshot_dir or store is None:
         store, about = InDirectory(Path(config.snapshot_dir), before=store), f"Namespace/{namespace}"
     return ImportSnapshots(
-        store, importer, permit=permit or AlwaysAllowed(), clock=parts.clock, about=about, report=report
+        store, importer, permit=permit or AlwaysAllowed(), clock=clock, about=about, report=report
     )

@@ -10,14 +10,13 @@ from typing import Any, Protocol
 import msgspec
 import structlog
 
-from peerd.app.federation import Federation
 from peerd.derive.imports.peers import parse_expiry
 from peerd.derive.local.own_addresses import is_foreign_name
 from peerd.limits import MEMBERS, TOLD_GATEWAYS, hit
 from peerd.model.address import parse_ip
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Severity
-from peerd.model.federation import Freshness, Member, PeerInfo, RemotePeer
+from peerd.model.federation import Freshness, HostPort, Member, PeerInfo, RemotePeer
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
@@ -25,7 +24,7 @@ from peerd.model.steps import run_to_end
 from peerd.peering.core.linking import Announced, Choice, Link, allow_list, choose_links
 from peerd.peering.core.members import CAPABILITY
 from peerd.peering.core.session import PeerState
-from peerd.peering.peers import PeerSnapshot
+from peerd.peering.peers import PeerSnapshot, PeerTable
 from peerd.publish.link_manifests import automatic_link, link_name
 from peerd.transport.tasks import run_in_turns
 
@@ -51,6 +50,23 @@ class LinkStore(Protocol):
         """Return whether the given *revision* of peerd has stopped running in this cluster."""
 
 
+class Peers(Protocol):
+    """Our connections to other clusters (`Federation` in peerd/app)."""
+
+    table: PeerTable
+    info: PeerInfo | None
+
+    def introduce(self, member: Member) -> None: ...
+
+    def announce_members(self, changes: Iterable[tuple[str, Member | None]]) -> None: ...
+
+    def announced(self) -> Announced: ...
+
+    def try_also(self, places: Mapping[ObjectKey, tuple[HostPort, ...]]) -> None: ...
+
+    def owner_of_announced(self, address: bytes) -> str: ...
+
+
 class Linking:
     """Maintains the automatic links. Call `wake` after each change of a peer.
 
@@ -70,7 +86,7 @@ class Linking:
         *,
         allow: tuple[str, ...] | None,
         expire_after: str,
-        federation: Federation,
+        federation: Peers,
         store: LinkStore,
         namespaces: tuple[str, ...],
         clock: Clock,

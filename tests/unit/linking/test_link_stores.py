@@ -7,8 +7,8 @@ import asyncio
 
 import msgspec
 
-from peerd.app.link_stores import ClusterLinks, DirectoryLinks
 from peerd.derive.imports.peers import is_automatic
+from peerd.linking.stores import ClusterLinks, DirectoryLinks
 from peerd.model.changes import ObjectChange
 from peerd.model.federation import DataPlaneAddress, Member
 from peerd.model.identity import SpiffeId

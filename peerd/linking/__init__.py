@@ -1,0 +1,1 @@
+"""Automatic links: which should exist, and where they are kept."""
