@@ -3,6 +3,7 @@
 import ast
 import re
 from functools import cache
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -12,8 +13,8 @@ from peerd.identity.authentication import REFUSAL
 from peerd.identity.authorisation import Role
 from peerd.model.config import SETTINGS
 from peerd.model.kube.meta import Annotations
-from tests.unit.security_page import ROOT, statements
 
+ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "SECURITY.md").read_text("utf-8")
 
 
@@ -45,11 +46,22 @@ def test_the_text_of_a_refusal_and_the_annotation_are_the_real_ones():
 
 
 CLAIMS = yaml.safe_load((ROOT / "tests/unit/security_claims.yaml").read_text("utf-8"))
+TESTS = {name for tests in CLAIMS.values() if isinstance(tests, list) for name in tests}
+
+
+def _statements():
+    """Yield each list item, table row and paragraph as one line, without Markdown."""
+    for block in re.split(r"\n\s*\n", PAGE):
+        if not block.startswith("#"):
+            parts = block.splitlines()[2:] if block.startswith("|") else re.split(r"(?m)^- ", block)
+            yield from (" ".join(re.sub(r"\]\([^)]*\)|[|`*\[]", "", part).split()) for part in parts if part)
 
 
 def test_each_statement_is_covered_by_a_test():
-    assert [claim["statement"] for claim in CLAIMS] == list(statements(PAGE))
-    assert all(claim.get("tests") or claim.get("untested") for claim in CLAIMS)
+    keys = {text: [key for key in CLAIMS if text.startswith(key)] for text in _statements()}
+    assert {text: found for text, found in keys.items() if len(found) != 1} == {}
+    assert sorted(key for (key,) in keys.values()) == sorted(CLAIMS), "a key must match exactly one statement"
+    assert [key for key, tests in CLAIMS.items() if not tests] == []
 
 
 @cache
@@ -59,7 +71,7 @@ def _tests_of(path):
     return frozenset(node.name for node in tree.body if isinstance(node, functions))
 
 
-@pytest.mark.parametrize("name", sorted({name for claim in CLAIMS for name in claim.get("tests", ())}))
+@pytest.mark.parametrize("name", sorted(TESTS))
 def test_every_test_that_a_statement_names_exists(name):
     path, _, function = name.partition("::")
     assert function in _tests_of(path)

@@ -1,5 +1,5 @@
 proves: Of Services made in the same second the first by cluster name wins, everywhere the same one.
-covers: [row 14, D32, conflicts]
+covers: [conflicts, D32]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}, ports: [80]}

@@ -1,5 +1,5 @@
 proves: Where clusters disagree on ports the oldest wins, and the owner of the other is told.
-covers: [row 14, D32, conflicts]
+covers: [conflicts, D32]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}, created: 2026-01-01T00:00:00Z}

@@ -1,5 +1,5 @@
 proves: Unlike scopes and distributions are told on the Service that is not the oldest.
-covers: [row 14, D32, istio 58176, conflicts]
+covers: [conflicts, D32, istio 58176]
 clusters:
   west:
     - Service shop/reviews:

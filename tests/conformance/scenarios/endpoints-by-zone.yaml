@@ -1,5 +1,5 @@
 proves: Each locality of a peer is an endpoint of its own with its own weight.
-covers: [row 10, D27, istio 56355, endpoints]
+covers: [routing, D27, istio 56355, endpoints]
 clusters:
   west:
     - Service shop/reviews:

@@ -1,5 +1,5 @@
 proves: A headless Service is global with an address of its own; its ordinary name keeps resolving to Pods.
-covers: [row 7, row 8]
+covers: [global services, names]
 clusters:
   west:
     - Service shop/db: {labels: {solo.io/service-scope: global}, clusterIP: None}

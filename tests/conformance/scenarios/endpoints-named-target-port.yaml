@@ -1,5 +1,5 @@
 proves: A named target port is found by each cluster's own Pods.
-covers: [row 7, endpoints]
+covers: [global services, endpoints]
 clusters:
   west:
     - Service shop/reviews:

@@ -1,5 +1,5 @@
 proves: A cluster that exports a service without endpoints gets no request for it.
-covers: [row 7, row 10, endpoints]
+covers: [global services, routing, endpoints]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

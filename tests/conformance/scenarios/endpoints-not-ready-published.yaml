@@ -1,5 +1,5 @@
 proves: A Service that publishes unready Pods does so under its global name and a taken-over one, and ranks as it did.
-covers: [row 7, row 10, D26]
+covers: [global services, routing, D26]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: Services that select the same Pods, as a headless twin does, each lead to the near Pods and fail over.
-covers: [row 8, row 10, D23, failover]
+covers: [names, routing, D23, failover]
 clusters:
   west:
     - Service shop/db: {labels: {solo.io/service-scope: global}, ports: [5432]}

@@ -1,5 +1,5 @@
 proves: Pods outside ambient answer at home, add nothing elsewhere, and are told on the Service.
-covers: [row 7, D27, endpoints]
+covers: [global services, D27, endpoints]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

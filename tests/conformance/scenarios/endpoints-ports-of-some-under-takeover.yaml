@@ -1,5 +1,5 @@
 proves: A taken-over name sends a port only to clusters that serve it.
-covers: [row 14, takeover]
+covers: [conflicts, takeover]
 clusters:
   east:
     - Service shop/reviews: {labels: {istio.io/global: "true"}, ports: [80, 90]}

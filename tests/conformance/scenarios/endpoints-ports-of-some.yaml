@@ -1,5 +1,5 @@
 proves: A port that only some clusters serve is sent only to those.
-covers: [row 14, endpoints]
+covers: [conflicts, endpoints]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}, ports: [80, 90], created: 2026-01-01T00:00:00Z}

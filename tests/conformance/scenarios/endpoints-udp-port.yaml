@@ -1,5 +1,5 @@
 proves: UDP ports stay at home, TCP ports are exported.
-covers: [row 7]
+covers: [global services]
 clusters:
   west:
     - Service shop/dns:

@@ -1,5 +1,5 @@
 proves: Virtual machines that a global Service selects answer beside its Pods, by their weight and under their own account.
-covers: [row 7, row 25, D27, endpoints, identity]
+covers: [global services, machines, D27, endpoints, identity]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

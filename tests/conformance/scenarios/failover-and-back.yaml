@@ -1,5 +1,5 @@
 proves: Requests follow health from cluster to cluster and come home again.
-covers: [row 10, failover, istio 57537]
+covers: [routing, failover, istio 57537]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

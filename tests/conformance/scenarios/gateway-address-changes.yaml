@@ -1,5 +1,5 @@
 proves: A new address of a peer is used at once; nobody has to restart.
-covers: [row 11, fault address kept]
+covers: [networks, fault address kept]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: Without an HBONE listener the way in is the one the peer names, account included.
-covers: [row 11, D15, D17]
+covers: [networks, D15, D17]
 clusters:
   west:
     - Gateway istio-eastwest/ew:

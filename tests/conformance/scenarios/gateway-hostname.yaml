@@ -1,5 +1,5 @@
 proves: A gateway may be a host name, as cloud load balancers are.
-covers: [row 11, endpoints, fault slow host name]
+covers: [networks, endpoints, fault slow host name]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: A peer without load balancer is reached on the node port of every node it has.
-covers: [row 11, D15, endpoints, fault node port]
+covers: [networks, D15, endpoints, fault node port]
 clusters:
   west:
     - Node n1: {status: {addresses: [{type: InternalIP, address: 192.0.2.11}]}}

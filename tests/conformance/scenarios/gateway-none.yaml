@@ -1,5 +1,5 @@
 proves: A network without a way in has no endpoints, and the Gateway says what to mend.
-covers: [row 11, endpoints, fault network mismatch, fault gateway address missing]
+covers: [networks, endpoints, fault network mismatch, fault gateway address missing]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: All gateways of a network are used, each with its part of the capacity.
-covers: [row 11, D27, istio 56960, endpoints]
+covers: [networks, D27, istio 56960, endpoints]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

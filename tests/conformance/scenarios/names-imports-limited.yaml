@@ -1,5 +1,5 @@
 proves: A Gateway may limit what is taken in to some namespaces.
-covers: [row 7, D23, istio 61713]
+covers: [global services, D23, istio 61713]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

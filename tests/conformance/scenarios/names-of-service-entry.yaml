@@ -1,5 +1,5 @@
 proves: A labelled ServiceEntry has a global name too, whose endpoints are its workloads, VMs among them.
-covers: [row 1, row 8, row 25, D28, "peering-facts 1.1", istio 59401]
+covers: [names, machines, D28, istio 59401]
 clusters:
   west:
     - ServiceEntry shop/legacy:

@@ -1,5 +1,5 @@
 proves: One name in two namespaces is two services.
-covers: [row 8, names]
+covers: [names]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: A ServiceEntry of another namespace that calls itself like a global name takes requests of its own namespace only.
-covers: [row 8, D23, D25, names]
+covers: [names, D23, D25]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

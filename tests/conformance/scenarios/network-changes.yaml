@@ -1,5 +1,5 @@
 proves: A cluster that moves to our network is reached Pod by Pod from then on, and by its gateway after it left.
-covers: [row 11, D15, D31]
+covers: [networks, D15, D31]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

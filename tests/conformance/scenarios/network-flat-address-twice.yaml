@@ -1,5 +1,5 @@
 proves: Of one address in several clusters ours counts, then the peer's whose Gateway is older; both Gateways say so.
-covers: [row 11, D31]
+covers: [networks, D31]
 clusters:
   north:
     network: flat

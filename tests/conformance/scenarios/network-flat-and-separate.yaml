@@ -1,5 +1,5 @@
 proves: One cluster has a peer on its own network and one behind a gateway; own network first, the other when it is empty.
-covers: [row 10, row 11, D31, D26]
+covers: [routing, networks, D31, D26]
 clusters:
   near:
     network: flat

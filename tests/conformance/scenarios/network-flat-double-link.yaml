@@ -1,5 +1,5 @@
 proves: On one network, too, two Gateways to one cluster count once, and its Pods are there once.
-covers: [row 11, row 12, D31, fault double istio-remote]
+covers: [networks, topologies, D31, fault double istio-remote]
 clusters:
   west:
     network: flat

@@ -1,5 +1,5 @@
 proves: On one network a silent peer's Pods stay until it expires, and are what they are once it is back.
-covers: [row 11, row 13, D21, D31, fault stale entries]
+covers: [networks, partition, D21, D31, fault stale entries]
 clusters:
   west:
     network: flat

@@ -1,5 +1,5 @@
 proves: On one network, too, a tenant's endpoints are told to clusters of its own segment only.
-covers: [row 9, row 11, D25, D31]
+covers: [segments, networks, D25, D31]
 clusters:
   acme:
     network: flat

@@ -1,5 +1,5 @@
 proves: On one network a taken-over name reaches the peer's Pods as well, and ports that a Pod maps itself.
-covers: [row 7, row 11, D23, D31]
+covers: [global services, networks, D23, D31]
 clusters:
   west:
     network: flat

@@ -1,5 +1,5 @@
 proves: A service behind a waypoint on our own network is entered by the gateway, so that nobody passes the waypoint.
-covers: [row 11, row 18, D30, D31, istio 61092, istio 58133]
+covers: [networks, waypoints, D30, D31, istio 61092, istio 58133]
 clusters:
   west:
     network: flat

@@ -1,5 +1,5 @@
 proves: On one network each Pod of a peer is an endpoint of its own, reached at its address without any gateway.
-covers: [row 11, D31, "peering-facts 2.3", "istio 42137", fault stale entries]
+covers: [networks, D31, istio 42137, fault stale entries]
 clusters:
   west:
     network: flat

@@ -1,5 +1,5 @@
 proves: A Gateway without network label leads into the network that its peer names.
-covers: [row 11, D15, fault network mismatch]
+covers: [networks, D15, fault network mismatch]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

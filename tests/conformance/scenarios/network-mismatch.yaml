@@ -1,5 +1,5 @@
 proves: A Gateway whose network label is not the peer's network is told; the commonest fault is not silent.
-covers: [row 11, fault network mismatch]
+covers: [networks, fault network mismatch]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

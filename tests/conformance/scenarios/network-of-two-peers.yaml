@@ -1,5 +1,5 @@
 proves: Two peers on one network are each reached through their own gateway.
-covers: [row 11, istio 56960, endpoints]
+covers: [networks, istio 56960, endpoints]
 clusters:
   west:
     network: continent

@@ -1,5 +1,5 @@
 proves: Two clusters that name no network are not taken to be on one; the Gateway says what to label.
-covers: [row 11, D31, fault network label missing]
+covers: [networks, D31, fault network label missing]
 clusters:
   west:
     network: ""

@@ -1,5 +1,5 @@
 proves: An expired peer is withdrawn whole and comes back whole.
-covers: [row 13, D21]
+covers: [partition, D21]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

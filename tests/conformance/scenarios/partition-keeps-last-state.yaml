@@ -1,5 +1,5 @@
 proves: A cut peer's last word stays; what it says afterwards counts when it is back.
-covers: [row 13]
+covers: [partition]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: A stale peer keeps its share, because calls do not need its control plane.
-covers: [row 13, D21]
+covers: [partition, D21]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

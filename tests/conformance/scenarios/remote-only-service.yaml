@@ -1,5 +1,5 @@
 proves: A cluster with neither Service nor Namespace reaches a global name.
-covers: [row 7, row 8, istio 57395, names, istio 60888]
+covers: [global services, names, istio 57395, istio 60888]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

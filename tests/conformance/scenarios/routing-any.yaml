@@ -1,5 +1,5 @@
 proves: Any spreads over clusters by the number of their endpoints.
-covers: [row 10, D26, Any]
+covers: [routing, D26, Any]
 clusters:
   west:
     - Service shop/reviews:

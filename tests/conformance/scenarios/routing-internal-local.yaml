@@ -1,5 +1,5 @@
 proves: internalTrafficPolicy Local keeps requests on the caller's node, for the global name as well.
-covers: [row 10, internalTrafficPolicy]
+covers: [routing, internalTrafficPolicy]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}, internalTrafficPolicy: Local}

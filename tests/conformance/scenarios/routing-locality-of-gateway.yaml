@@ -1,5 +1,5 @@
 proves: Labels of the istio-remote Gateway give a peer's endpoints the place they do not have themselves.
-covers: [row 10, D27, locality of a peer]
+covers: [routing, D27, locality of a peer]
 clusters:
   west:
     - Service shop/reviews:

@@ -1,5 +1,5 @@
 proves: PreferClose takes the own network first, elsewhere the region and then the zone.
-covers: [row 10, D26, PreferClose, istio 60835]
+covers: [routing, D26, PreferClose, istio 60835]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}, trafficDistribution: PreferClose}

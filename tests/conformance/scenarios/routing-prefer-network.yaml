@@ -1,5 +1,5 @@
 proves: By default the own network is preferred, whatever the zones.
-covers: [row 10, D26, PreferNetwork]
+covers: [routing, D26, PreferNetwork]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

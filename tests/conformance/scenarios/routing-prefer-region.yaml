@@ -1,5 +1,5 @@
 proves: PreferRegion takes the caller's region, in whatever cluster.
-covers: [row 10, D26, PreferRegion]
+covers: [routing, D26, PreferRegion]
 clusters:
   west:
     - Service shop/reviews:

@@ -1,5 +1,5 @@
 proves: PreferSameNode prefers the caller's node and falls back to everybody.
-covers: [row 10, D26, PreferSameNode]
+covers: [routing, D26, PreferSameNode]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}, trafficDistribution: PreferSameNode}

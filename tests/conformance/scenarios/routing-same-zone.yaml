@@ -1,5 +1,5 @@
 proves: PreferSameZone ranks as PreferClose does.
-covers: [row 10, D26, PreferSameZone]
+covers: [routing, D26, PreferSameZone]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}, trafficDistribution: PreferSameZone}

@@ -1,5 +1,5 @@
 proves: A distribution nobody knows is told, and the own network is preferred.
-covers: [row 10, D26]
+covers: [routing, D26]
 clusters:
   west:
     - Service shop/reviews:

@@ -1,5 +1,5 @@
 proves: The Namespace's annotation counts where the Service says nothing, and the field wins over all.
-covers: [row 10, D26]
+covers: [routing, D26]
 clusters:
   west:
     - Namespace shop: {annotations: {networking.istio.io/traffic-distribution: Any}}

@@ -1,5 +1,5 @@
 proves: With global-only in both clusters the ordinary name leads to every cluster, its own first.
-covers: [row 7, D25, D26, takeover]
+covers: [global services, D25, D26, takeover]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global-only}}

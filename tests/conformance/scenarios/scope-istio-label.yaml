@@ -1,5 +1,5 @@
 proves: istio.io/global=true takes over the ordinary name without any preference, as OSS does.
-covers: [row 7, D25, D26]
+covers: [global services, D25, D26]
 clusters:
   west:
     - Service shop/reviews: {labels: {istio.io/global: "true"}}

@@ -1,5 +1,5 @@
 proves: Labels off again leave nothing behind, in either cluster.
-covers: [row 7, D28]
+covers: [global services, D28]
 clusters:
   west:
     - Service shop/reviews: {}

@@ -1,5 +1,5 @@
 proves: serviceScopeConfigs of the mesh configuration decide by labels of Namespace and Service.
-covers: [row 7, D25, istio 58269]
+covers: [global services, D25, istio 58269]
 clusters:
   west:
     - ConfigMap istio-system/istio:

@@ -1,5 +1,5 @@
 proves: A Namespace's label makes its Services global, and one of them opts out.
-covers: [row 7, D25, scope, fault takeover diverts]
+covers: [global services, D25, scope, fault takeover diverts]
 clusters:
   west:
     - Namespace shop: {labels: {solo.io/service-scope: global}}

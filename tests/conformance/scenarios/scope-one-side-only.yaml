@@ -1,5 +1,5 @@
 proves: The cluster without the label reaches the service, adds no endpoints, and keeps its own name as it is.
-covers: [row 7, scope]
+covers: [global services, scope]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: A ServiceExport makes a Service global, and adds a name that leads only to clusters with a ServiceExport.
-covers: [row 7, scope, names]
+covers: [global services, scope, names]
 clusters:
   west:
     - Service shop/reviews: {}

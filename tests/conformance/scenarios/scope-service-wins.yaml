@@ -1,5 +1,5 @@
 proves: The Service's own label wins over its Namespace's, both ways.
-covers: [row 7, D25, scope]
+covers: [global services, D25, scope]
 clusters:
   west:
     - Namespace shop: {labels: {solo.io/service-scope: cluster}}

@@ -1,5 +1,5 @@
 proves: Services of the system namespace never leave their cluster, whatever their labels say.
-covers: [row 7, D23]
+covers: [global services, D23]
 clusters:
   west:
     - Service istio-system/istiod: {labels: {solo.io/service-scope: global-only}}

@@ -1,5 +1,5 @@
 proves: A scope nobody knows is told on the object that has it, and counts as not written there.
-covers: [row 7, scope]
+covers: [global services, scope]
 clusters:
   west:
     - Namespace shop: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: An alias that services of two clusters want leads to the own one in each, whatever the peer says of its age; owners are told.
-covers: [row 9, row 14, D23]
+covers: [segments, conflicts, D23]
 clusters:
   west:
     segment: acme

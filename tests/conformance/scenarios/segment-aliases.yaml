@@ -1,5 +1,5 @@
 proves: Templates of a Segment give a service further names, in all clusters of the segment that know the template.
-covers: [row 9, D25, "peering-facts 1.4"]
+covers: [segments, D25]
 clusters:
   acme:
     segment: acme

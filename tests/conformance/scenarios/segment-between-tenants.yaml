@@ -1,5 +1,5 @@
 proves: Two tenants may use one name for two services; a global one is reached under its owner's domain.
-covers: [row 9, D25, segments, istio 43906]
+covers: [segments, D25, istio 43906]
 clusters:
   west:
     segment: acme

@@ -1,5 +1,5 @@
 proves: A peer's names are accepted only below domains that our own Segments or its Gateway list.
-covers: [row 9, D23, D25, segments]
+covers: [segments, D23, D25]
 clusters:
   west:
     segment: acme

@@ -1,5 +1,5 @@
 proves: A cluster that joins a segment moves its names at once, and back when it leaves.
-covers: [row 9, segments, fault segment switch]
+covers: [segments, fault segment switch]
 clusters:
   west:
     - Segment acme: {domain: mesh.acme}

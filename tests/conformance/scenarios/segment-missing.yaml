@@ -1,5 +1,5 @@
 proves: A segment that does not exist is told on the Namespace; names stay those of mesh.internal.
-covers: [row 9, segments]
+covers: [segments]
 clusters:
   west:
     segment: acme

@@ -1,5 +1,5 @@
 proves: In a segment names are of its domain; mesh.internal stops resolving there.
-covers: [row 9, D25, segments]
+covers: [segments, D25]
 clusters:
   west:
     segment: acme

@@ -1,5 +1,5 @@
 proves: Scope segment is seen by clusters of the same segment only.
-covers: [row 9, row 7, D25, segments]
+covers: [segments, global services, D25]
 clusters:
   west:
     segment: acme

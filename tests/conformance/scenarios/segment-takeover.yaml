@@ -1,5 +1,5 @@
 proves: A taken-over name reaches clusters of the own segment only; what another tenant calls so is another service.
-covers: [row 7, row 9, D23, D25, segments, takeover, istio 43906]
+covers: [global services, segments, D23, D25, takeover, istio 43906]
 clusters:
   west:
     segment: beta

@@ -1,5 +1,5 @@
 proves: The annotation of our own Gateway lets a peer's wish count, save where our Service opted out.
-covers: [row 7, D23, takeover]
+covers: [global services, D23, takeover]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global-only}, ports: [{name: http, port: 80, targetPort: 8080}]}

@@ -1,5 +1,5 @@
 proves: What a peer wishes changes no ordinary name of ours.
-covers: [row 7, D23, takeover]
+covers: [global services, D23, takeover]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global-only}}

@@ -1,5 +1,5 @@
 proves: Takeover is asked for in each cluster by itself; the other one keeps its ordinary name.
-covers: [row 7, D23, takeover, fault takeover diverts]
+covers: [global services, D23, takeover, fault takeover diverts]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: Clusters of unlike cluster domains share the global name; takeover is refused and told.
-covers: [row 7, D25, takeover]
+covers: [global services, D25, takeover]
 clusters:
   west:
     domain: west.local

@@ -1,5 +1,5 @@
 proves: A taken-over name survives its Service, on an address of its own, until no peer has the name or the label goes.
-covers: [row 7, row 8, D23, "peering-facts 1.1"]
+covers: [global services, names, D23]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: A ServiceEntry that the user wrote for the name stays what it is.
-covers: [row 7, D23, takeover]
+covers: [global services, D23, takeover]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global-only}}

@@ -1,5 +1,5 @@
 proves: A Namespace that asks for takeover gets the ordinary name of a Service it never had.
-covers: [row 7, row 8, D23, takeover]
+covers: [global services, names, D23, takeover]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

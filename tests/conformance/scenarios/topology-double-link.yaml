@@ -1,5 +1,5 @@
 proves: Two Gateways that lead to one cluster count it once, and both are told.
-covers: [row 12, fault double istio-remote, D31]
+covers: [topologies, fault double istio-remote, D31]
 clusters:
   west:
     - Service shop/reviews:

@@ -1,5 +1,5 @@
 proves: A peer that exports nothing adds only its gateways.
-covers: [row 12, topologies]
+covers: [topologies]
 clusters:
   west:
     - Service shop/private: {}

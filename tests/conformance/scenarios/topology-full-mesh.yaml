@@ -1,5 +1,5 @@
 proves: Three clusters linked to each other each see all three.
-covers: [row 12, topologies]
+covers: [topologies]
 clusters:
   west:
     - Service shop/reviews: {labels: {istio.io/global: "true"}}

@@ -1,5 +1,5 @@
 proves: Spokes see the hub and not each other; nothing is passed on.
-covers: [row 12, topologies]
+covers: [topologies]
 clusters:
   hub:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

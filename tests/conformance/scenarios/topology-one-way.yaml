@@ -1,5 +1,5 @@
 proves: A link is one way, and works without the other.
-covers: [row 12, D14, topologies]
+covers: [topologies, D14]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

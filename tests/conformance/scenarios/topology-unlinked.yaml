@@ -1,5 +1,5 @@
 proves: Without the link nothing of the peer is left, and linking again restores it.
-covers: [row 12, topologies, fault stale entries]
+covers: [topologies, fault stale entries]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: A waypoint that is added is used from everywhere, its identity is known before its first answer.
-covers: [row 18, istio 61609, waypoints]
+covers: [waypoints, istio 61609]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: A taken-over name without local endpoints goes through the local waypoint, as with them.
-covers: [row 18, D30, takeover, fault waypoint and takeover, istio 57710, waypoints]
+covers: [waypoints, D30, takeover, fault waypoint and takeover, istio 57710]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

@@ -1,5 +1,5 @@
 proves: With a waypoint in each cluster the caller's own one decides, whatever the other is called.
-covers: [row 18, D30, istio 57394, waypoints]
+covers: [waypoints, D30, istio 57394]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global, istio.io/use-waypoint: gate}}

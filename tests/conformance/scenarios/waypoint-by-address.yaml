@@ -1,5 +1,5 @@
 proves: The identity of a waypoint that its Gateway names by IP is exported as well.
-covers: [row 18, istio 61609, identity, waypoints]
+covers: [waypoints, istio 61609, identity]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global, istio.io/use-waypoint: wp}}

@@ -1,5 +1,5 @@
 proves: Two waypoints share the requests of the global name as those of the ordinary one.
-covers: [row 18, istio 60801, waypoints]
+covers: [waypoints, istio 60801]
 clusters:
   west:
     - Service shop/reviews:

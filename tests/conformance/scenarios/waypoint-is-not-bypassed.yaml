@@ -1,5 +1,5 @@
 proves: A waypoint without endpoints refuses; nobody goes around it, near or far.
-covers: [row 18, D30, istio 61092, istio 60806, waypoints]
+covers: [waypoints, D30, istio 61092, istio 60806]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global, istio.io/use-waypoint: wp}}

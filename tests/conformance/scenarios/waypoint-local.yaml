@@ -1,5 +1,5 @@
 proves: A local waypoint serves the global name, with local endpoints and without.
-covers: [row 18, D30, istio 57779, waypoints]
+covers: [waypoints, D30, istio 57779]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

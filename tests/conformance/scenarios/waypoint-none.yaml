@@ -1,5 +1,5 @@
 proves: Without waypoints requests go to endpoints, local ones first.
-covers: [row 18, D30, waypoints]
+covers: [waypoints, D30]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global}}

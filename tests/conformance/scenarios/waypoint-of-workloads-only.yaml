@@ -1,5 +1,5 @@
 proves: A waypoint for workloads does not stand before services.
-covers: [row 18, istio 58064, waypoints]
+covers: [waypoints, istio 58064]
 clusters:
   west:
     - Namespace shop: {labels: {istio.io/use-waypoint: wp}}

@@ -1,5 +1,5 @@
 proves: A cluster without the Service reaches it through the waypoint of the cluster that has it.
-covers: [row 18, D30, istio 57395, istio 60985, waypoints]
+covers: [waypoints, D30, istio 57395, istio 60985]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global, istio.io/use-waypoint: wp}}

@@ -1,5 +1,5 @@
 proves: A waypoint of the destination's cluster applies to requests that come from elsewhere.
-covers: [row 18, D30, istio 61609, istio 57394, identity, waypoints]
+covers: [waypoints, D30, istio 61609, istio 57394, identity]
 clusters:
   west:
     - Service shop/reviews: {labels: {solo.io/service-scope: global, istio.io/use-waypoint: wp}}

@@ -1,7 +1,7 @@
 """The YAML format of scenarios: one file has several clusters, changes to them, and expected answers.
 
     proves: one sentence
-    covers: [row 8, istio 57395]       # features, faults and decisions, each by its usual name
+    covers: [names, istio 57395]       # features, faults, decisions and issues of Istio
     clusters:
       west:                            # on network `west`; a list, or a mapping with `objects`
         - Service shop/reviews: {labels: {solo.io/service-scope: global}}
