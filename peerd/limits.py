@@ -31,17 +31,17 @@ class Limit(NamedTuple):
 
 MERGE_WINDOW_MS = Limit("merge_window", 10, "ms",
     "All changes that arrived during the window go to ztunnels in one message.",
-    "Replacing a Pod then takes one message, not two. Later changes never extend the window (D10).")
+    "Replacing a Pod then takes one message, not two. Later changes never extend the window.")
 SLICE_MS = Limit("slice", 4, "ms",
     "Derivation and encoding pause, and go on after other work.",
-    "Streams and heartbeats must not wait for a large batch (D3).")
+    "Streams and heartbeats must not wait for a large batch.")
 GRADUAL_READERS = Limit("reweighted_services", 128, "services",
     "Further services get their new weight or gateway in the next batches. A service on this cluster's"
     " network counts once for each of its endpoints. Each local Pod with a new gateway also counts once.",
-    "Other changes must not wait when a large peer becomes stale, is drained or changes its gateway (D3).")
+    "Other changes must not wait when a large peer becomes stale, is drained or changes its gateway.")
 GRADUAL_CHANGES = Limit("unfinished_peer_changes", 8, "changes",
     "All services of the peer get their new weight or gateway in one batch.",
-    "ztunnels keep each old gateway of a peer until all services of that peer use the new gateway (D3).")
+    "ztunnels keep each old gateway of a peer until all services of that peer use the new gateway.")
 POD_SHAPES = Limit("pod_shapes", 65_536, "shapes",
     "The table of shared labels and ports is emptied and filled again.",
     "Pods with the same labels and ports share one copy of them.")
@@ -63,18 +63,18 @@ WORKLOAD_FIELDS = Limit("workload_fields", 4_096, "groups of fields",
 
 SOURCE_FILE_BYTES = Limit("source_file_bytes", 64 * _MIB, "bytes",
     "The file is refused; its last good objects stay.",
-    "A manifest is parsed in memory. Larger files are a mistake, or belong in an API server (D7).")
+    "A manifest is parsed in memory. Larger files are a mistake, or belong in an API server.")
 SOURCE_ALIASES = Limit("source_aliases", 10, "values per byte",
     "The file is refused; its last good objects stay.",
     "A few hundred bytes of YAML aliases can become billions of values. Normal files have less than one"
-    " value per byte (D7).")
+    " value per byte.")
 ALIAS_VALUES = Limit("alias_values", 5_000_000, "values",
     "The file is refused; its last good objects stay.",
     "Counts what the aliases of one file add; 16 characters of text count as a value. The largest file"
-    " without aliases has about as many values (D7).")
+    " without aliases has about as many values.")
 DOCUMENT_DEPTH = Limit("document_depth", 100, "levels",
     "The file is refused; its last good objects stay. Of an API server's object, deeper levels are left out.",
-    "Counts maps and lists inside each other, in YAML and JSON. Kubernetes objects have about 15 (D7).")
+    "Counts maps and lists inside each other, in YAML and JSON. Kubernetes objects have about 15.")
 LIST_PAGE_OBJECTS = Limit("list_page_objects", 500, "objects",
     "The list continues with another page.",
     "One page is held in memory: 500 Pods are about 3 MB. kubectl uses the same size.")
@@ -186,7 +186,7 @@ PEER_ADDRESSES = Limit("peer_addresses", 16, "addresses",
 PEER_REST_S = Limit("peer_rest", 90, "s",
     "The stream ends; the peer connects again.",
     "The time that a peer has to read or answer a message. A peer that still sends heartbeats must be able"
-    " to pause for a minute (D17).")
+    " to pause for a minute.")
 PEER_METADATA_CHARACTERS = Limit("peer_metadata_characters", 253, "characters",
     "The stream is refused.",
     "Applies to each name at the start of a stream, such as cluster or segment. No DNS name is longer.")
@@ -209,7 +209,7 @@ PEER_CHANGES = Limit("peer_changes", 2_000, "changes a second",
     "Applies to each peer, after its first sync.")
 PEER_ROUND_MS = Limit("peer_round", 25, "ms",
     "After peerd imports a change from one peer, changes from other peers wait for the next round.",
-    "Importing the changes of several peers together saves processor time and messages to ztunnels (D54).")
+    "Importing the changes of several peers together saves processor time and messages to ztunnels.")
 PEER_RESOURCES = Limit("peer_resources", 20_000, "resources",
     "Further resources are refused.",
     "Applies to each peer and type. The largest known cluster has a tenth as many resources.")
@@ -252,13 +252,13 @@ PEER_REASON_CHARACTERS = Limit("peer_reason_characters", 4_096, "characters",
     "Applies to a NACK to a peer, and to each stored reason. The length is enough to find the mistake.")
 SNAPSHOT_BYTES = Limit("snapshot_bytes", 1_000 * _KIB, "bytes",
     "The imports of the largest peers do not outlive the Pod. The status of their links names the fix.",
-    "The compressed imports of all peers are in one ConfigMap, and an API server allows 1 MiB (D56).")
+    "The compressed imports of all peers are in one ConfigMap, and an API server allows 1 MiB.")
 SNAPSHOT_FILE_BYTES = Limit("snapshot_file_bytes", 64 * _MIB, "bytes",
     "The imports of the largest peers do not outlive the Pod. The status of their links says so.",
     "Applies to the compressed imports of all peers in `--snapshot-dir`. Each write replaces the whole file.")
 SNAPSHOT_PAUSE_S = Limit("snapshot_pause", 30, "s",
     "After four quick writes, further changes of imports are saved together, once in this time.",
-    "Peers may change all the time, and each write replaces the whole snapshot (D56).")
+    "Peers may change all the time, and each write replaces the whole snapshot.")
 MEMBERS = Limit("members", 1_000, "clusters",
     "Further clusters are not linked automatically.",
     "Applies to automatic links, and to the clusters that one peer announces. A link costs about 100 KiB"
@@ -354,17 +354,17 @@ NEW_STREAMS_PER_S = Limit("new_streams_per_second", 200, "streams/s",
     "A TLS handshake and a resume cost about 2 ms.")
 FIRST_ANSWER_BYTES = Limit("first_answer_bytes", 192 * _MIB, "bytes",
     "The first responses of further streams wait.",
-    "Each response stays in memory until its client has read it (D9).")
+    "Each response stays in memory until its client has read it.")
 FIRST_ANSWERS_WAITING = Limit("first_answers_waiting", 2_000, "streams",
     "The client is refused and tries again.",
-    "Counts the streams that wait for their first response (D9).")
+    "Counts the streams that wait for their first response.")
 TYPES_PER_STREAM = Limit("types_per_stream", 16, "types",
     "The stream ends.",
     "A client uses at most four types. Each type costs one subscription record.")
 NAMES_PER_STREAM = Limit("names_per_stream", 50_000, "names",
     "The stream ends.",
     "Counts the names of an on-demand subscription. A client that needs more names uses the wildcard"
-    " subscription (D4).")
+    " subscription.")
 REQUEST_BYTES = Limit("request_bytes", 64 * _MIB, "bytes",
     "The stream ends.",
     "Applies to the subscriptions of ztunnels and machines. After a reconnect a client sends the names of all"
@@ -379,7 +379,7 @@ CONTROL_FRAMES = Limit("control_frames", 5_000, "frames",
     " The allowance grows when peerd sends data.")
 RESPONSE_BYTES = Limit("response_bytes", 190 * _MIB, "bytes",
     "The response continues in another message.",
-    "ztunnel accepts messages of at most 200 MiB (D9).")
+    "ztunnel accepts messages of at most 200 MiB.")
 NODE_METADATA_BYTES = Limit("node_metadata_bytes", 64 * _KIB, "bytes",
     "The stream is refused.",
     "The description of the client is kept as long as its stream is open. The description of a ztunnel has"
@@ -387,11 +387,11 @@ NODE_METADATA_BYTES = Limit("node_metadata_bytes", 64 * _KIB, "bytes",
 CHANGE_LOG_NAMES = Limit("change_log_names", 200_000, "names",
     "If a client falls further behind, its stream ends. It reconnects and resumes from the versions that"
     " it has.",
-    "Applies to each type. With more changes, a resume is cheaper (D4).")
+    "Applies to each type. With more changes, a resume is cheaper.")
 ACK_OVERDUE_S = Limit("ack_overdue", 30, "s",
     "The stream ends; the client reconnects.",
     "The time from sending the last byte of a response until its ACK arrives. A working client needs"
-    " milliseconds (D8).")
+    " milliseconds.")
 WRITE_DEADLINE_S = Limit("write_deadline", 60, "s",
     "The stream ends; the client reconnects.",
     "A client that does not read keeps one message in memory, and delays the first responses to other"

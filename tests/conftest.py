@@ -14,6 +14,7 @@ import pytest
 import structlog
 import yaml
 from hypothesis import HealthCheck, settings
+from structlog.testing import capture_logs
 
 from peerd.app.run import freeze_objects
 from peerd.identity import ca_create
@@ -133,3 +134,10 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
     for name in ("east", "west", "north"):
         ca_create.write_new(directory / name, ca_create.make_cluster_ca(root, name, time.time()))
     return directory
+
+
+@pytest.fixture
+def logs():
+    """The events that peerd logs during the test."""
+    with capture_logs() as events:
+        yield events

@@ -56,7 +56,7 @@ class PeerPaths:
 
     def committed(self, commit: Commit) -> None:
         self._network = commit.network
-        self._prober.gateways(commit.ways)
+        self._prober.gateways(commit.paths)
         if self._steering:
             self._prober.pods((ObjectKey.parse(link), uid, pod) for (link, uid), pod in commit.peer_pods)
         for link, affected in commit.affected:

@@ -447,7 +447,7 @@ class Peerd:
         handlers = self.ads.handlers_for(self.gateways.authenticate)
         handlers = self._follow_trust(tls).guard({DELTA_METHOD: handlers[DELTA_METHOD]})
         bound = await self._listeners.gateways(handlers, tls)
-        log.info("serving gateways", identity=str(self.identity.own()), gateway_addr=bound)
+        log.info("serving_gateways", identity=str(self.identity.own()), gateway_addr=bound)
 
     def _follow_trust(self, tls: TlsSource) -> OpenStreams:
         streams = OpenStreams(tls, lambda: self.gateways.revocations.numbers, self._parts.clock)

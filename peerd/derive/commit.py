@@ -52,7 +52,7 @@ class Commit(Record, frozen=True):
     takeovers: tuple[tuple[str, Takeover | None], ...] = ()
     # The gateway addresses of peers, both those in use and the spare ones. The key is (namespace of the
     # Gateway, name of the Gateway, `address:port`).
-    ways: tuple[tuple[tuple[str, str, str], NetworkGateway | None], ...] = ()
+    paths: tuple[tuple[tuple[str, str, str], NetworkGateway | None], ...] = ()
     # The endpoints of peers on our own network, by the link's key and the endpoint's uid at the peer.
     peer_pods: tuple[tuple[tuple[str, str], Workload | None], ...] = ()
     # How many names the fault of a peer affects, by the link's key.

@@ -147,7 +147,7 @@ class World:
         )
         self._info_changes = engine.output(self._info.table)
         self._commit_as("peers", peers.table)
-        self._commit_as("ways", gateways.probed)
+        self._commit_as("paths", gateways.probed)
         self._report(*gateways.diagnostics, peers.diagnostics, self._info.diagnostics)
 
     def _read_entries(self) -> None:

@@ -76,10 +76,10 @@ class Companion:
                         identity, renewing = renewing.result(), None
                 try:
                     if write_secrets(self._settings, identity):
-                        log.info("secrets written", renew_at=round(identity.renew_at))
+                        log.info("secrets_written", renew_at=round(identity.renew_at))
                     surplus = surplus_roots(self._settings, identity)
                 except (CertificateError, OSError) as error:
-                    log.warning("secrets not written; the previous secrets stay", reason=str(error))
+                    log.warning("secrets_not_written", reason=str(error))
                     surplus = ""
                 due = self._clock.time() >= identity.renew_at
                 if renewing is None and (due or (surplus and surplus != self._surplus)):
@@ -112,7 +112,7 @@ class Companion:
             stdin=subprocess.DEVNULL,
             start_new_session=True,  # only the companion gets signals, so it can drain Envoy first
         )
-        log.info("envoy started", pid=self._envoy.pid)
+        log.info("envoy_started", pid=self._envoy.pid)
 
     def _program(self) -> str:
         """Return the path of Envoy, made absolute because Envoy runs in its own directory."""
@@ -145,7 +145,7 @@ class Companion:
             await drain(self._directory, settings.drain_notice_seconds, settings.drain_seconds)
             await end(self._directory)
         except AdminError as error:
-            log.warning("envoy not drained", reason=str(error))
+            log.warning("envoy_not_drained", reason=str(error))
         if self._envoy is not None and self._envoy.returncode is None:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(5):
@@ -172,7 +172,7 @@ class Companion:
                 return await request(self._settings.applicant, self._ask)
             except CertificateError as error:
                 log.warning(
-                    "no certificate",
+                    "no_certificate",
                     reason=str(error),
                     retry_in=round(wait, 1),
                     expired=present is not None and self._clock.time() >= present.not_after,

@@ -1,4 +1,4 @@
-"""Checks the ways to all peers, again and again: each IP address of a gateway, or a few Pods (decision D60).
+"""Checks the paths to all peers, again and again: each IP address of a gateway, or a few Pods (decision D60).
 
 Every replica of peerd does so, because it needs the results for the ztunnels that it serves.
 """
@@ -93,7 +93,7 @@ class Prober:
         self._waiting: dict[object, Callable[[], Coroutine[Any, Any, None]]] = {}  # until `run` starts
         self._tasks: dict[object, asyncio.Task[None]] = {}  # by the Address or the Checks that a task fills
         self._handshakes = TokenBucket(_BESIDE_KNOCKS, PROBES.value, clock.monotonic())
-        self._ways: Counter[float] = Counter()  # how many are checked, by the seconds between two checks
+        self._paths: Counter[float] = Counter()  # how many are checked, by the seconds between two checks
         self._next_turn = {"probe": 0.0, "lookup": 0.0}
 
     def results(self, key: ObjectKey) -> LinkResults:
@@ -111,7 +111,7 @@ class Prober:
             self._group = None
 
     def gateways(self, changes: Iterable[tuple[tuple[str, str, str], NetworkGateway | None]]) -> None:
-        """Receive changed addresses from derivation (`Commit.ways`)."""
+        """Receive changed addresses from derivation (`Commit.paths`)."""
         for (namespace, name, text), gateway in changes:
             key = ObjectKey(namespace, name)
             addresses = self._links.setdefault(key, LinkResults()).addresses
@@ -232,21 +232,21 @@ class Prober:
     async def _repeat(
         self, attempt: _Attempt, checks: Checks, note: Callable[[str, float], None], seconds: float
     ) -> None:
-        """Check one way every *seconds*. *note* receives why a check failed, and when it began.
+        """Check one path every *seconds*. *note* receives why a check failed, and when it began.
 
-        With many ways, whole TLS handshakes cost too much, so most checks only begin one (`Probe.knock`).
-        That does not check the identity. So a new or failed way counts as good only after a whole handshake.
+        With many paths, whole TLS handshakes cost too much, so most checks only begin one (`Probe.knock`).
+        That does not check the identity. So a new or failed path counts as good only after a whole handshake.
         """
-        self._ways[seconds] += 1
+        self._paths[seconds] += 1
         proven_at = 0.0
         try:
             while True:
                 began = await self._turn("probe")
-                patiently, ways = checks.health in {None, Health.GOOD}, self._ways[seconds]
-                knock = ways > PROBES.value * seconds
+                patiently, paths = checks.health in {None, Health.GOOD}, self._paths[seconds]
+                knock = paths > PROBES.value * seconds
                 failure = await check(partial(attempt, knock=knock), patiently=patiently)
-                # Routine handshakes take half of their rate. The rest is for ways that come back.
-                is_due = not checks.answers or began - proven_at > 2 * ways / _BESIDE_KNOCKS
+                # Routine handshakes take half of their rate. The rest is for paths that come back.
+                is_due = not checks.answers or began - proven_at > 2 * paths / _BESIDE_KNOCKS
                 if knock and not failure and is_due and self._may_shake_hands():
                     knock, proven_at = False, began
                     failure = await check(partial(attempt, knock=False), patiently=patiently)
@@ -254,7 +254,7 @@ class Prober:
                     note(failure, began)
                 await asyncio.sleep(began + seconds - self._clock.monotonic())
         finally:
-            self._ways[seconds] -= 1
+            self._paths[seconds] -= 1
 
     def _may_shake_hands(self) -> bool:
         now = self._clock.monotonic()

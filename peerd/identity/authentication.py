@@ -50,7 +50,7 @@ def chain(*steps: Step) -> Authenticate:
             if caller is not None:
                 return caller
         if (more := log_limit.allow(host_of(call.remote))) is not None:
-            log.warning("caller refused", remote=call.remote, method=call.method, reason=reason, **more)
+            log.warning("caller_refused", remote=call.remote, method=call.method, reason=reason, **more)
         raise StreamClosed(StatusCode.UNAUTHENTICATED, REFUSAL)
 
     return authenticate

@@ -68,7 +68,7 @@ class IstiodIdentity:
                 if held is None or wanted != self._own or self._clock.time() >= held.renew_at:
                     self._identity = held = await request(self._applicant(wanted), self._ask)
                     self._own = wanted
-                    log.info("certified by istiod", identity=str(wanted), until=held.not_after)
+                    log.info("certified_by_istiod", identity=str(wanted), until=held.not_after)
             except (CertificateError, OSError) as error:
                 self.problem = str(error)
                 wait = self._backoff.next()

@@ -142,7 +142,7 @@ class OwnTls:
             except SigningError as error:
                 if self._own is None:
                     raise
-                log.warning("own certificate not renewed, the old one stays", reason=str(error))
+                log.warning("own_certificate_not_renewed", reason=str(error))
             self._own_bundle, self._own_domain = bundle, domain
         return self._own, bundle
 

@@ -84,7 +84,7 @@ class ServeConfig(Record, frozen=True):
         Setting(
             "",
             "Whether istiod's own flags allow istiod to read the objects that peerd writes. auto: read the"
-            " flags from istiod's Deployment (decision D41).",
+            " flags from istiod's Deployment.",
             choices=("auto", "right", "wrong"),
         ),
     ] = "auto"

@@ -1,4 +1,4 @@
-"""What probes find out about the ways to a peer, and where the calls of a global name go (decision D60)."""
+"""What probes find out about the paths to a peer, and where the calls of a global name go (decision D60)."""
 
 from collections.abc import Iterable
 from enum import IntEnum, StrEnum
@@ -13,7 +13,7 @@ DATA_PLANE = "gloo.solo.io/PeerDataPlaneProgrammed"
 
 
 class Health(IntEnum):
-    """The state of a way to a peer. Lower is better."""
+    """The state of a path to a peer. Lower is better."""
 
     GOOD = 0  # it answers, or nothing is known against it
     RECOVERING = 1  # it answers again, but not for long enough
@@ -77,7 +77,7 @@ class Effect(StrEnum):
 
     NONE = "none"
     MOVED = "moved"  # calls avoid a cluster
-    FAILING = "failing"  # calls have no way that is known to work
+    FAILING = "failing"  # calls have no path that is known to work
 
 
 class Route(Record, frozen=True):

@@ -2,12 +2,13 @@
 
 import asyncio
 import contextlib
-import logging
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from weakref import WeakSet
+
+import structlog
 
 from peerd.limits import WAITING_CONNECTIONS
 from peerd.transport.address import join_address, split_address
@@ -32,7 +33,7 @@ from peerd.transport.tls import (
 from peerd.transport.tls_protocol import TlsConnection, connect
 from peerd.transport.visitors import Visitor, Visitors
 
-log = logging.getLogger(__name__)
+log = structlog.get_logger("peerd.transport")
 
 _OPTIONS = Http2Options()
 
@@ -109,8 +110,7 @@ class Http2Server:
 
     def _refused(self, client: Arrival | Visitor, reason: str) -> None:
         if (fields := self._log_limit.allow(client.host)) is not None:
-            more = f"; {fields['unlogged']} more from this address were not logged" if fields else ""
-            log.warning("a client was refused: %s (from %s%s)", reason, client.remote, more)
+            log.warning("client_refused", remote=client.remote, reason=reason, **fields)
 
     def _open(self, arrival: Arrival) -> None:
         task = asyncio.create_task(self._connect(arrival, self._lobby.take(arrival)))
@@ -304,7 +304,7 @@ async def _run(handler: Callable[[Http2Stream], Awaitable[None]], stream: Http2S
         stream.finish(StatusCode.UNAVAILABLE, "the server is stopping")
         raise
     except Exception:
-        log.exception("the handler of %s failed", stream.method)
+        log.exception("handler_failed", method=stream.method)
         stream.finish(StatusCode.INTERNAL, "internal error")
     else:
         stream.finish(StatusCode.OK, "")

@@ -188,7 +188,7 @@ class AdsService:
             more = {} if entitled else self._log_limit.allow(host_of(stream.remote))
             if closed.code is not StatusCode.CANCELLED and more is not None:
                 why = closed.message[:2000]
-                log.info("stream ended", remote=stream.remote, status=closed.code.name, why=why, **more)
+                log.info("stream_ended", remote=stream.remote, status=closed.code.name, why=why, **more)
             raise
         except Exception:
             self.registry.ended[StatusCode.INTERNAL.name] += 1  # the transport answers with this status
@@ -302,7 +302,7 @@ class AdsStream(DeltaStream):
         """`DeltaServer` reports at most one NACK for each response."""
         self._service.registry.rejects[request.type_url] += 1
         log.warning(
-            "client refused resources",
+            "client_refused_resources",
             client=self.connection.proxy,
             type=request.type_url,
             nonce=request.nonce,

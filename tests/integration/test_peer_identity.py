@@ -1,10 +1,8 @@
 """Which control planes accept each other, over real sockets, in both directions (decision D14)."""
 
-import logging
 from collections.abc import Callable
 
 import pytest
-from structlog.testing import capture_logs
 
 from peerd.identity.ca_bundle import CaBundle
 from peerd.peering.core.session import PeerState
@@ -78,16 +76,15 @@ async def test_the_dialler_refuses_a_server_with_an_unexpected_identity(pair, ro
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-async def test_a_client_that_is_no_peer_is_refused_by_the_server(pair, root, fault, caplog):
+async def test_a_client_that_is_no_peer_is_refused_by_the_server(pair, root, fault, logs):
     """The server logs the reason. The client's status shows it too, unless the TLS handshake failed."""
     east, west = pair
     make, reasons, seen_by_tls = FAULTS[fault]
     east.tls.material = make(cluster_bundle(root, "east"))
 
-    with caplog.at_level(logging.WARNING), capture_logs() as logs:
-        reason = await _refused(east, west)
+    reason = await _refused(east, west)
 
-    in_log = caplog.text + "".join(str(each) for each in logs if each["event"] == "peer_refused")
+    in_log = str([each for each in logs if each["event"] in {"peer_refused", "client_refused"}])
     assert any(words in in_log for words in reasons.split("|")), (reason, in_log)
     assert seen_by_tls or any(words in reason for words in reasons.split("|")), reason
 

@@ -13,7 +13,7 @@ from peerd.model.routing import DATA_PLANE, Health, Probed, ProbedAddress
 
 
 class LinkHealth(Record, frozen=True):
-    """What is known about the ways to one peer."""
+    """What is known about the paths to one peer."""
 
     addresses: tuple[ProbedAddress, ...] = ()
     unprobed: Health = Health.GOOD  # of an address that has no result yet

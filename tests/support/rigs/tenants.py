@@ -194,7 +194,7 @@ def _target(target):
 def seen_by_peers(seen):
     """Return what other clusters and gateways receive, except the tenant's own names."""
     visible = {"info": seen.info}
-    for part in ("exports", "peers", "gateways", "gateway_listeners", "takeovers", "ways"):
+    for part in ("exports", "peers", "gateways", "gateway_listeners", "takeovers", "paths"):
         visible[part] = {
             key: each for key, each in seen.parts[part].items() if not str(key).startswith(f"{TENANT}/")
         }

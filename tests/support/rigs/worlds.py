@@ -84,7 +84,7 @@ def _gone(change):
 # All fields of a Commit except the revision, `info` and `network`.
 PARTS = (
     "addresses", "policies", "exports", "flat_exports", "segment_flat_exports", "takeovers", "peers",
-    "wanted_hosts", "diagnostics", "generated", "federation", "ways", "gateways", "gateway_listeners",
+    "wanted_hosts", "diagnostics", "generated", "federation", "paths", "gateways", "gateway_listeners",
     "gateway_clusters", "gateway_endpoints", "peer_pods", "affected",
 )  # fmt: skip
 

@@ -62,9 +62,9 @@ def test_without_an_api_server_no_status_is_derived():
 
 def test_the_addresses_of_a_link_are_known_for_probes():
     cluster = east()
-    ((key, way),) = cluster.ways.items()
+    ((key, way),) = cluster.paths.items()
     assert key == ("istio-system", "west", "198.51.100.20:15008")
     assert (way.value, way.address.hbone_mtls_port) == ("198.51.100.20", 15008)
     assert way.gateway == ObjectKey("istio-system", "west")
     cluster.apply([gone("Gateway", "istio-system", "west")])
-    assert cluster.ways == {}
+    assert cluster.paths == {}

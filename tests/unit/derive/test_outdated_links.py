@@ -75,7 +75,7 @@ class East(Cluster):
     @property
     def probes(self):
         """All probed addresses, whether they are used or not."""
-        return {place for _, _, place in self.ways}
+        return {place for _, _, place in self.paths}
 
     @property
     def link_problems(self):
@@ -193,7 +193,7 @@ def test_beside_istiod_the_outdated_link_is_only_reported():
     """peerd cannot replace the address, because istiod reads it from the Gateway."""
     east = East(info(OLD), info(NEW), generate=Generate.BESIDE)
     east.probed(answering=(NEW,), silent=(OLD,))
-    assert {way.value for way in east.ways.values() if not way.spare} == {OLD}
+    assert {way.value for way in east.paths.values() if not way.spare} == {OLD}
     assert east.link_problems == [f"{MOVED}; istiod uses the old address until this is corrected"]
 
 
@@ -256,8 +256,8 @@ def test_a_peerd_without_its_state_directory_finds_the_new_address_in_the_gatewa
     peer = fresh.peers["istio-system/west"]
     assert (peer.announced, peer.outdated) == (before.announced, before.outdated)
     assert peer.record == before.record
-    assert set(fresh.ways) == set(moved.ways)
-    assert [way.value for way in fresh.ways.values() if not way.spare] == [NEW]
+    assert set(fresh.paths) == set(moved.paths)
+    assert [way.value for way in fresh.paths.values() if not way.spare] == [NEW]
 
     history = recorded_history(peer.record, peer.addresses)
     fresh.apply([peer_change(info(NEW)), GatewayHistoryChange(WEST, history)])

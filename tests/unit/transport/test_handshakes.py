@@ -1,7 +1,6 @@
 """Floods of connections on a TLS port keep no peer out, also if they have the peer's own address."""
 
 import asyncio
-import re
 import socket
 from contextlib import asynccontextmanager
 
@@ -125,17 +124,17 @@ async def test_a_hello_may_come_in_pieces_but_not_without_end():
 @pytest.mark.parametrize(
     "sent", [b"GET / HTTP/1.0\r\n\r\n", b"\x16\3\1\0\4\1\0\0\0"], ids=["HTTP", "bad TLS"]
 )
-async def test_failed_handshakes_are_logged_with_their_address_and_only_a_few(caplog, sent):
+async def test_failed_handshakes_are_logged_with_their_address_and_only_a_few(logs, sent):
     async with port() as (clients, _):
         for client in [clients.connect(sent, OTHER) for _ in range(100)]:
             await first_bytes(client)
-    assert limits.REFUSALS_LOGGED.value // 2 <= len(caplog.messages) <= 50
-    assert re.fullmatch(
-        rf"a client was refused: TLS handshake failed: .+ \(from {OTHER}:\d+\)", caplog.messages[0]
-    )
+    assert limits.REFUSALS_LOGGED.value // 2 <= len(logs) <= 50
+    assert logs[0]["event"] == "client_refused"
+    assert logs[0]["reason"].startswith("TLS handshake failed: ")
+    assert logs[0]["remote"].startswith(f"{OTHER}:")
 
 
-async def test_a_refused_certificate_is_logged_with_its_address(caplog):
+async def test_a_refused_certificate_is_logged_with_its_address(logs):
     trusting = Authority("other").leaf()
     material = type(trusting)(trusting.certificate_chain, trusting.private_key, TLS.current().roots)
     async with port() as (clients, _):
@@ -143,15 +142,16 @@ async def test_a_refused_certificate_is_logged_with_its_address(caplog):
         with pytest.raises(StreamClosed):
             await is_served(await stranger.open("/greet"))
         await stranger.close()
-    (message,) = caplog.messages
-    assert re.search(rf"a root that this cluster does not trust.* \(from {GATEWAY}:\d+\)", message)
+    (line,) = logs
+    assert "a root that this cluster does not trust" in line["reason"]
+    assert line["remote"].startswith(f"{GATEWAY}:")
 
 
-async def test_a_load_balancers_health_check_is_not_logged(caplog):
+async def test_a_load_balancers_health_check_is_not_logged(logs):
     async with port() as (clients, peer):
         clients.connect().close()
         assert await is_served(await peer.open("/greet"))
-    assert not caplog.messages
+    assert not logs
 
 
 @virtual

@@ -253,15 +253,15 @@ async def test_a_connection_that_is_cancelled_as_it_begins_logs_nothing(tls, mon
     await server.wait_closed()
 
 
-async def test_a_client_without_tls_is_logged_once(tls, caplog):
+async def test_a_client_without_tls_is_logged_once(tls, logs):
     async with serving(tls, no_stream) as (_, address):
         reader, writer = await asyncio.open_connection(*address)
         writer.write(bytes(200_000))
         with contextlib.suppress(ConnectionResetError):
             assert await reader.read() == b""
         writer.close()
-    (message,) = caplog.messages
-    assert message.startswith("a client was refused: TLS handshake failed: ")
+    (line,) = logs
+    assert line["reason"].startswith("TLS handshake failed: ")
 
 
 async def test_an_end_within_a_large_record_is_an_orderly_one(tls):
