@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
+LOGS = re.compile(r"(^|_)log\.(debug|info|warning|error|exception)$")
 FOR_DEVELOPERS = {"decisions.md", "protocol.md", "wire-contract.md"}
 
 
@@ -15,7 +16,7 @@ def test_log_events_are_lower_case_words_with_underscores():
         for source in sources
         if "log." in source
         for node in ast.walk(ast.parse(source))
-        if isinstance(node, ast.Call) and re.search(r"(^|_)log\.\w+$", ast.unparse(node.func)) and node.args
+        if isinstance(node, ast.Call) and node.args and LOGS.search(ast.unparse(node.func))
         if isinstance(node.args[0], ast.Constant)
     }
     assert "peer_retry" in events
