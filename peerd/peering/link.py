@@ -236,13 +236,6 @@ class PeerLink:
         heartbeat_stream = await channel.open(HEARTBEAT_METHOD, self._hello.metadata())
         session = PeerSession(self._hello, self._namespace, self._importer.resume_state(self._key))
         heartbeats = HeartbeatClient(self._clock.monotonic(), self._rules)
-
-        def postpone(read: Callable[[], None]) -> bool:
-            # The answer to a heartbeat is read at once, so that the round-trip time stays exact.
-            may_wait = session.in_sync and not heartbeats.awaits_answer
-            return may_wait and self._rounds.postpone(read, self._clock.monotonic() - self._last_message)
-
-        channel.postpone_reads(postpone)
         self._first_answer = self._last_alive = 0.0
         self._accepted = False
         self._issuer = "" if stream.certificate is None else stream.certificate.issuer_key_sha256

@@ -16,7 +16,6 @@ class Rounds:
         self._publish = publish
         self._wanted = asyncio.Event()
         self._open = asyncio.Event()
-        self._reads: list[Callable[[], None]] | None = None  # a list during the pause after a round
 
     def must_wait(self, quiet: float) -> bool:
         """Return whether a link must call `wait`. Its previous message arrived *quiet* seconds ago.
@@ -25,18 +24,6 @@ class Rounds:
         time. So a busy link waits only if another link is already waiting for the next round.
         """
         return quiet >= PEER_ROUND_MS.value / 1000 or (self._wanted.is_set() and not self._open.is_set())
-
-    def postpone(self, read: Callable[[], None], quiet: float) -> bool:
-        """Call *read* just before the next round, if a message would have to wait for that round anyway.
-
-        Reading many connections in a row needs less processor time than waking up for each of them. Return
-        False if the caller must read now. *quiet* is as in `must_wait`.
-        """
-        if self._reads is None or not self.must_wait(quiet):
-            return False
-        self._reads.append(read)
-        self._wanted.set()  # start the round right after the reads, without another turn of the event loop
-        return True
 
     async def wait(self) -> None:
         """Wait for a round. The changes of all earlier rounds are then published."""
@@ -51,13 +38,4 @@ class Rounds:
             self._open.clear()
             self._wanted.clear()
             await self._publish()
-            await self._pause()
-
-    async def _pause(self) -> None:
-        reads = self._reads = []
-        try:
             await asyncio.sleep(PEER_ROUND_MS.value / 1000)
-        finally:
-            self._reads = None
-            for read in reads:
-                read()

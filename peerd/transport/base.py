@@ -181,18 +181,11 @@ class Server(Protocol):
         """Stop serving (rule 8)."""
 
 
-Postpone = Callable[[Callable[[], None]], bool]
-"""Receives a function that reads newly arrived data. Returns true if it will call that function later."""
-
-
 class Channel(Protocol):
     """One connection to a server, shared by several streams. It connects when the first stream is opened."""
 
     async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> ClientStream:
         """Open a stream. Raises StreamClosed(UNAVAILABLE) if there is no connection."""
-
-    def postpone_reads(self, postpone: Postpone) -> None:
-        """Let *postpone* delay small reads of the present connection. A channel may ignore this call."""
 
     async def close(self) -> None:
         """End all streams and the connection; never raises."""

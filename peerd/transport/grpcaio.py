@@ -11,7 +11,7 @@ os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 import grpc
 import grpc.aio
 
-from peerd.transport.base import Allowance, PeerCertificate, Postpone, Shortcut, StatusCode, StreamClosed
+from peerd.transport.base import Allowance, PeerCertificate, Shortcut, StatusCode, StreamClosed
 
 _STATUS = {code: StatusCode(code.value[0]) for code in grpc.StatusCode}
 _FAILURES = (grpc.aio.BaseError, grpc.RpcError, asyncio.InvalidStateError)
@@ -54,9 +54,6 @@ class GrpcChannel:
         headers = dict(metadata or {})
         call = self._channel.stream_stream(method)(metadata=tuple(headers.items()))
         return GrpcClientStream(call, method, headers, self._target)
-
-    def postpone_reads(self, postpone: Postpone) -> None:
-        """Do nothing, because grpcio decides when it reads."""
 
     async def close(self) -> None:
         await self._channel.close()

@@ -12,7 +12,7 @@ import structlog
 
 from peerd.limits import WAITING_CONNECTIONS
 from peerd.transport.address import join_address, split_address
-from peerd.transport.base import Handler, LastStream, PeerCertificate, Postpone, StatusCode, StreamClosed
+from peerd.transport.base import Handler, LastStream, PeerCertificate, StatusCode, StreamClosed
 from peerd.transport.handshakes import HANDSHAKE_SHARE, Handshakes
 from peerd.transport.http2_connection import Http2Connection
 from peerd.transport.http2_options import Http2Options
@@ -199,7 +199,6 @@ class Http2Channel:
         self._timeout = connect_timeout
         self._turns = turns
         self._connection: Http2Connection | None = None
-        self._secured: TlsConnection | None = None
         self._connecting = asyncio.Lock()
 
     async def open(self, method: str, metadata: Mapping[str, str] | None = None) -> Http2Stream:
@@ -215,13 +214,8 @@ class Http2Channel:
         scheme = "https" if self._tls is not None else "http"
         return connection.request(method, join_address(self._host, self._port), scheme, metadata or {})
 
-    def postpone_reads(self, postpone: Postpone) -> None:
-        """Let *postpone* delay small reads of the present connection. This has no effect without TLS."""
-        if self._secured is not None:
-            self._secured.postpone = postpone
-
     async def close(self) -> None:
-        connection, self._connection, self._secured = self._connection, None, None
+        connection, self._connection = self._connection, None
         if connection is None:
             return
         connection.end(StreamClosed(StatusCode.CANCELLED, "the channel was closed"))
@@ -238,7 +232,7 @@ class Http2Channel:
                 else:
                     context = shared_client_context(self._tls.current())
                     timeout = self._options.handshake_timeout
-                    self._secured = await connect(
+                    await connect(
                         connection,
                         self._host,
                         self._port,

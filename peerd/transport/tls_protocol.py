@@ -6,7 +6,6 @@ from contextlib import suppress
 from typing import Any, cast
 
 from peerd.limits import PEER_UNREAD_BYTES, hit
-from peerd.transport.base import Postpone
 from peerd.transport.tasks import Turns
 
 _SLICE = 4 << 10
@@ -26,9 +25,6 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
     that a burst of new connections does not block the established ones.
 
     *received* has the bytes that were read from the socket before this protocol took over.
-
-    After the handshake, set `postpone` to decide when a small piece of data is decrypted and delivered. At
-    most one piece waits: if more data arrives or the far end closes, everything is delivered at once.
     """
 
     def __init__(
@@ -43,7 +39,6 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         received: bytes = b"",
     ) -> None:
         super().__init__()
-        self.postpone: Postpone | None = None
         self._turns = turns
         self._protocol = protocol
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -71,24 +66,11 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
         self._read()
 
     def data_received(self, data: bytes) -> None:
-        may_wait = len(data) <= _SLICE and not self._incoming.pending
-        if may_wait and self.postpone is not None and self.postpone(self._read_postponed):
-            self._incoming.write(data)
-        elif self._established or self._turns is None:
+        if self._established or self._turns is None:
             self._receive(data)
         else:
             self.pause_reading()
             self._turns.wait(lambda: self._take_turn(data))
-
-    def eof_received(self) -> None:
-        self._read_postponed()
-
-    def _read_postponed(self) -> None:
-        if self._incoming.pending and not self._lost.is_set():
-            try:
-                self._read()
-            except Exception as error:  # noqa: BLE001 (the protocol receives it in `connection_lost`)
-                self._fail(error)
 
     def _take_turn(self, data: bytes) -> None:
         if self._closing:
@@ -123,7 +105,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
             self._protocol.resume_writing()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._closing, self.postpone = True, None
+        self._closing = True
         self._stop_timer()
         reason = self._failure or exc
         if self._established:
@@ -255,7 +237,7 @@ async def connect(
     *,
     handshake_timeout: float,
     turns: Turns | None = None,
-) -> TlsConnection:
+) -> None:
     """Connect *protocol* to `host:port`. Return after the handshake and `connection_made`.
 
     Raises OSError if connecting fails, if the handshake fails (ssl.SSLError), or if the handshake takes too
@@ -274,4 +256,3 @@ async def connect(
         tls.abort()
         del done, tls  # they hold the error, so they would form a reference cycle with this frame
         raise
-    return tls

@@ -21,7 +21,7 @@ UNTRUSTED = Authority("other").leaf(roots=OURS.current().roots)
 SERVERS = [server_context(OURS, print, mutual=mutual, report=False) for mutual in (True, False)]
 CLIENTS = [client_context(each) for each in (OURS.current(), UNTRUSTED, OURS.current())]
 CLIENTS[2].minimum_version = CLIENTS[2].maximum_version = ssl.TLSVersion.TLSv1_2
-PASS, WRITE, CHANGE, ADD, CLOSE, END, POSTPONE, FULL, WAIT = range(9)  # the steps of a script
+PASS, WRITE, CHANGE, ADD, CLOSE, END, NOTHING, FULL, WAIT = range(9)  # the steps of a script
 SIZES = (1 << 20, 1, 4, 5, 100, 4_096, 4_097, 16_384, 16_385, 40_000)
 
 
@@ -49,10 +49,6 @@ class End(asyncio.Protocol):
         data = bytes(self.wire.sent[:size])
         del self.wire.sent[:size]
         await other.wire.deliver(data)
-
-
-def postpone(read):
-    return asyncio.get_running_loop().call_later(0.5, read) is not None
 
 
 async def play(script):
@@ -105,8 +101,6 @@ async def act(step, one, other, script):
     elif step == END and not one.wire.closed:
         one.tls.eof_received()
         one.wire.close()
-    elif step == POSTPONE and is_open:
-        one.tls.postpone = postpone
     elif step == FULL:
         script.pick((one.tls.pause_writing, one.tls.resume_writing))()
     elif step == WAIT:
@@ -119,7 +113,7 @@ def check(data):
 
 def seeds():
     flight = bytes([PASS, 0, 128 + PASS, 0])
-    talk = flight * 3 + bytes([POSTPONE, WRITE, 8, 128 + WRITE, 2]) + flight
+    talk = flight * 3 + bytes([WRITE, 8, 128 + WRITE, 2]) + flight
     for mode in (0, 1, 2, 9, 18, 32, 33):
         for last in (b"", bytes([CLOSE]), bytes([128 + END]), bytes([ADD, 0]) + piece(b"\x15\3\3\0\2\1\0")):
             yield bytes([mode]) + talk + last

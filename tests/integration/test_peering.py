@@ -16,7 +16,6 @@ from peerd.peering.core.importer import IMPORT_BATCH
 from peerd.peering.core.messages import HEARTBEAT_METHOD, Hello, decode_heartbeat, encode_heartbeat
 from peerd.peering.core.session import PeerState
 from peerd.peering.persistence import ImportJournal
-from peerd.peering.rounds import Rounds
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.core.messages import delta_request
 from tests.support.builders.mesh_certs import Authority
@@ -94,45 +93,10 @@ async def test_a_change_waits_until_the_previous_round_is_published(cluster):
     await east.until(lambda: east.imports[key] == {"shop/reviews": service("reviews", 9)})
 
 
-async def test_a_change_that_arrives_between_two_rounds_is_read_later_and_imported(cluster, monkeypatch):
-    postponed, postpone = [], Rounds.postpone
-
-    def note(rounds, read, quiet):
-        postponed.append(postpone(rounds, read, quiet))
-        return postponed[-1]
-
-    monkeypatch.setattr(Rounds, "postpone", note)
-    monkeypatch.setattr("peerd.peering.rounds.PEER_ROUND_MS", SimpleNamespace(value=1000))
-    east, peers, keys = cluster("east"), (cluster("west"), cluster("north")), []
-    await east.start()
-    for peer in peers:
-        await peer.start(service("reviews"))
-        keys.append((await linked((east, peer)))[2])
-    for peer, key in zip(peers, keys, strict=True):
-        peer.service.commit([("shop/reviews", service("reviews", 9))])
-        await east.until(lambda key=key: east.imports[key] == {"shop/reviews": service("reviews", 9)})
-    assert True in postponed
-
-
 async def change(east, west, key, healthy):
     changed = service("reviews", healthy)
     west.service.commit([("shop/reviews", changed)])
     await east.until(lambda: east.imports[key]["shop/reviews"] == changed)
-
-
-async def test_the_answer_to_a_heartbeat_does_not_wait_for_a_round(cluster, monkeypatch):
-    east, west = (cluster(name, rules=HeartbeatRules(0.05, 60.0)) for name in ("east", "west"))
-    await east.start()
-    await west.start(service("reviews"))
-    _, _, key = await linked((east, west))
-    await change(east, west, key, 9)  # after this message, the peer sends only answers to heartbeats
-    offered, answers = [], set()
-    monkeypatch.setattr(Rounds, "postpone", lambda _rounds, read, _quiet: offered.append(read))
-    async with asyncio.timeout(30):
-        while len(answers) < 3:
-            answers.add(east.row(key).counts.last_heartbeat)
-            await asyncio.sleep(0.01)
-    assert not offered
 
 
 async def test_each_single_change_needs_only_the_batch_of_its_round(cluster, monkeypatch):

@@ -202,9 +202,6 @@ class SimChannel:
         """The host at the other end of the connection, or "" if there is no connection."""
         return "" if self._connection is None else self._connection.server
 
-    def postpone_reads(self, _postpone):
-        """Simulated connections have no TLS, so no read is worth postponing."""
-
     async def open(self, method, metadata=None):
         if self._connection is None or not self._connection.usable:
             await self._connect()

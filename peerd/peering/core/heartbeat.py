@@ -54,10 +54,6 @@ class HeartbeatClient:
         self._last_answer = now
         return round_trip
 
-    @property
-    def awaits_answer(self) -> bool:
-        return bool(self._sent_at)
-
     def silent(self, now: float) -> bool:
         return now - self._last_answer >= self._rules.stale_after
 

@@ -47,37 +47,6 @@ async def test_messages_of_other_links_that_follow_share_the_next_round():
 
 
 @virtual
-async def test_a_read_is_postponed_only_if_its_message_would_wait_and_then_joins_the_next_round():
-    loop, reads, rounds_at = asyncio.get_running_loop(), [], []
-    began, idle, busy = loop.time(), 60, 0.001
-
-    async def publish():
-        rounds_at.append(round((loop.time() - began) * 1000))
-
-    async def joined():
-        await rounds.wait()
-        return loop.time()
-
-    def read():
-        reads.append(asyncio.create_task(joined()))
-
-    rounds = Rounds(publish)
-    running = asyncio.create_task(rounds.run())
-    assert not rounds.postpone(read, idle), "there was no round"
-    await rounds.wait()
-    await asyncio.sleep(0.001)
-    assert not rounds.postpone(read, busy), "this link is busy"
-    assert rounds.postpone(read, idle)
-    assert rounds.postpone(read, busy), "another link is waiting"
-    assert reads == []
-    await asyncio.sleep(1)
-    assert [round((each.result() - began) * 1000) for each in reads] == [ROUND, ROUND]
-    assert rounds_at == [0, ROUND]
-    assert not rounds.postpone(read, idle), "it is quiet again"
-    running.cancel()
-
-
-@virtual
 async def test_a_busy_link_does_not_wait_if_it_is_alone():
     events = await history((0, "abcd", 10))
     assert events == [(0, "a"), (0, "published"), (10, "b"), (20, "c"), (30, "d")]

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import gc
-import socket
 from contextlib import asynccontextmanager
 from functools import partial
 
@@ -55,47 +54,6 @@ async def channel_to(address, tls):
 async def answer(stream, message):
     await stream.send(message)
     return await stream.receive()
-
-
-@asynccontextmanager
-async def postponing(tls, handler=echo):
-    """Yield a server, a stream whose reads are all postponed, and a queue of these reads."""
-    reads = asyncio.Queue()
-    async with serving(tls, handler) as (server, address), channel_to(address, tls) as channel:
-        stream = await channel.open(ECHO)
-        assert await answer(stream, b"first") == b"first"
-        channel.postpone_reads(lambda read: reads.put_nowait(read) or True)
-        async with asyncio.timeout(30):
-            yield server, stream, reads
-
-
-async def test_postponed_data_is_delivered_when_its_read_is_called(tls):
-    async with postponing(tls) as (_, stream, reads):
-        answered = asyncio.ensure_future(answer(stream, b"a"))
-        read = await reads.get()
-        await asyncio.sleep(0.05)
-        assert not answered.done()
-        read()
-        assert await answered == b"a"
-
-
-async def test_postponed_data_is_delivered_in_order_as_soon_as_more_arrives(tls):
-    async with postponing(tls) as (_, stream, reads):
-        await stream.send(b"a")
-        read = await reads.get()
-        await stream.send(b"b")
-        assert [await stream.receive(), await stream.receive()] == [b"a", b"b"]
-        read()  # too late, and harmless
-        assert reads.empty()
-
-
-async def test_postponed_data_is_not_lost_if_the_far_end_closes(tls):
-    async with postponing(tls) as (server, stream, reads):
-        await stream.send(b"a")
-        await reads.get()
-        for connection in list(server._connections):
-            connection._transport.get_extra_info("socket").shutdown(socket.SHUT_WR)
-        assert await stream.receive() == b"a"
 
 
 class Wire(asyncio.Transport):
