@@ -32,8 +32,8 @@ from peerd.transport.log_limit import LogLimit
 from peerd.xds.connections import ConnectionRegistry, TypeView, type_views
 from peerd.xds.core.messages import ProtocolError
 from peerd.xds.core.names import Interest
+from peerd.xds.core.replies import TypeStatus
 from peerd.xds.core.server import DeltaServer, Outgoing
-from peerd.xds.core.subscription import TypeStatus
 from peerd.xds.stream import DeltaStream
 
 log = structlog.get_logger(__name__)

@@ -12,7 +12,7 @@ from peerd.model.identity import Caller, CallerKind
 from peerd.model.record import Record
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.core.messages import Node
-from peerd.xds.core.subscription import TypeStatus
+from peerd.xds.core.replies import TypeStatus
 
 
 class HistogramView(Record, frozen=True):

@@ -160,7 +160,7 @@ def one_stream(mutator, outcomes):
     driver.publish(*WORLD)
     counted = 0
     for turn in range(PER_STREAM):
-        nonces = [nonce for each in driver.server._ordered for nonce in each.outstanding]
+        nonces = [nonce for each in driver.server._ordered for nonce in each.replies.outstanding]
         message = mutator.next(nonces)
         try:
             request = parse_delta_request(message)

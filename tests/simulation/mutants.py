@@ -15,12 +15,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 ROOMS = ("peerd/xds/core", "peerd/peering")
 FILES = ("peerd/peering/core/steady.py", "peerd/xds/withholding.py", "peerd/xds/window.py")
-LEFT_OUT = (
-    "debug.py",
-    "source.py",
-    "errors.py",
-    "__init__.py",
-)  # debug pages, and modules that only define types
+LEFT_OUT = ("debug.py", "errors.py", "__init__.py")  # debug pages, and modules that only define types
 
 GUARD, STATE, TIMER = "guard dropped", "next state swapped", "timer removed"
 

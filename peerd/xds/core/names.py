@@ -80,26 +80,38 @@ class Names:
         if subscription.wildcard:
             return
         for token in tokens:
-            if token not in subscription.tokens:
-                if len(subscription.tokens) >= NAMES_PER_STREAM.value:
+            if token not in subscription.named.tokens:
+                if len(subscription.named.tokens) >= NAMES_PER_STREAM.value:
                     hit(NAMES_PER_STREAM)
                     raise LimitExceededError(
                         f"{subscription.type_url}: more than {NAMES_PER_STREAM.value} names on one stream;"
                         " subscribe to the wildcard instead"
                     )
-                subscription.tokens.add(token)
+                subscription.named.tokens.add(token)
                 self._interest.follow(subscription.type_url, token, self._stream)
 
     def ask(self, subscription: Subscription, name: str) -> None:
         """Record that the client subscribes to *name*. The client gets an answer, then every change."""
-        subscription.subscribed.add(name)
-        subscription.keys[name] = None
+        subscription.named.subscribed.add(name)
+        subscription.named.keys[name] = None
         self.follow(subscription, (name,))
 
-    def unfollow(self, subscription: Subscription, name: str) -> None:
-        if name not in subscription.subscribed:
-            tokens = subscription.tokens & {name, *member_groups(subscription, name)}
-            subscription.tokens -= tokens
+    def unsubscribe(self, subscription: Subscription, name: str) -> None:
+        if name not in subscription.named.subscribed:
+            return
+        subscription.named.subscribed.discard(name)
+        if subscription.wildcard:
+            # The wildcard still covers this name, so xDS requires that we send its state again.
+            subscription.named.keys[name] = None
+        else:
+            subscription.named.keys.pop(name, None)
+            subscription.named.held.pop(name, None)
+            self._unfollow(subscription, name)
+
+    def _unfollow(self, subscription: Subscription, name: str) -> None:
+        if name not in subscription.named.subscribed:
+            tokens = subscription.named.tokens & {name, *_member_groups(subscription, name)}
+            subscription.named.tokens -= tokens
             self._interest.leave(subscription.type_url, tokens, self._stream)
 
     def close(self, subscriptions: Iterable[Subscription]) -> None:
@@ -110,12 +122,24 @@ class Names:
 
     def forget(self, subscription: Subscription) -> None:
         """Forget all names, because a wildcard subscription begins or the stream ends."""
-        self._interest.leave(subscription.type_url, subscription.tokens, self._stream)
-        subscription.tokens, subscription.dirty, subscription.held = set(), set(), {}
+        self._interest.leave(subscription.type_url, subscription.named.tokens, self._stream)
+        named = subscription.named
+        named.tokens, named.dirty, named.held = set(), set(), {}
 
-    def hold(self, subscription: Subscription, name: str, version: str) -> None:
-        subscription.held[name] = version
-        self.follow(subscription, (name, *member_groups(subscription, name)))
+    def hold(
+        self, subscription: Subscription, name: str, version: str, *, is_equal: bool, is_kept: bool
+    ) -> None:
+        """Record that a resuming client has *name*. *is_kept* means that its changes are withheld."""
+        groups = _member_groups(subscription, name)
+        subscription.named.held[name] = version
+        self.follow(subscription, (name, *groups))
+        self.mark(subscription, groups if is_kept else (*groups, name))  # the groups may have new members
+        if is_equal or is_kept:
+            subscription.named.keys.pop(name, None)  # the client has it, so a request needs no answer
+
+    def mark(self, subscription: Subscription, tokens: Iterable[str]) -> None:
+        """Look for changes of *tokens* in the next answer."""
+        subscription.named.dirty.update(tokens)
 
     def first(self, subscription: Subscription, node: Node) -> tuple[Frame, ...]:
         """Return the first answer. It is always sent, even if it has no resources.
@@ -126,7 +150,7 @@ class Names:
         groups = subscription.rules.own_groups
         own = groups(node) if groups is not None else ()
         self.follow(subscription, own)
-        subscription.dirty.update(own)
+        self.mark(subscription, own)
         return self.answer(subscription, always=True)
 
     def answer(self, subscription: Subscription, *, always: bool = False) -> tuple[Frame, ...]:
@@ -138,8 +162,8 @@ class Names:
         removals = {name: None for name in subscription.removals if subscription.get(name) is None}
         puts.update(dict.fromkeys(name for name in subscription.removals if name not in removals))
         subscription.removals = ()
-        keys, subscription.keys = subscription.keys, {}
-        dirty, subscription.dirty = subscription.dirty, set()
+        keys, subscription.named.keys = subscription.named.keys, {}
+        dirty, subscription.named.dirty = subscription.named.dirty, set()
         for key in keys:
             names = source.resolve(key)
             if key not in names:
@@ -152,7 +176,7 @@ class Names:
             subscription.cursor = source.revision
         if not (puts or removals or always):
             return ()
-        subscription.repeat(puts)
+        subscription.replies.repeat(puts)
         view = None if subscription.wildcard else subscription.view
         return source.answer(subscription.span("d"), puts, removals, aliases=True, view=view)
 
@@ -163,12 +187,12 @@ class Names:
         removals: dict[str, None],
         dirty: Iterable[str],
     ) -> None:
-        source, held = subscription.source, subscription.held
+        source, held = subscription.source, subscription.named.held
         for token in dirty:
             if token in held and source.get(token) is None and not keep_back(subscription, (), (token,)):
                 del held[token]
                 removals[token] = None
-                self.unfollow(subscription, token)
+                self._unfollow(subscription, token)
             for name in (*source.resolve(token), *source.members(token)):
                 resource = subscription.get(name)
                 if resource is None or held.get(name) == resource.version:
@@ -181,7 +205,7 @@ class Names:
 
         For each name that is new to the client, add the members of its `member_groups` to *puts*.
         """
-        source, held = subscription.source, subscription.held
+        source, held = subscription.source, subscription.named.held
         waiting = list(puts)
         while waiting:
             name = waiting.pop()
@@ -191,7 +215,7 @@ class Names:
             known, held[name] = name in held, resource.version
             if known and not resource.resend_group:
                 continue
-            groups = member_groups(subscription, name)
+            groups = _member_groups(subscription, name)
             self.follow(subscription, (name, *groups))
             for member in (member for group in groups for member in source.members(group)):
                 if member not in puts and (resource.resend_group or member not in held):
@@ -199,7 +223,7 @@ class Names:
                     waiting.append(member)
 
 
-def member_groups(subscription: Subscription, name: str) -> tuple[str, ...]:
+def _member_groups(subscription: Subscription, name: str) -> tuple[str, ...]:
     """Return the groups that belong to *name*. A client that gets *name* also gets their members."""
     groups = subscription.rules.member_groups
     return groups(name) if groups is not None else ()

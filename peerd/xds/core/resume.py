@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 
 from peerd.xds.core import wildcard
 from peerd.xds.core.messages import MalformedMessageError
-from peerd.xds.core.names import Names, member_groups
+from peerd.xds.core.names import Names
 from peerd.xds.core.protobuf import read_map_entry
 from peerd.xds.core.rules import Offer
-from peerd.xds.core.subscription import Event, State, Subscription
+from peerd.xds.core.subscription import Event, Start, State, Subscription
 from peerd.xds.core.wildcard import withhold
 
 _OFFERS = {Offer.NONE: Event.VERSIONS, Offer.EQUAL: Event.EQUAL, Offer.WANTED: Event.WANTED}
@@ -20,7 +20,7 @@ class Resuming:
 
     def __init__(self, names: Names) -> None:
         self._names = names
-        self._waiting: dict[str, Subscription] = {}
+        self._waiting: dict[str, tuple[Subscription, Sequence[bytes]]] = {}
 
     @property
     def waiting(self) -> bool:
@@ -37,22 +37,15 @@ class Resuming:
             LimitExceededError: too many names in an on-demand subscription.
         """
         subscription.puts = subscription.removals = subscription.late = ()
-        subscription.lacking = frozenset()
-        subscription.resumed = subscription.whole = False
         subscription.queue = ()
         self._waiting.pop(subscription.type_url, None)
         resume = subscription.rules.resume
         offer = resume.judge(subscription.type_url, versions) if resume else Offer.NONE
-        subscription.offer = offer
-        if offer is Offer.NONE and not versions:
-            subscription.move(Event.PLAIN)
-            return
-        subscription.move(_OFFERS[offer])
-        subscription.resumed = True
-        subscription.compared = subscription.source.revision
+        resumed = offer is not Offer.NONE or bool(versions)
+        subscription.start = Start(offer, resumed, subscription.source.revision)
+        subscription.move(_OFFERS[offer] if resumed else Event.PLAIN)
         if subscription.state is State.COMPARING:
-            subscription.versions = versions
-            self._waiting[subscription.type_url] = subscription
+            self._waiting[subscription.type_url] = subscription, versions
             if len(versions) <= wildcard.SLICE and subscription.source.indexed:
                 for _ in self.compare():
                     pass
@@ -63,8 +56,7 @@ class Resuming:
         The caller must run the iterator to its end. Raises the same errors as `begin`.
         """
         while self._waiting:
-            _, subscription = self._waiting.popitem()
-            versions, subscription.versions = subscription.versions, ()
+            _, (subscription, versions) = self._waiting.popitem()
             try:
                 if subscription.wildcard:
                     yield from wildcard.compare(subscription, versions)
@@ -103,7 +95,7 @@ class Resuming:
             elif not self._holds(subscription, name, ""):
                 removals.append(name)
         subscription.removals = tuple(removals)
-        subscription.compared = subscription.source.revision
+        subscription.start.compared = subscription.source.revision
 
     def _holds(self, subscription: Subscription, name: str, version: str) -> bool:
         """Follow *name*; the client has this *version* of it. Return False if the client must remove it."""
@@ -112,10 +104,5 @@ class Resuming:
         kept = not equal and bool(withhold(subscription, (name,)))
         if present is None and not kept:
             return False
-        self._names.hold(subscription, name, version)
-        subscription.dirty.update(member_groups(subscription, name))  # these groups may have new members
-        if equal or kept:
-            subscription.keys.pop(name, None)  # the client has this name, so requests for it need no answer
-        if not kept:
-            subscription.dirty.add(name)
+        self._names.hold(subscription, name, version, is_equal=equal, is_kept=kept)
         return True

@@ -23,10 +23,11 @@ from peerd.xds.core.messages import (
 from peerd.xds.core.names import Interest, Names
 from peerd.xds.core.order import Order
 from peerd.xds.core.protobuf import map_entry, numbered_field
+from peerd.xds.core.replies import TypeStatus
 from peerd.xds.core.resume import Resuming
 from peerd.xds.core.rules import TypeRules
-from peerd.xds.core.source import Source
-from peerd.xds.core.subscription import DUE, LIVE, Event, State, Subscription, TypeStatus
+from peerd.xds.core.store import ResourceStore
+from peerd.xds.core.subscription import DUE, LIVE, Event, State, Subscription
 from peerd.xds.core.wildcard import release
 
 WILDCARD = "*"
@@ -75,7 +76,7 @@ class DeltaServer:
 
     def __init__(
         self,
-        source: Source,
+        source: ResourceStore,
         rules: Mapping[str, TypeRules],
         interest: Interest,
         *,
@@ -131,7 +132,7 @@ class DeltaServer:
         subscription = self._by_url.get(type_url)
         if subscription is None or not nonce:
             return False
-        if not subscription.acknowledge(nonce, now):
+        if not subscription.replies.acknowledge(nonce, now, subscription.get):
             self._stale()
         return True
 
@@ -152,7 +153,7 @@ class DeltaServer:
     def affected(self, type_url: str, token: str) -> None:
         """Record that a resource with a followed *token* changed; `Interest` calls this."""
         self._idle_at = -1
-        self._subscriptions[type_url].dirty.add(token)
+        self._by_name.mark(self._subscriptions[type_url], (token,))
 
     # -- responses ----------------------------------------------------------------------------------------
 
@@ -216,7 +217,7 @@ class DeltaServer:
         if self._writing is not None:
             subscription, nonce = self._writing
             if subscription is not None:
-                subscription.written(nonce, now)
+                subscription.replies.written(nonce, now)
             self._writing = None
 
     def check(self, now: float) -> None:
@@ -225,7 +226,7 @@ class DeltaServer:
             hit(self._write_deadline)
             raise OverdueError(f"a response was not read within {self._write_deadline.value} s")
         for subscription in self._ordered:
-            for nonce, outstanding in subscription.outstanding.items():
+            for nonce, outstanding in subscription.replies.outstanding.items():
                 if outstanding.written is not None and now - outstanding.written > self._ack_overdue.value:
                     hit(self._ack_overdue)
                     raise OverdueError(
@@ -241,14 +242,14 @@ class DeltaServer:
         has_news, self._idle_at = False, -1
         for subscription in self._ordered:
             if subscription.look(self.node) and not subscription.wildcard:
-                subscription.dirty |= subscription.subscribed
+                self._by_name.mark(subscription, subscription.named.subscribed)
                 has_news = True
             names, get = release(subscription), subscription.source.get
             if subscription.wildcard:
                 subscription.puts += tuple(name for name in names if get(name) is not None)
                 subscription.removals += tuple(name for name in names if get(name) is None)
             else:
-                subscription.dirty.update(names)
+                self._by_name.mark(subscription, names)
             has_news = has_news or bool(names)
         return has_news
 
@@ -265,7 +266,7 @@ class DeltaServer:
         return sum(len(subscription.withheld) for subscription in self._ordered)
 
     def statuses(self) -> tuple[TypeStatus, ...]:
-        return tuple(subscription.status() for subscription in self._ordered)
+        return tuple(each.replies.status(each.type_url, wildcard=each.wildcard) for each in self._ordered)
 
     # -- parts of `receive` -------------------------------------------------------------------------------
 
@@ -292,7 +293,7 @@ class DeltaServer:
 
     def _answered(self, subscription: Subscription, request: DeltaRequest, now: float) -> bool:
         if request.error is None:
-            current = subscription.acknowledge(request.nonce, now)
+            current = subscription.replies.acknowledge(request.nonce, now, subscription.get)
         else:
             current = subscription.reject(request.nonce, request.error, now)
         if not current:
@@ -310,26 +311,18 @@ class DeltaServer:
         )
         if had and not subscription.wildcard:
             subscription.cursor = subscription.source.revision
-            self._by_name.follow(subscription, subscription.subscribed)
+            self._by_name.follow(subscription, subscription.named.subscribed)
         versions = request.versions
-        if subscription.wildcard and not had and (subscription.held or subscription.removals):
+        if subscription.wildcard and not had and (subscription.named.held or subscription.removals):
             # The client already has resources that it got on demand. Resume with their versions.
-            held = (map_entry(name, version) for name, version in subscription.held.items())
+            held = (map_entry(name, version) for name, version in subscription.named.held.items())
             versions = (*versions, *held, *(map_entry(name, "") for name in subscription.removals))
             self._by_name.forget(subscription)
         for name in request.subscribe:
             if name != WILDCARD and not subscription.rules.own_only:
                 self._by_name.ask(subscription, name)
         for name in request.unsubscribe:
-            if name in subscription.subscribed:
-                subscription.subscribed.discard(name)
-                if subscription.wildcard:
-                    # The wildcard still covers this name, so xDS requires that we send its state again.
-                    subscription.keys[name] = None
-                else:
-                    subscription.keys.pop(name, None)
-                    subscription.held.pop(name, None)
-                    self._by_name.unfollow(subscription, name)
+            self._by_name.unsubscribe(subscription, name)
         if begins:
             self._resuming.begin(subscription, versions)
 
@@ -337,7 +330,7 @@ class DeltaServer:
 
     def _send(self, subscription: Subscription, *, first: bool, now: float) -> Outgoing:
         frame, subscription.queue = subscription.queue[0], subscription.queue[1:]
-        subscription.sending(frame)
+        subscription.replies.sending(frame.nonce, subscription.base, is_last=not subscription.queue)
         self._writing, self.writing_since = (subscription, frame.nonce), now
         return Outgoing(subscription.type_url, frame, first)
 
@@ -371,16 +364,15 @@ class DeltaServer:
         else:
             frames = self._by_name.first(subscription, self.node)
         subscription.cursor = subscription.source.revision
-        subscription.resumed = False
         return frames + self._notice(subscription, "s")
 
     def _live(self, subscription: Subscription, now: float) -> tuple[Frame, ...]:
-        if subscription.keys or (subscription.dirty and not subscription.wildcard):
+        if subscription.named.keys or (subscription.named.dirty and not subscription.wildcard):
             return self._by_name.answer(subscription)
         if not subscription.wildcard:
             subscription.cursor = subscription.source.revision
             return ()
-        if subscription.rules.waits_for_ack and subscription.outstanding:
+        if subscription.rules.waits_for_ack and subscription.replies.outstanding:
             return ()
         if subscription.puts or subscription.removals:
             return wildcard.released(subscription)
@@ -392,5 +384,5 @@ class DeltaServer:
         resume = subscription.rules.resume
         if resume is None:
             return ()
-        notice = resume.notice(subscription.type_url, subscription.offer)
+        notice = resume.notice(subscription.type_url, subscription.start.offer)
         return subscription.source.notice(subscription.span(prefix), (notice,))

@@ -1,16 +1,13 @@
-"""The state of one subscription: what the client has, what was sent, and which ACKs and NACKs came back."""
+"""The state of one subscription: what the client has, and what is still to be sent."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
 from enum import Enum
 
-import msgspec
-
-from peerd.limits import REJECTIONS_PER_STREAM, hit
-from peerd.model.record import Record
 from peerd.model.resource import Frame, Resource
+from peerd.xds.core.collection import Collection
 from peerd.xds.core.messages import Node, UnexpectedRequestError
+from peerd.xds.core.replies import Replies
 from peerd.xds.core.rules import Offer, TypeRules, View
-from peerd.xds.core.source import TypeSource
 
 
 class State(Enum):
@@ -54,124 +51,52 @@ TRANSITIONS: dict[tuple[State, Event], State] = {
 DUE, LIVE = State.DUE, State.LIVE
 
 
-class Outstanding(msgspec.Struct, gc=False):
-    """A response that the client has not ACKed or NACKed yet."""
+@dataclass(slots=True)
+class Start:
+    """How the client began, for its first answer. `resume.py` makes a new one at each beginning."""
 
-    base: int  # the client's cursor before this response
-    again: tuple[str, ...]  # names that were sent again although the client may have rejected them
-    written: float | None = None  # the time when the write ended; None during the write
-
-
-class Rejection(Record, frozen=True):
-    """Which version of a resource the client rejected ("" if unknown), and why."""
-
-    version: str
-    reason: str
+    offer: Offer = Offer.NONE
+    resumed: bool = False  # the client started with versions or a digest
+    compared: int = 0  # the revision with which the client's versions were compared
+    lacking: frozenset[str] = frozenset()  # names in `puts` that the client lacks entirely
+    whole: bool = False  # the client needs all resources, and there are many
 
 
-class TypeStatus(Record, frozen=True):
-    """A subscription for status pages. Times are monotonic seconds; nonces are empty at first."""
+@dataclass(slots=True)
+class OnDemand:
+    """The single names that the client asked for. Only `names.py` changes them."""
+
+    subscribed: set[str] = field(default_factory=set)  # requested names
+    keys: dict[str, None] = field(default_factory=dict)  # requested names without an answer yet, in order
+    tokens: set[str] = field(default_factory=set)  # names, aliases and groups that the stream follows
+    held: dict[str, str] = field(default_factory=dict)  # name -> version that the client has
+    dirty: set[str] = field(default_factory=set)  # tokens with changes to send
+
+
+@dataclass(slots=True, eq=False)
+class Subscription:
+    """The subscription of one stream to one type. `server.py` drives it."""
 
     type_url: str
-    wildcard: bool
-    sent: str
-    sent_at: float | None
-    acked: str
-    acked_at: float | None
-    error: str
-    error_at: float | None
-    rejections: tuple[tuple[str, str], ...]
-    outstanding: int
-
-
-class Subscription:
-    """The subscription of one stream to one type. `server.py` drives it.
-
-    The class uses `__slots__` for speed, because each push visits all streams.
-    """
-
-    __slots__ = (
-        "_accepted",
-        "_acked",
-        "_acked_at",
-        "_again",
-        "_error",
-        "_error_at",
-        "_lags",
-        "_own",
-        "_sent",
-        "_sent_at",
-        "answers",
-        "asked_at",
-        "base",
-        "compared",
-        "cursor",
-        "dirty",
-        "held",
-        "keys",
-        "lacking",
-        "late",
-        "offer",
-        "outstanding",
-        "puts",
-        "queue",
-        "rejections",
-        "removals",
-        "removed",
-        "resumed",
-        "rules",
-        "source",
-        "state",
-        "subscribed",
-        "tokens",
-        "type_url",
-        "versions",
-        "view",
-        "whole",
-        "wildcard",
-        "withheld",
-    )
-
-    def __init__(self, type_url: str, rules: TypeRules, source: TypeSource, now: float) -> None:
-        self.type_url = type_url
-        self.rules = rules
-        self.source = source
-        self.asked_at = now
-        self._lags = bool(rules.removals_after)
-        self.state = State.NEW
-        self.view: View | None = None
-        self._own: frozenset[str] = frozenset()  # its own groups, if `rules.own_only`
-        self.wildcard = False
-        self.base = 0  # the cursor before the answer in `queue`
-        self.cursor = 0  # the revision that the client has after it applies everything that was sent
-        self.removed = 0  # like `cursor`, but for removals that are sent separately
-        self.answers = 0  # counts the responses built only for this stream, to make their nonces unique
-        self.queue: tuple[Frame, ...] = ()  # the messages of an answer that are not sent yet
-        self.outstanding: dict[str, Outstanding] = {}
-        self._again: tuple[str, ...] = ()
-        self.rejections: dict[str, Rejection] = {}
-        self._accepted = 0
-        # For the first answer.
-        self.versions: Sequence[bytes] = ()  # the client's versions, not yet compared
-        self.puts: tuple[str, ...] = ()
-        self.removals: tuple[str, ...] = ()
-        self.lacking: frozenset[str] = frozenset()  # names in `puts` that the client lacks entirely
-        self.whole = False  # the client needs all resources, and there are many
-        self.resumed = False  # the client started with versions or a digest
-        self.compared = 0  # the revision with which the client's versions were compared
-        self.offer = Offer.NONE
-        self.late: tuple[str, ...] = ()  # removals found during a resume; they wait for another type's ACK
-        self.withheld: dict[str, object] = {}  # name -> our cluster's definition when withholding began
-        # For an on-demand subscription.
-        self.keys: dict[str, None] = {}  # requested names without an answer yet, in order
-        self.subscribed: set[str] = set()  # requested names
-        self.tokens: set[str] = set()  # names, aliases and groups that the stream follows
-        self.held: dict[str, str] = {}  # name -> version that the client has
-        self.dirty: set[str] = set()  # tokens with changes to send
-        self._sent = self._acked = self._error = ""
-        self._sent_at: float | None = None
-        self._acked_at: float | None = None
-        self._error_at: float | None = None
+    rules: TypeRules
+    source: Collection
+    asked_at: float
+    state: State = State.NEW
+    wildcard: bool = False
+    view: View | None = None
+    start: Start = field(default_factory=Start)
+    named: OnDemand = field(default_factory=OnDemand)
+    replies: Replies = field(default_factory=Replies)
+    cursor: int = 0  # the revision that the client has after it applies everything that was sent
+    removed: int = 0  # like `cursor`, but for removals that are sent separately
+    queue: tuple[Frame, ...] = ()  # the messages of an answer that are not sent yet
+    base: int = 0  # the cursor before the answer in `queue`
+    puts: tuple[str, ...] = ()  # these and `removals` are due, although the change log does not list them
+    removals: tuple[str, ...] = ()
+    late: tuple[str, ...] = ()  # removals that wait for another type's ACK
+    withheld: dict[str, object] = field(default_factory=dict)  # name -> our definition when withholding began
+    _own: frozenset[str] = frozenset()  # its own groups, if `rules.own_only`
+    _answers: int = 0  # counts the responses built only for this stream, to make their nonces unique
 
     def get(self, name: str) -> Resource | None:
         """Return a resource as this client sees it, or None."""
@@ -201,10 +126,10 @@ class Subscription:
         if (
             self.state is not LIVE
             or log.newest > self.cursor
-            or (self._lags and (self.late or log.newest_removal > self.removed))
+            or (self.rules.removals_after and (self.late or log.newest_removal > self.removed))
             or self.queue
-            or self.keys
-            or self.dirty
+            or self.named.keys
+            or self.named.dirty
             or self.puts
             or self.removals
         ):
@@ -214,102 +139,14 @@ class Subscription:
 
     def settled(self) -> int:
         """Return the revision up to which the client has accepted everything."""
-        if not self.rejections:
-            if self.outstanding:
-                self._accepted = next(iter(self.outstanding.values())).base
-            elif not self.queue:
-                self._accepted = self.cursor
-        return self._accepted
+        return self.replies.settled(None if self.queue else self.cursor)
 
     def span(self, prefix: str) -> str:
         """Return the part that makes a nonce unique, for a response that is built only for this stream."""
-        self.answers += 1
-        return f"{prefix}{self.answers}"
-
-    def sending(self, frame: Frame) -> None:
-        self._sent = frame.nonce
-        self.outstanding[frame.nonce] = Outstanding(self.base, self._again)
-        if not self.queue:
-            self._again = ()
-
-    def written(self, nonce: str, now: float) -> None:
-        """Record that the whole response was sent. The client's ACK may have arrived earlier."""
-        self._sent_at = now
-        outstanding = self.outstanding.get(nonce)
-        if outstanding is not None:
-            outstanding.written = now
-
-    def acknowledge(self, nonce: str, now: float) -> bool:
-        """Record the ACK of *nonce*, which also covers earlier responses. Return False for a stale nonce."""
-        if not self._answer(nonce):
-            return False
-        self._acked, self._acked_at = nonce, now
-        if self.rejections:
-            self._forget_rejections()
-        return True
+        self._answers += 1
+        return f"{prefix}{self._answers}"
 
     def reject(self, nonce: str, error: str, now: float) -> bool:
-        """Record the NACK of *nonce* (wire-contract §1.4). Return False for a stale nonce."""
-        self.settled()
-        if not self._answer(nonce):
-            return False
-        self._error, self._error_at = error, now
-        for name, reason in self._reasons(error):
-            resource = self.get(name) if name else None
-            if len(self.rejections) >= REJECTIONS_PER_STREAM.value and name not in self.rejections:
-                hit(REJECTIONS_PER_STREAM)
-                continue
-            self.rejections[name] = Rejection(resource.version if resource else "", reason)
-        return True
-
-    def repeat(self, names: Iterable[str]) -> None:
-        """Record that the next response repeats *names*.
-
-        The client's ACK or NACK of that response replaces earlier rejections of these names.
-        """
-        self._again = tuple(names)
-
-    def status(self) -> TypeStatus:
-        return TypeStatus(
-            self.type_url,
-            self.wildcard,
-            self._sent,
-            self._sent_at,
-            self._acked,
-            self._acked_at,
-            self._error if self.rejections else "",
-            self._error_at if self.rejections else None,
-            tuple((name, rejection.reason) for name, rejection in self.rejections.items()),
-            len(self.outstanding),
-        )
-
-    def _answer(self, nonce: str) -> bool:
-        if nonce not in self.outstanding:
-            return False
-        for earlier in [*self.outstanding]:
-            for name in self.outstanding.pop(earlier).again:
-                self.rejections.pop(name, None)
-            if earlier == nonce:
-                break
-        return True
-
-    def _forget_rejections(self) -> None:
-        """After an ACK, forget the rejection of each resource that has changed since it was rejected."""
-        for name, rejection in list(self.rejections.items()):
-            resource = self.get(name)
-            if (resource.version if resource else "") != rejection.version or not name:
-                del self.rejections[name]
-
-    def _reasons(self, error: str) -> Iterator[tuple[str, str]]:
-        """Split `name: reason; name: reason`. A part with no known name continues the previous reason."""
-        name = ""
-        reason: list[str] = []
-        for part in error.split("; "):
-            candidate, colon, rest = part.partition(": ")
-            if colon and self.source.get(candidate) is not None:
-                if name or reason:
-                    yield name, "; ".join(reason)
-                name, reason = candidate, [rest]
-            elif part:
-                reason.append(part)
-        yield name, "; ".join(reason)
+        """Record the NACK of *nonce*. Return False for a stale nonce."""
+        self.settled()  # the revision stays there while anything is rejected
+        return self.replies.reject(nonce, error, now, self.get, self.source.get)

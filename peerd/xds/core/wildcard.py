@@ -79,7 +79,7 @@ def compare(subscription: Subscription, versions: Sequence[bytes]) -> Iterator[N
     """Compare *versions* in slices to find what the client lacks. Bad entries raise ValueError."""
     source = subscription.source
     # Later changes will be read from the change log.
-    subscription.compared = source.revision
+    subscription.start.compared = source.revision
     difference = yield from source.compare(versions)
     kept = withhold(subscription, (*difference.removals, *difference.differing))
     puts, removals = difference.lacking + difference.differing, difference.removals
@@ -89,8 +89,8 @@ def compare(subscription: Subscription, versions: Sequence[bytes]) -> Iterator[N
         puts = tuple(name for name in puts if name not in kept)
         removals = tuple(name for name in removals if name not in kept)
     subscription.puts, subscription.removals = puts, removals
-    subscription.lacking = frozenset(difference.lacking)
-    subscription.whole = difference.whole and not kept
+    subscription.start.lacking = frozenset(difference.lacking)
+    subscription.start.whole = difference.whole and not kept
 
 
 def _revived(subscription: Subscription, puts: tuple[str, ...]) -> Generator[None, None, tuple[str, ...]]:
@@ -107,9 +107,9 @@ def _revived(subscription: Subscription, puts: tuple[str, ...]) -> Generator[Non
 
 def first(subscription: Subscription) -> tuple[Frame, ...]:
     source = subscription.source
-    since, subscription.removed = subscription.compared, source.revision
-    subscription.repeat(list(subscription.rejections))
-    if not subscription.resumed:
+    since, subscription.removed = subscription.start.compared, source.revision
+    subscription.replies.repeat(list(subscription.replies.rejections))
+    if not subscription.start.resumed:
         return source.snapshot()
     # Send the result of the comparison, and the changes since the comparison began. If a name was created
     # and removed in that time, send its removal too. The name may have existed at the moment when the
@@ -119,14 +119,14 @@ def first(subscription: Subscription) -> tuple[Frame, ...]:
     removals = tuple(
         name
         for name in dict.fromkeys((*subscription.removals, *gone))
-        if source.get(name) is None and name not in subscription.lacking and name not in kept
+        if source.get(name) is None and name not in subscription.start.lacking and name not in kept
     )
-    whole = subscription.whole and not kept
+    whole = subscription.start.whole and not kept
     # Half of all resources may differ, so this must be fast. `answer` leaves out removed names.
     puts = () if whole else tuple(dict.fromkeys((*subscription.puts, *net.puts)))
     if kept:
         puts = tuple(name for name in puts if name not in kept)
-    subscription.puts, subscription.removals, subscription.lacking = (), (), frozenset()
+    subscription.puts, subscription.removals, subscription.start.lacking = (), (), frozenset()
     if subscription.rules.removals_after:
         subscription.late, removals = removals, ()
     if whole:
@@ -145,7 +145,7 @@ def released(subscription: Subscription) -> tuple[Frame, ...]:
     subscription.puts = subscription.removals = ()
     if subscription.rules.removals_after:
         subscription.late, removals = (*subscription.late, *removals), ()
-    subscription.repeat(puts)
+    subscription.replies.repeat(puts)
     return source.answer(subscription.span("h"), puts, removals) if puts or removals else ()
 
 
