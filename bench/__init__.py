@@ -1,1 +1,1 @@
-"""Benchmarks: `make bench` lists them, `make bench NAME=startup` runs one."""
+"""Benchmarks: `make bench` lists them, `make bench NAME=peering` runs one."""

@@ -32,7 +32,7 @@ def run(arguments: list[str]) -> int:
         return 0
     if len(arguments) != 1 or arguments[0] not in benchmarks:
         known = ", ".join(benchmarks)
-        print(f"no benchmark {' '.join(arguments)!r}; the benchmarks are: {known}", file=sys.stderr)
+        print(f"The benchmark {' '.join(arguments)!r} does not exist. Choose from: {known}", file=sys.stderr)
         return 2
     code = importlib.import_module(f"bench.{arguments[0].replace('-', '_')}").main()
     return int(code)

@@ -18,12 +18,11 @@ LARGE = 100_000
 
 
 class Client:
-    """One stream. It answers every response, and records the latency of each pushed resource."""
+    """One stream. It answers every response."""
 
     def __init__(self, load: "Load", channel: GrpcChannel) -> None:
         self._load = load
         self._channel = channel
-        self.first: set[str] = set()
 
     async def run(self, versions: list[bytes]) -> None:
         stream = await self._channel.open(DELTA_METHOD)
@@ -39,12 +38,7 @@ class Client:
             count += 1
             self._load.received(message, first=count <= 2)
             response = discovery.DeltaDiscoveryResponse.FromString(message)
-            if count > 2:
-                now = time.monotonic_ns()
-                self._load.ages += [
-                    (now - int.from_bytes(each.resource.value[:8])) / 1e6 for each in response.resources
-                ]
-            elif len(message) > LARGE and self._load.versions is None:
+            if len(message) > LARGE and self._load.versions is None:
                 self._load.versions = [map_entry(each.name, each.version) for each in response.resources]
             nonce = response.nonce
             del response, message
@@ -66,16 +60,13 @@ class Load:
         self._roots = roots
         self._channels: list[GrpcChannel] = []
         self._tasks: list[asyncio.Task[None]] = []
-        self.ages: list[float] = []
         self.versions: list[bytes] | None = None
-        self._bytes = 0
         self._first_bytes = 0
         self._ready = 0
         self._all_ready = asyncio.Event()
         self._wanted = 0
 
     def received(self, message: bytes, *, first: bool) -> None:
-        self._bytes += len(message)
         if first:
             self._first_bytes += len(message)
 
@@ -88,9 +79,6 @@ class Load:
         match command["op"]:
             case "connect":
                 return await self._connect(command["address"], command["count"], command)
-            case "ages":
-                ages, self.ages = self.ages, []
-                return {"ages": ages}
             case "close":
                 await self._close()
         return usage()

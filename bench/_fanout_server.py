@@ -1,18 +1,16 @@
 """The two servers of bench/fanout: peerd's ADS, and a minimal, tuned grpc.aio server for comparison."""
 
 import asyncio
-import contextlib
-import ctypes
-import gc
 import itertools
 import sys
 import time
-from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from bench._processes import Command, forget_peak, serve, usage
+import grpc
+
+from bench._processes import Command, serve, usage
 from peerd.app.parts import SystemClock
 from peerd.app.run import collect_young_objects, freeze_objects
 from peerd.model.identity import Caller, CallerKind
@@ -33,10 +31,9 @@ PUSHED = 330  # bytes of one push, as measured on istiod
 STATIC = 200  # payload bytes of a resource that never changes; about the size of a Pod's workload
 
 
-def resource(name: str, payload: bytes, type_url: str = ADDRESS) -> ResourceChange:
+def resource(name: str, payload: bytes) -> ResourceChange:
     version = version_of(payload)
-    header = HEADER if type_url == ADDRESS else any_header(type_url)
-    return ResourceChange(type_url, name, Resource(name, version, frame(name, version, header, payload)))
+    return ResourceChange(ADDRESS, name, Resource(name, version, frame(name, version, HEADER, payload)))
 
 
 def stamped(size: int) -> bytes:
@@ -51,8 +48,8 @@ async def anybody(_stream: Stream) -> Caller:
 class Peerd:
     """peerd's real ADS server and store, without sources and derivation."""
 
-    def __init__(self, **store: int) -> None:
-        self.store = ResourceStore((AUTHORIZATION, ADDRESS), "bench", **store)
+    def __init__(self) -> None:
+        self.store = ResourceStore((AUTHORIZATION, ADDRESS), "bench")
         self.registry = ConnectionRegistry()
         self.service = AdsService(
             self.store,
@@ -88,50 +85,25 @@ class Peerd:
         self.store.commit()
         self.service.window.publish()
 
-    def push(self, changes: int) -> None:
-        for _ in range(changes):
-            self.store.commit([resource(f"churn-{next(self._numbers) % 50:02d}", stamped(self._size))])
-
-    def replace(self) -> None:
-        """Replace one of fifty resources, as a rollout replaces Pods. Sometimes change a policy too."""
-        number = next(self._numbers)
-        changes = [
-            ResourceChange(ADDRESS, f"churn-{number - 50}", None),
-            resource(f"churn-{number}", stamped(self._size)),
-        ]
-        if number % 10 == 0:
-            changes += [
-                ResourceChange(AUTHORIZATION, f"ns/churn-{number - 50}", None),
-                resource(f"ns/churn-{number}", stamped(self._size), AUTHORIZATION),
-            ]
-        self.store.commit(changes)
+    def push(self) -> None:
+        self.store.commit([resource(f"churn-{next(self._numbers) % 50:02d}", stamped(self._size))])
 
     def counts(self) -> Command:
         return {
-            "followed": self.service.followed,
             "pushes": sum(self.registry.pushes.values()),
             "bytes": sum(self.registry.pushed_bytes.values()),
-            "streams": len(self.registry),
         }
 
 
 class Bare:
     """A minimal grpc.aio server: it sends each response and reads its ACK."""
 
-    def __init__(self, *, parse: bool) -> None:
+    def __init__(self) -> None:
         self._waiting: list[asyncio.Future[bytes]] = []
         self._pushes = 0
         self._bytes = 0
-        self._streams = 0
-        self._parse = parse
 
     async def start(self, tls: TlsMaterial) -> str:
-        import grpc
-
-        if self._parse:
-            from envoy.service.discovery.v3 import discovery_pb2
-
-            self._request = discovery_pb2.DeltaDiscoveryRequest
         _, service, method = DELTA_METHOD.split("/")
         methods = {method: grpc.stream_stream_rpc_method_handler(self.handle)}
         self._server = grpc.aio.server(
@@ -143,21 +115,9 @@ class Bare:
         await self._server.start()
         return f"127.0.0.1:{port}"
 
-    async def fill(self, count: int) -> None:
-        """Do nothing: this server has no store."""
-
     async def handle(self, _requests: Any, stream: Any) -> None:
-        self._streams += 1
-        try:
-            await self._serve(stream)
-        finally:
-            self._streams -= 1
-
-    async def _serve(self, stream: Any) -> None:
         for type_url in (AUTHORIZATION, ADDRESS):  # ztunnel sends one request for each type
-            request = await stream.read()
-            if self._parse and request:
-                dict(self._request.FromString(request).initial_resource_versions)
+            await stream.read()
             await self._send(stream, response(b"", type_url))
             await stream.read()
         while True:
@@ -172,37 +132,25 @@ class Bare:
         self._pushes += 1
         self._bytes += len(message)
 
-    def push(self, changes: int) -> None:
+    def push(self) -> None:
         waiting, self._waiting = self._waiting, []
-        body = b"".join(frame("churn-00", "0123456789abcdef", HEADER, stamped(190)) for _ in range(changes))
-        message = response(body)
+        message = response(frame("churn-00", "0123456789abcdef", HEADER, stamped(190)))
         for turn in waiting:
             if not turn.done():
                 turn.set_result(message)
 
     def counts(self) -> Command:
-        return {"pushes": self._pushes, "bytes": self._bytes, "streams": self._streams}
+        return {"pushes": self._pushes, "bytes": self._bytes}
 
 
 def response(body: bytes, type_url: str = ADDRESS) -> bytes:
     return body + numbered_field(4, type_url.encode()) + numbered_field(5, b"bench-1000-1001")
 
 
-def open_files() -> int:
-    return len(list(Path("/proc/self/fd").iterdir()))
-
-
 class Control:
     def __init__(self, kind: str, tls: TlsMaterial) -> None:
-        match kind:
-            case "peerd":
-                self._stage: Any = Peerd()
-            case "soak":
-                self._stage = Peerd(log_names=500)
-            case _:
-                self._stage = Bare(parse=kind == "parsing")
+        self._stage: Any = Peerd() if kind == "peerd" else Bare()
         self._tls = tls
-        self._churn: asyncio.Task[None] | None = None
         self._collecting: asyncio.Task[None] | None = None
 
     async def handle(self, command: Command) -> Command:
@@ -217,44 +165,18 @@ class Control:
                 await self._stage.fill(command["count"])
                 return {}
             case "churn":
-                return await self._churned(command["rate"], command["seconds"], command.get("merge", 1))
-            case "churn-on":
-                change = self._stage.replace if command.get("replace") else lambda: self._stage.push(1)
-                self._churn = asyncio.ensure_future(self._forever(command["rate"], change))
-                return {}
-            case "churn-off":
-                assert self._churn is not None
-                self._churn.cancel()
-                with contextlib.suppress(asyncio.CancelledError):
-                    await self._churn
-                return {}
-            case "forget-peak":
-                forget_peak()
-            case "collect":
-                gc.collect()
-                ctypes.CDLL(None).malloc_trim(0)  # release malloc's free memory, so it is not counted
-        return {
-            **usage(),
-            **self._stage.counts(),
-            "tasks": len(asyncio.all_tasks()),
-            "files": open_files(),
-            "blocks": sys.getallocatedblocks(),
-        }
+                return await self._churned(command["rate"], command["seconds"])
+        return usage()
 
-    async def _churned(self, rate: float, seconds: float, merge: int) -> Command:
+    async def _churned(self, rate: float, seconds: float) -> Command:
         before, start = {**usage(), **self._stage.counts()}, time.monotonic()
         turns = int(rate * seconds)
         for turn in range(turns):
             await asyncio.sleep(max(0.0, start + turn / rate - time.monotonic()))
-            self._stage.push(merge)
+            self._stage.push()
         await asyncio.sleep(max(1.0, 1 / rate))  # wait for messages in flight
         after = {**usage(), **self._stage.counts()}
         return {key: after[key] - before[key] for key in ("cpu", "pushes", "bytes")}
-
-    async def _forever(self, rate: float, change: Callable[[], None]) -> None:
-        while True:
-            change()
-            await asyncio.sleep(1 / rate)
 
 
 def main() -> None:

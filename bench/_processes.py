@@ -75,17 +75,7 @@ def serve(handle: Callable[[Command], Awaitable[Command]]) -> None:
 
 
 def usage() -> Command:
-    """Return this process's CPU seconds, its resident bytes, and its peak memory since `forget_peak`."""
+    """Return this process's CPU seconds and resident bytes."""
     times = os.times()
-    status = Path("/proc/self/status").read_text()
-    fields = dict(line.split(":", 1) for line in status.splitlines() if line.startswith("Vm"))
-    return {
-        "cpu": times.user + times.system,
-        "rss": int(fields["VmRSS"].split()[0]) * 1024,
-        "peak": int(fields["VmHWM"].split()[0]) * 1024,
-    }
-
-
-def forget_peak() -> None:
-    """Begin a new measurement of this process's peak memory."""
-    Path("/proc/self/clear_refs").write_text("5")
+    pages = int(Path("/proc/self/statm").read_text().split()[1])
+    return {"cpu": times.user + times.system, "rss": pages * os.sysconf("SC_PAGE_SIZE")}

@@ -18,11 +18,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from bench._hostile import DIALLED, HOST, NETWORK
+from bench._peerd import cpu_seconds, free_ports, make_cas, wait_ready
 from bench._peers import PORT, address
 from bench._processes import Helper
 from bench.figures import Figures, quantile
 from bench.peering import GATEWAY, HEAD, SERVICES, Latencies, resident, serve
-from bench.startup import cpu_seconds, free_ports, make_cas, wait_ready
 from peerd.limits import PEER_RESOURCES, PEER_WORKLOADS
 
 UNLINKED = "unlinked"

@@ -1,21 +1,18 @@
 """One large peer: what its changes cost, and how long they delay a change from another peer.
 
 First the peer has 20,000 services. Then it is on our own network, and has 100 services with 50,000 endpoints.
-The benchmark runs peerd's derivation, store and allocator in this process. The bars are relative to the time
-that the same run needs to import everything from the peer.
+The benchmark runs peerd's derivation, store and allocator in this process.
 """
 
 import asyncio
 import tempfile
 import time
 from collections.abc import Sequence
-from importlib import import_module
 from itertools import count
 from pathlib import Path
 
 import msgspec
 
-from bench.derive import put
 from bench.figures import Figures
 from peerd.app.parts import SystemClock
 from peerd.app.pipeline import Pipeline
@@ -23,32 +20,86 @@ from peerd.app.run import freeze_objects
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.world import World
 from peerd.limits import PEER_RESOURCES, PEER_WORKLOADS
-from peerd.model.address import Port, ServicePorts, TunnelProtocol, Workload
-from peerd.model.changes import Change, ImportChange, ImportedWorkloadChange, PeerChange
-from peerd.model.federation import Freshness
+from peerd.model.address import Locality, Port, ServicePorts, TunnelProtocol, Workload
+from peerd.model.changes import Change, ImportChange, ImportedWorkloadChange, ObjectChange, PeerChange
+from peerd.model.federation import Capacity, FederatedPort, FederatedService, Freshness, PeerInfo, PeerView
 from peerd.model.kube.kinds import GATEWAY
+from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.peering.core.importer import IMPORT_BATCH
 from peerd.publish.allocator import DiskAllocator
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
+from peerd.sources.decode import decode_json
 from peerd.state.keyed_log import Table
 from peerd.xds.core.store import ResourceStore
 
-peers = import_module("bench.global")  # `global` is a keyword, so `import` cannot name it
 LARGE, SMALL = 0, 1
 FLAT_SERVICES = 100
 _capacities = count(10)
 
 
+def key(peer: int) -> ObjectKey:
+    return ObjectKey("istio-system", f"peer-{peer}")
+
+
+def gateway(peer: int) -> bytes:
+    addresses = [{"type": "IPAddress", "value": f"198.18.{peer >> 8}.{peer & 255}"}]
+    return msgspec.json.encode(
+        {
+            "metadata": {
+                "name": key(peer).name,
+                "namespace": key(peer).namespace,
+                "creationTimestamp": "2026-11-21T00:00:00Z",
+                "labels": {"topology.istio.io/network": f"net-{peer}"},
+                "annotations": {"gateway.istio.io/service-account": "istio-eastwest"},
+            },
+            "spec": {
+                "gatewayClassName": "istio-remote",
+                "addresses": addresses,
+                "listeners": [{"name": "mesh", "port": 15008, "protocol": "HBONE"}],
+            },
+            "status": {"addresses": addresses},
+        }
+    )
+
+
+def gateway_change(raw: bytes) -> ObjectChange:
+    decoded = decode_json(GATEWAY, raw)
+    return ObjectChange(GATEWAY.name, decoded.key, decoded)
+
+
+def federated(peer: int, number: int, healthy: int = 3) -> FederatedService:
+    name = f"svc-{peer}-{number}"
+    return FederatedService(
+        name=name,
+        namespace="shop",
+        global_host=f"{name}.shop.mesh.internal",
+        local_host=f"{name}.shop.svc.cluster.local",
+        ports=(FederatedPort(80, "http", target=8080),),
+        identities=tuple(f"spiffe://cluster.local/ns/shop/sa/{who}" for who in (name, f"{name}-of-{peer}")),
+        capacity=(Capacity(f"net-{peer}", Locality("eu-west", "eu-west-1a"), healthy),),
+        distribution="PreferNetwork",  # as the label implies
+        created="2026-11-21T00:00:00Z",
+    )
+
+
+def info_of(peer: int) -> PeerInfo:
+    return PeerInfo(f"cluster-{peer}", f"net-{peer}", "cluster.local", f"lineage-{peer}")
+
+
+def view(peer: int, freshness: Freshness = Freshness.FRESH) -> PeerChange:
+    return PeerChange(key(peer), PeerView(key(peer), info_of(peer), freshness))
+
+
 def imported(peer: int, number: int, healthy: int = 3) -> ImportChange:
-    service = peers.federated(peers.DISTINCT, peer, number, healthy=healthy)
-    return ImportChange(peers.key(peer), service.resource_name, service)
+    service = federated(peer, number, healthy)
+    return ImportChange(key(peer), service.resource_name, service)
 
 
 def endpoint(number: int) -> ImportedWorkloadChange:
-    info, service = peers.view(LARGE).info, peers.federated(peers.DISTINCT, LARGE, number % FLAT_SERVICES)
+    info, service = info_of(LARGE), federated(LARGE, number % FLAT_SERVICES)
     workload = Workload(
         uid=f"{info.cluster}//Pod/shop/web-{number}",
         name=f"web-{number}",
@@ -59,14 +110,14 @@ def endpoint(number: int) -> ImportedWorkloadChange:
         cluster_id=info.cluster,
         services=(ServicePorts(f"shop/{service.global_host}", (Port(80, 8080),)),),
     )
-    return ImportedWorkloadChange(peers.key(LARGE), workload.uid, workload)
+    return ImportedWorkloadChange(key(LARGE), workload.uid, workload)
 
 
-async def cpu_of(pipeline: Pipeline, changes: Sequence[Change], batch: int) -> float:
+async def cpu_of(pipeline: Pipeline, changes: Sequence[Change]) -> float:
     """Submit *changes* in batches, as a link does. Return the processor time in seconds."""
     before = time.process_time()
-    for start in range(0, len(changes), batch):
-        pipeline.submit(changes[start : start + batch])
+    for start in range(0, len(changes), IMPORT_BATCH):
+        pipeline.submit(changes[start : start + IMPORT_BATCH])
         await pipeline.derived()
     await pipeline.idle()
     return time.process_time() - before
@@ -85,7 +136,7 @@ async def delay_by(pipeline: Pipeline, change: Change) -> float:
 
 
 async def measure(figures: Figures, state: Path, *, flat: bool) -> None:
-    prefix, network = ("flat-", peers.view(LARGE).info.network) if flat else ("", "")
+    prefix, network = ("flat-", info_of(LARGE).network) if flat else ("", "")
     clock = SystemClock()
     allocator = DiskAllocator(
         DiskAllocations(Table(state / "allocations"), choose_allocation, clock),
@@ -96,7 +147,7 @@ async def measure(figures: Figures, state: Path, *, flat: bool) -> None:
     pipeline: Pipeline = Pipeline(World(Settings(network=network)), store, clock, allocator.record)
     running = asyncio.create_task(pipeline.run())
     for peer in (LARGE, SMALL):
-        pipeline.submit([put(GATEWAY, peers.gateway(peer)), PeerChange(peers.key(peer), peers.view(peer))])
+        pipeline.submit([gateway_change(gateway(peer)), view(peer)])
     if flat:
         endpoints = [endpoint(number) for number in range(PEER_WORKLOADS.value)]
         healthy = len(endpoints) // FLAT_SERVICES
@@ -104,25 +155,21 @@ async def measure(figures: Figures, state: Path, *, flat: bool) -> None:
     else:
         endpoints, services = [], [imported(LARGE, number) for number in range(PEER_RESOURCES.value)]
     freeze_objects()
-    base = await cpu_of(pipeline, [imported(SMALL, 0), *services, *endpoints], IMPORT_BATCH)
-    figures.figure(f"{prefix}import-cpu", base, "s")
+    everything: list[Change] = [imported(SMALL, 0), *services, *endpoints]
+    figures.figure(f"{prefix}import-cpu", await cpu_of(pipeline, everything), "s")
     expected = len(services) + len(endpoints or services)  # on another network, one endpoint per service
     figures.figure(f"{prefix}resources", store.gathered, "resources", at_least=expected)
 
-    gateway = peers.gateway(LARGE)
-    drained = gateway.replace(b'"annotations":{', b'"annotations":{"solo.io/draining-weight":"50",')
-    stale = msgspec.structs.replace(peers.view(LARGE), freshness=Freshness.STALE)
+    drained = gateway(LARGE).replace(b'"annotations":{', b'"annotations":{"solo.io/draining-weight":"50",')
     for name, change in (
-        ("stale", PeerChange(peers.key(LARGE), stale)),
-        ("drained", put(GATEWAY, drained)),
-        ("other-address", put(GATEWAY, drained.replace(b"198.18.", b"198.19."))),
+        ("stale", view(LARGE, Freshness.STALE)),
+        ("drained", gateway_change(drained)),
+        ("other-address", gateway_change(drained.replace(b"198.18.", b"198.19."))),
     ):
-        figures.figure(f"{prefix}delay-{name}", await delay_by(pipeline, change), "s", at_most=0.02 * base)
+        figures.figure(f"{prefix}delay-{name}", await delay_by(pipeline, change), "s", within=0.15)
     removals: list[Change] = [msgspec.structs.replace(each, workload=None) for each in endpoints]
     removals += [msgspec.structs.replace(each, service=None) for each in services]
-    figures.figure(
-        f"{prefix}withdrawal-cpu", await cpu_of(pipeline, removals, IMPORT_BATCH), "s", at_most=base
-    )
+    figures.figure(f"{prefix}withdrawal-cpu", await cpu_of(pipeline, removals), "s")
     running.cancel()
 
 

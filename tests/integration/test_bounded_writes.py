@@ -141,7 +141,7 @@ async def test_deleting_a_peer_deletes_only_its_objects(either_api):
 
 @pytest.mark.parametrize("either_api", ["in memory"], indirect=True)
 async def test_new_services_are_written_at_the_stated_pace(either_api):
-    """The limit KUBE_WRITES determines the rate of writes. `make bench NAME=writes` measures the rate."""
+    """The limit KUBE_WRITES determines the rate of writes."""
     rig = Rig(either_api)
     west = Cluster("west", [system("west")])
     west.apply(

@@ -67,6 +67,6 @@ def test_quantiles_are_samples():
 
 def test_the_runner_lists_every_benchmark_and_knows_no_other(capsys):
     assert runner.run([]) == 0
-    assert "startup  " in capsys.readouterr().out
+    assert "peering  " in capsys.readouterr().out
     assert runner.run(["nonsense"]) == 2
-    assert "no benchmark 'nonsense'; the benchmarks are:" in capsys.readouterr().err
+    assert "'nonsense' does not exist. Choose from: all-at-once, " in capsys.readouterr().err
