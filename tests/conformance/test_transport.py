@@ -20,6 +20,7 @@ from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.http2_options import Http2Options
 from tests.simulation.network import Fabric, Host, SimChannel
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.rigs.streams import ending
 
 METHOD = "/peerd.test.Service/Method"
 LIMIT = 64 * 1024  # the largest message that the servers of these tests accept
@@ -113,16 +114,6 @@ async def echo(stream):
         await stream.send(message)
 
 
-async def status(stream):
-    """Read all remaining messages, and return the status with which the stream ends."""
-    try:
-        while await stream.receive() is not None:
-            pass
-    except StreamClosed as closed:
-        return closed
-    return StreamClosed(StatusCode.OK)
-
-
 async def test_rule_1_messages_arrive_whole_and_in_order(kit):
     messages = [b"", b"a", bytes(range(256)) * 200, b"", b"z" * (LIMIT - 100)]
     async with opened(kit, echo) as stream:
@@ -194,9 +185,9 @@ async def test_rule_2_the_far_end_s_status_arrives_after_what_it_sent(kit, code)
 
     async with opened(kit, handler) as stream:
         assert await within(stream.receive()) == b"before"
-        closed = await within(status(stream))
+        closed = await within(ending(stream))
         assert (closed.code, closed.message) == (code, text)
-        again = await within(status(stream))
+        again = await within(ending(stream))
         assert again.code == code, "the stream stays closed"
 
 
@@ -228,7 +219,7 @@ async def test_rule_2_the_side_that_cancels_sees_a_cancelled_stream(kit):
         assert await within(stream.receive()) == b"x"
         await stream.cancel()
         await stream.cancel()
-        assert (await within(status(stream))).code is StatusCode.CANCELLED
+        assert (await within(ending(stream))).code is StatusCode.CANCELLED
 
 
 async def test_a_handler_that_returns_ends_the_stream_with_ok(kit):
@@ -249,7 +240,7 @@ async def test_a_handler_that_fails_ends_its_stream_with_internal_and_no_other(k
     async with running(kit, handler) as (channel, _):
         bad, good = await channel.open(METHOD), await channel.open(METHOD)
         await bad.send(b"fail")
-        closed = await within(status(bad))
+        closed = await within(ending(bad))
         assert closed.code is StatusCode.INTERNAL
         assert "secret" not in closed.message, "the far end must not see details of an internal error"
         await good.send(b"go on")
@@ -260,7 +251,7 @@ async def test_a_handler_that_fails_ends_its_stream_with_internal_and_no_other(k
 async def test_an_unknown_method_is_unimplemented(kit):
     async with running(kit, echo) as (channel, _):
         stream = await channel.open("/peerd.test.Service/Other")
-        assert (await within(status(stream))).code is StatusCode.UNIMPLEMENTED
+        assert (await within(ending(stream))).code is StatusCode.UNIMPLEMENTED
 
 
 async def test_nobody_listening_is_unavailable(kit):
@@ -329,7 +320,7 @@ async def test_rule_3_sending_on_an_ended_stream_raises(kit):
         raise StreamClosed(StatusCode.ABORTED, "no")
 
     async with opened(kit, handler) as stream:
-        assert (await within(status(stream))).code is StatusCode.ABORTED
+        assert (await within(ending(stream))).code is StatusCode.ABORTED
         with pytest.raises(StreamClosed):
             await within(stream.send(b"late"))
 
@@ -387,7 +378,7 @@ async def test_a_handler_may_end_its_stream_while_another_of_its_tasks_receives(
 
     async with opened(kit, handler) as stream:
         await stream.send(b"x")
-        closed = await within(status(stream))
+        closed = await within(ending(stream))
         assert (closed.code, closed.message) == (StatusCode.ABORTED, "overdue")
 
 
@@ -404,7 +395,7 @@ async def test_a_handler_may_turn_its_own_cancellation_into_a_status(kit):
 
     async with opened(kit, handler) as stream:
         await stream.send(b"x")
-        closed = await within(status(stream))
+        closed = await within(ending(stream))
         assert (closed.code, closed.message) == (StatusCode.ABORTED, "overdue")
 
 
@@ -444,7 +435,7 @@ async def test_rule_7_a_message_past_the_limit_ends_the_stream_with_resource_exh
         # The refusal may arrive during the send, as both sides run in one process.
         with suppress(StreamClosed):
             await within(stream.send(b"x" * (LIMIT + 1)))
-        assert (await within(status(stream))).code is StatusCode.RESOURCE_EXHAUSTED
+        assert (await within(ending(stream))).code is StatusCode.RESOURCE_EXHAUSTED
         await other.send(b"fine")
         assert await within(other.receive()) == b"fine"
 
@@ -485,7 +476,7 @@ async def test_rule_8_after_its_grace_close_cancels_handlers(kit):
         await within(entered.wait())
         await within(server.close(0.1))
         assert ended == ["ended"]
-        closed = await within(status(stream))
+        closed = await within(ending(stream))
         assert closed.code in {StatusCode.UNAVAILABLE, StatusCode.CANCELLED}
 
 
@@ -508,7 +499,7 @@ async def test_a_closed_channel_ends_its_streams(kit):
         assert await within(stream.receive()) == b"x"
         await channel.close()
         await channel.close()
-        assert (await within(status(stream))).code in {StatusCode.CANCELLED, StatusCode.UNAVAILABLE}
+        assert (await within(ending(stream))).code in {StatusCode.CANCELLED, StatusCode.UNAVAILABLE}
 
 
 async def test_streams_of_one_channel_do_not_wait_for_each_other(kit):

@@ -17,6 +17,7 @@ from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.hostile import healthy
 from tests.support.fakes.stepping import SteppedTime
 from tests.support.rigs.peering import PeeringCluster, service
+from tests.support.rigs.streams import ending
 
 
 @pytest.fixture
@@ -38,16 +39,6 @@ async def dial(west, other, hello):
     return channel, await channel.open(DELTA_METHOD, hello.metadata())
 
 
-async def end_of(stream):
-    try:
-        async with asyncio.timeout(60):
-            while await stream.receive() is not None:
-                pass
-    except StreamClosed as closed:
-        return closed
-    raise AssertionError("it ended with OK")
-
-
 @pytest.mark.parametrize(
     ("message", "code", "words"),
     [
@@ -67,7 +58,7 @@ async def test_a_dialler_that_breaks_the_protocol_is_told_why(clusters, message,
     channel, stream = await dial(west, other, Hello("other", "one"))
     with suppress(StreamClosed):  # a large message is refused while it is still being sent
         await stream.send(message)
-    closed = await end_of(stream)
+    closed = await ending(stream)
     assert (closed.code, words in closed.message) == (code, True), closed.message
     await channel.close()
     assert [peer.cluster for peer in west.service.inbound()] == ["east"]
@@ -79,7 +70,7 @@ async def test_a_dialler_with_too_long_names_is_refused_with_the_reason(clusters
     west, east, other = clusters
     before = hits(PEER_METADATA_CHARACTERS)
     channel, stream = await dial(west, other, Hello("x" * 20_000, "one"))
-    closed = await end_of(stream)
+    closed = await ending(stream)
     assert closed.code is StatusCode.INVALID_ARGUMENT
     assert "longer than 253" in closed.message
     assert hits(PEER_METADATA_CHARACTERS) == before + 1
@@ -99,7 +90,7 @@ async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbe
     await stream.send(delta_request(PEER_INFO, subscribe=("*",)))
     beats = await channel.open(HEARTBEAT_METHOD, hello.metadata())
     assert await stream.receive() is not None
-    ended = asyncio.ensure_future(end_of(stream))
+    ended = asyncio.ensure_future(ending(stream))
     before = hits(PEER_REST_S)
     beat = 0
     while not ended.done():

@@ -3,7 +3,6 @@
 import asyncio
 import os
 import shutil
-import subprocess
 import sys
 import time
 from contextlib import AsyncExitStack
@@ -21,7 +20,7 @@ from tests.support.apiserver import kubeconfig
 from tests.support.fakes.http_server import serving
 from tests.support.fakes.kubelet import Kubelet, peerd_pod
 from tests.support.helm.build import built
-from tests.support.rigs.documented import commands
+from tests.support.rigs.documented import commands, run_in_bash
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
 from tests.support.rigs.rotating import Workload, traffic
@@ -85,20 +84,12 @@ class Mesh:
 
     async def run(self, text, code=0):
         """Run the shell commands in *text* unchanged, and return their output."""
-        done = await asyncio.to_thread(
-            subprocess.run,
-            ["bash", "-euo", "pipefail", "-c", text if "upload()" in text else UPLOAD + text],
-            cwd=self.directory,
-            env={
-                **os.environ,
-                "PATH": f"bin:{built()}:{Path(sys.executable).parent}:{os.environ['PATH']}",
-                "KUBECONFIG": str(self.directory / "kubeconfig"),
-            },
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            check=False,
-        )
+        environment = os.environ | {
+            "PATH": f"bin:{built()}:{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "KUBECONFIG": str(self.directory / "kubeconfig"),
+        }
+        script = text if "upload()" in text else UPLOAD + text
+        done = await asyncio.to_thread(run_in_bash, script, self.directory, environment)
         assert done.returncode == code, done.stdout
         return done.stdout
 

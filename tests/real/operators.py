@@ -7,7 +7,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from tests.support.rigs.documented import commands
+from tests.support.rigs.documented import commands, run_in_bash
 
 NAMES = ("east", "west")
 NEW_IMAGE = os.environ.get("PEERD_TEST_NEW_IMAGE", "")
@@ -47,15 +47,7 @@ class Operator:
     def run(self, text, code=0):
         """Run shell commands until one fails. Return their output."""
         began = time.monotonic()
-        done = subprocess.run(
-            ["bash", "-eo", "pipefail", "-c", text],
-            cwd=self.folder,
-            env=self._environment,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            check=False,
-        )
+        done = run_in_bash(text, self.folder, self._environment)
         print(
             f"\n$ {text.splitlines()[0]}  # {time.monotonic() - began:.0f} s\n{done.stdout[-2500:]}", end=""
         )

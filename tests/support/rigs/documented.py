@@ -4,6 +4,7 @@ Each new block needs a test that runs its commands exactly as they are written.
 """
 
 import re
+import subprocess
 from pathlib import Path
 
 ROOT = Path(__file__).parents[3]
@@ -62,3 +63,16 @@ def with_commands():
 
 def commands(page, heading):
     return [text for where, title, text in with_commands() if (where, title) == (page, heading)]
+
+
+def run_in_bash(text, directory, environment):
+    """Run the lines in order, until one fails. The result's `stdout` has both outputs."""
+    return subprocess.run(
+        ["bash", "-euo", "pipefail", "-c", text],
+        cwd=directory,
+        env=environment,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+    )

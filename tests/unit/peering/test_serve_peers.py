@@ -19,6 +19,7 @@ from peerd.xds.core.messages import delta_request, parse_delta_response
 from tests.support.builders.mesh_certs import PEERD
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.peering import SystemClock, service
+from tests.support.rigs.streams import ending
 
 CERTIFICATE = PeerCertificate((PEERD,), "0" * 64, 2e9)
 
@@ -72,16 +73,6 @@ async def test_a_peer_beyond_the_limit_is_refused_with_a_reason_and_admitted_onc
 
 def issued(*authorities, serial=1):
     return PeerCertificate((PEERD,), authorities[-1], 2e9, ("root", *authorities), (serial,))
-
-
-async def ending(stream):
-    try:
-        async with asyncio.timeout(30):
-            while await stream.receive() is not None:
-                pass
-    except StreamClosed as closed:
-        return closed
-    raise AssertionError("the stream ended with OK")
 
 
 GREEDY = {

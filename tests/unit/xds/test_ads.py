@@ -29,6 +29,7 @@ from peerd.xds.core.server import DeltaServer
 from peerd.xds.debug import DebugTypes
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.delta import NODE, FakeClock, Missing, drop, names, policy, put, ztunnel_store
+from tests.support.rigs.streams import ending
 
 ZTUNNEL = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", "ztunnel"))
 LOOPBACK = Caller(CallerKind.LOOPBACK)
@@ -98,15 +99,6 @@ async def response(stream):
     message = await asyncio.wait_for(stream.receive(), 30)
     assert message is not None
     return parse_delta_response(message)
-
-
-async def ending(stream):
-    try:
-        while await asyncio.wait_for(stream.receive(), 30) is not None:
-            pass
-    except StreamClosed as closed:
-        return closed
-    return StreamClosed(StatusCode.OK)
 
 
 async def until(condition):

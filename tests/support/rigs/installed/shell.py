@@ -1,11 +1,11 @@
 """A shell that runs helm, kubectl and peerd commands exactly as the documentation shows them."""
 
 import os
-import subprocess
 import sys
 from pathlib import Path
 
 from tests.support.helm.build import built
+from tests.support.rigs.documented import run_in_bash
 from tests.support.rigs.installed.cluster import InstalledCluster
 from tests.support.rigs.installed.images import ROOT
 
@@ -30,15 +30,7 @@ class Shell:
 
     def run(self, text: str) -> str:
         """Run the lines in order, until one fails. Return their output."""
-        done = subprocess.run(
-            ["bash", "-euo", "pipefail", "-c", text],
-            cwd=self.directory,
-            env=self._environment,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            check=False,
-        )
+        done = run_in_bash(text, self.directory, self._environment)
         if done.returncode:
             message = f"{text}\nended with code {done.returncode}: {done.stdout}"
             raise AssertionError(f"{message}\n{self._cluster.trouble()}")

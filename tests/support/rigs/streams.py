@@ -1,0 +1,16 @@
+"""Reads the end of a gRPC stream."""
+
+import asyncio
+
+from peerd.transport.base import StatusCode, StreamClosed
+
+
+async def ending(stream):
+    """Read all remaining messages, and return the status with which the stream ends."""
+    try:
+        async with asyncio.timeout(60):
+            while await stream.receive() is not None:
+                pass
+    except StreamClosed as closed:
+        return closed
+    return StreamClosed(StatusCode.OK)
