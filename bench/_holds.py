@@ -10,6 +10,7 @@ from bench._processes import Command, serve
 from peerd.transport.http2_frames import PING, PREFACE, SETTINGS, frame
 
 PAUSE = 0.01  # seconds between two pings
+_CONNECTION_SECONDS = 10  # peerd closes a connection without an authenticated stream after 20 s
 _QUESTION = b"are you?"
 
 
@@ -24,20 +25,21 @@ class Pings:
         self._stopping = command["op"] == "stop"
         if self._stopping:
             return {"milliseconds": await self._task}
-        reader, writer = await asyncio.open_connection("127.0.0.1", command["port"])
-        self._task = asyncio.ensure_future(self._ping(reader, writer))
+        self._task = asyncio.ensure_future(self._ping(command["port"]))
         return {}
 
-    async def _ping(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> list[float]:
-        writer.write(PREFACE + frame(SETTINGS, 0, 0))
+    async def _ping(self, port: int) -> list[float]:
         milliseconds = []
         while not self._stopping:
-            asked = time.perf_counter()
-            writer.write(frame(PING, 0, 0, _QUESTION))
-            await reader.readuntil(_QUESTION)
-            milliseconds.append((time.perf_counter() - asked) * 1000)
-            await asyncio.sleep(PAUSE)
-        writer.close()
+            reader, writer = await asyncio.open_connection("127.0.0.1", port)
+            writer.write(PREFACE + frame(SETTINGS, 0, 0))
+            until = time.perf_counter() + _CONNECTION_SECONDS
+            while (asked := time.perf_counter()) < until and not self._stopping:
+                writer.write(frame(PING, 0, 0, _QUESTION))
+                await reader.readuntil(_QUESTION)
+                milliseconds.append((time.perf_counter() - asked) * 1000)
+                await asyncio.sleep(PAUSE)
+            writer.close()
         return milliseconds
 
 
