@@ -57,7 +57,7 @@ class PeerDials:
 
     def committed(self, commit: Commit) -> None:
         self._network = commit.network
-        for (namespace, name, place), gateway in commit.ways:
+        for (namespace, name, place), gateway in commit.paths:
             key = ObjectKey(namespace, name)
             if gateway is not None and not gateway.spare:
                 self._gateways.setdefault(key, {})[place] = gateway

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from random import Random
 
 import pytest
+from structlog.testing import capture_logs
 
 from peerd.limits import PEER_MESSAGE_BYTES
 from peerd.transport.address import split_address
@@ -231,21 +232,22 @@ async def test_a_handler_that_returns_ends_the_stream_with_ok(kit):
         assert await within(stream.receive()) is None
 
 
-async def test_a_handler_that_fails_ends_its_stream_with_internal_and_no_other(kit, caplog):
+async def test_a_handler_that_fails_ends_its_stream_with_internal_and_no_other(kit):
     async def handler(stream):
         if await stream.receive() == b"fail":
             raise RuntimeError("secret detail")
         await stream.send(b"fine")
 
-    async with running(kit, handler) as (channel, _):
-        bad, good = await channel.open(METHOD), await channel.open(METHOD)
-        await bad.send(b"fail")
-        closed = await within(ending(bad))
-        assert closed.code is StatusCode.INTERNAL
-        assert "secret" not in closed.message, "the far end must not see details of an internal error"
-        await good.send(b"go on")
-        assert await within(good.receive()) == b"fine"
-    assert "secret detail" in caplog.text
+    with capture_logs() as logs:
+        async with running(kit, handler) as (channel, _):
+            bad, good = await channel.open(METHOD), await channel.open(METHOD)
+            await bad.send(b"fail")
+            closed = await within(ending(bad))
+            assert closed.code is StatusCode.INTERNAL
+            assert "secret" not in closed.message, "the far end must not see details of an internal error"
+            await good.send(b"go on")
+            assert await within(good.receive()) == b"fine"
+    assert [(each["event"], each["exc_info"]) for each in logs] == [("handler_failed", True)]
 
 
 async def test_an_unknown_method_is_unimplemented(kit):
