@@ -4,14 +4,15 @@ Streams obey the rules of peerd/transport/base.py, which tests/conformance/test_
 """
 
 import asyncio
-import logging
 from collections import deque
 from typing import NamedTuple
+
+import structlog
 
 from peerd.transport.base import StatusCode, StreamClosed
 from tests.simulation.loop import NEUTRAL
 
-log = logging.getLogger(__name__)
+log = structlog.get_logger(__name__)
 
 WINDOW = 64 * 1024  # `send` waits when this many bytes are in flight
 MAX_MESSAGE = 64 * 1024 * 1024
@@ -285,7 +286,7 @@ async def answer(handler, stream):
         closed = StreamClosed(StatusCode.CANCELLED, "the handler was cancelled")
         raise
     except Exception:
-        log.exception("handler of %s failed", stream.method)
+        log.exception("handler_failed", method=stream.method)
         closed = StreamClosed(StatusCode.INTERNAL, "internal error")
     finally:
         stream.finish(closed)
