@@ -14,9 +14,9 @@ from pathlib import Path
 import msgspec
 
 from bench.figures import Figures
+from peerd.app.collector import freeze_objects
 from peerd.app.parts import SystemClock
 from peerd.app.pipeline import Pipeline
-from peerd.app.run import freeze_objects
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.world import World
 from peerd.limits import PEER_RESOURCES, PEER_WORKLOADS
@@ -144,7 +144,7 @@ async def measure(figures: Figures, state: Path, *, flat: bool) -> None:
         retry=lambda: pipeline.submit(()),
     )
     store = ResourceStore((ADDRESS, AUTHORIZATION), "bench")
-    pipeline: Pipeline = Pipeline(World(Settings(network=network)), store, clock, allocator.record)
+    pipeline: Pipeline = Pipeline(World(Settings(network=network)), store, allocator.record)
     running = asyncio.create_task(pipeline.run())
     for peer in (LARGE, SMALL):
         pipeline.submit([gateway_change(gateway(peer)), view(peer)])

@@ -178,7 +178,7 @@ def serve(root: Path, manifests: str, kind: str, ports: tuple[int, int, int, int
         "--http-addr", f"127.0.0.1:{http}", "--insecure-plaintext-addr", f"127.0.0.1:{plain}",
         "--log-level", "error",
     ]  # fmt: skip
-    return subprocess.Popen(command)
+    return subprocess.Popen(command, env=os.environ | {"MALLOC_MMAP_THRESHOLD_": "131072"})  # as in the image
 
 
 def resident(pid: int) -> float:

@@ -33,7 +33,7 @@ MERGE_WINDOW_MS = Limit("merge_window", 10, "ms",
     "All changes that arrived during the window go to ztunnels in one message.",
     "Replacing a Pod then takes one message, not two. Later changes never extend the window.")
 SLICE_MS = Limit("slice", 4, "ms",
-    "Derivation and encoding pause, and go on after other work.",
+    "Long work, such as derivation or encoding, pauses and goes on after other work.",
     "Streams and heartbeats must not wait for a large batch.")
 GRADUAL_READERS = Limit("reweighted_services", 128, "services",
     "Further services get their new weight or gateway in the next batches. A service on this cluster's"

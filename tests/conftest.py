@@ -16,7 +16,7 @@ import yaml
 from hypothesis import HealthCheck, settings
 from structlog.testing import capture_logs
 
-from peerd.app.run import freeze_objects
+from peerd.app.collector import freeze_objects
 from peerd.identity import ca_create
 from tests.support.apiserver import ApiServer, MissingError, find
 from tests.support.apiserver.binaries import Binaries

@@ -99,9 +99,7 @@ class Peerd:
         self.gateways = self._build_gateways(state)
         self.store = ResourceStore((AUTHORIZATION, ADDRESS, *self.gateways.types), self.instance)
         self._world = World(derivation_settings(config))
-        self.pipeline = Pipeline(
-            self._world, self.store, parts.clock, self._committed, self.gateways.resources
-        )
+        self.pipeline = Pipeline(self._world, self.store, self._committed, self.gateways.resources)
 
         self._own_cluster = own_cluster = self._build_own_cluster()
         publishing = None if own_cluster is None else own_cluster.publishing

@@ -14,13 +14,12 @@ from typing import Protocol
 
 from peerd.derive.commit import Commit
 from peerd.derive.world import World
-from peerd.limits import SLICE_MS
 from peerd.model.changes import Change, ObjectChange
-from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.generated import Generate
 from peerd.model.mesh import Settings
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
+from peerd.transport.tasks import Slice
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 
@@ -83,13 +82,11 @@ class Pipeline:
         self,
         world: World,
         store: ResourceSink,
-        clock: Clock,
         on_commit: Callable[[Commit], Awaitable[Sequence[Change]]],
         encode_more: Callable[[Commit], Iterable[ResourceChange]] = lambda _commit: (),
     ) -> None:
         self._world = world
         self._store = store
-        self._clock = clock
         self._on_commit = on_commit
         self._encode_more = encode_more
         self._queue: dict[object, Change] = {}
@@ -138,8 +135,9 @@ class Pipeline:
         batch, self._queue = self._queue, {}
         done, self._done = self._done, asyncio.Event()
         self._world.apply(batch.values())
-        while not self._world.work(self._start_slice()):  # noqa: ASYNC110 (it lets other tasks run)
-            await asyncio.sleep(0)
+        work = Slice()
+        while not self._world.work(work.is_over):
+            await work.pause()
         commit = self._world.commit()
         if await self._store_resources(commit):
             self.triggers.update(_reasons(batch.values()))
@@ -155,25 +153,18 @@ class Pipeline:
 
     async def _store_resources(self, commit: Commit) -> bool:
         """Return whether any resource changed."""
-        slice_over = self._start_slice()
+        work = Slice()
         chunk: list[ResourceChange] = []
         for change in chain(encode_commit(commit), self._encode_more(commit)):
             chunk.append(change)
-            if slice_over():
+            if work.is_over():
                 self._store.stage(chunk)
                 chunk = []
-                await asyncio.sleep(0)
-                slice_over = self._start_slice()
+                await work.pause()
         self._store.stage(chunk)
 
         before, self._stored = self._stored, self._store.commit()
         return self._stored != before
-
-    def _start_slice(self) -> Callable[[], bool]:
-        """Start a time slice, and return a function that says whether the slice is over."""
-        monotonic = self._clock.monotonic
-        end = monotonic() + SLICE_MS.value / 1000
-        return lambda: monotonic() >= end
 
 
 def _reasons(changes: Iterable[Change]) -> set[str]:

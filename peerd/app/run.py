@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import gc
 import resource
 import signal
 import sys
@@ -13,21 +12,14 @@ from typing import Any
 import structlog
 import uvloop
 
+from peerd.app import collector
 from peerd.app.listeners import check_addresses
 from peerd.app.parts import Parts, SystemClock
 from peerd.app.peerd import Peerd
 from peerd.model.config import ServeConfig
 from peerd.sources.choose import choose
 
-# With these values, pauses are short and full collections are very rare. So an object that lives long, such
-# as a connection, must not be part of a reference cycle when it ends.
-_GC_THRESHOLDS = (2_500, 3, 100_000)
-_YOUNG_CHECK_SECONDS = 1.0
 _SWITCH_SECONDS = 0.001  # how long a thread that writes to disk may block the event loop; the default is 5 ms
-# The first garbage collection runs this long after peerd is ready, so that waiting ztunnels are served first.
-_GC_AFTER_SECONDS = 5.0
-_M_MMAP_THRESHOLD = -3  # glibc's malloc.h
-_LARGE_BLOCK = 128 * 1024  # glibc's default
 
 log = structlog.get_logger("peerd")
 
@@ -39,6 +31,8 @@ def run(config: ServeConfig) -> int:
         ConfigError, StateError, SourceError: peerd cannot serve with these settings.
     """
     _allow_all_files()
+    sys.setswitchinterval(_SWITCH_SECONDS)
+    collector.suspend()
     return uvloop.run(_serve(config))
 
 
@@ -63,7 +57,7 @@ async def _serve(config: ServeConfig) -> int:
         check_addresses(config)
         await peerd.start()
         failing = asyncio.ensure_future(peerd.finished())
-        tuning = asyncio.ensure_future(_tune(peerd))
+        tuning = asyncio.ensure_future(collector.manage(peerd.ready))
         await asyncio.wait({stopping, failing}, return_when=asyncio.FIRST_COMPLETED)
         for task in (stopping, tuning):
             task.cancel()
@@ -99,47 +93,3 @@ async def _unless_stopped(
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
     return None
-
-
-async def _tune(peerd: Peerd) -> None:
-    await peerd.ready()
-    sys.setswitchinterval(_SWITCH_SECONDS)
-    _return_large_blocks()
-    await asyncio.sleep(_GC_AFTER_SECONDS)
-    freeze_objects()
-    await collect_young_objects()
-
-
-async def collect_young_objects() -> None:
-    """Until cancelled, collect the young generations whenever they have grown large.
-
-    Python counts new objects minus freed ones. With thousands of connections, new objects replace old ones,
-    so this count stays low while the young generation grows. One collection would then take 70 ms or more.
-    """
-    while True:
-        await asyncio.sleep(_YOUNG_CHECK_SECONDS)
-        if len(gc.get_objects(0)) > _GC_THRESHOLDS[0]:
-            gc.collect(1)
-
-
-def freeze_objects() -> None:
-    """Exclude all existing objects from garbage collection, as they are long-lived. Make collections rare."""
-    gc.collect()
-    gc.freeze()
-    gc.set_threshold(*_GC_THRESHOLDS)
-    gc.enable()
-
-
-def _return_large_blocks() -> None:
-    """Keep large memory blocks out of glibc's heap, so that the system gets them back when they are freed.
-
-    By default, glibc raises its mmap threshold (up to 32 MiB) when a large block is freed. The buffers of
-    each connection (256 KiB, mostly unused) then lie between small blocks and stay resident. That costs 100
-    KiB for each peer, and there may be thousands of peers.
-    """
-    import ctypes  # imported late: not needed until peerd is ready
-
-    try:
-        ctypes.CDLL(None).mallopt(_M_MMAP_THRESHOLD, _LARGE_BLOCK)
-    except (OSError, AttributeError):
-        log.debug("malloc_not_tuned")  # the C library is not glibc

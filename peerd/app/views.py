@@ -37,6 +37,7 @@ from peerd.observe.mesh import mesh_page
 from peerd.observe.names import names_page
 from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode
+from peerd.transport.tasks import Slice
 from peerd.transport.tls import public_key_sha256
 from peerd.xds.connections import Connection, ConnectionRegistry
 from peerd.xds.core.store import ResourceStore
@@ -47,7 +48,6 @@ if TYPE_CHECKING:
     from peerd.observe.prometheus import Prometheus
     from peerd.observe.traffic import Traffic
 
-_STREAMS_AT_ONCE = 500
 
 _VIEWS: Mapping[str, Callable[[Snapshot], object]] = {
     "": debug.overview,
@@ -242,11 +242,10 @@ def stream_views(registry: ConnectionRegistry) -> tuple[StreamView, ...]:
 
 async def stream_views_in_slices(registry: ConnectionRegistry) -> tuple[StreamView, ...]:
     """Like `stream_views`, but let other tasks run in between, because 20,000 streams take 0.2 s."""
-    views: list[StreamView] = []
+    views, work = [], Slice()
     for connection in registry:
         views.append(_stream_view(connection))
-        if len(views) % _STREAMS_AT_ONCE == 0:
-            await asyncio.sleep(0)
+        await work.pause()
     return tuple(views)
 
 

@@ -1,10 +1,7 @@
 """`peerd serve`: read the settings, then run peerd."""
 
-import contextlib
-import gc
 import os
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import click
@@ -34,9 +31,8 @@ def serve(config_file: Path | None, **flags: str | None) -> None:
     except ConfigError as error:
         fail(str(error))
     # Imported late, so that `--help` and errors in flags appear at once.
-    with _quick_imports():
-        from peerd.cli import logging
     from peerd.app.run import run
+    from peerd.cli import logging
     from peerd.sources.base import SourceError
     from peerd.state.journal import StateError
 
@@ -45,22 +41,3 @@ def serve(config_file: Path | None, **flags: str | None) -> None:
         sys.exit(run(config))
     except (ConfigError, StateError, SourceError) as error:
         fail(str(error))
-
-
-@contextlib.contextmanager
-def _quick_imports() -> Iterator[None]:
-    """Hide `rich` from structlog, which would spend 40 ms importing it for tracebacks.
-
-    Also stop the garbage collector: there is no garbage until the first sync ends (peerd/app/run.py).
-    """
-    gc.disable()
-    hidden = "rich" not in sys.modules
-    if hidden:
-        sys.modules["rich"] = None  # type: ignore[assignment]  # makes `import rich` fail
-    try:
-        import structlog  # noqa: F401 (it looks for rich once, at import)
-
-        yield
-    finally:
-        if hidden:
-            del sys.modules["rich"]

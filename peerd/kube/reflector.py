@@ -45,10 +45,11 @@ from peerd.kube.messages import (
 )
 from peerd.kube.pod_events import read_pod_event
 from peerd.kube.resources import CRD, Resource
-from peerd.limits import LIST_PAGE_OBJECTS, SLICE_MS
+from peerd.limits import LIST_PAGE_OBJECTS
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.record import Record
 from peerd.model.retry import Backoff
+from peerd.transport.tasks import Slice
 
 RETRY_FIRST, RETRY_LONGEST = 0.25, 30.0
 """Seconds between two attempts to read from an API server: the first wait, and the longest."""
@@ -238,13 +239,11 @@ class Reflector:
             if response.status != 200:
                 raise ApiError(f"list {self._target.name}", response)
             page = read_page(response.body)
-            slice_end = self._slice_end()
+            work = Slice()
             for head, raw in page.items:
                 if self._known.add_listed(head) is News.CHANGED:
                     self._handler.put(head, raw, event=False)
-                if asyncio.get_running_loop().time() >= slice_end:
-                    await asyncio.sleep(0)
-                    slice_end = self._slice_end()
+                await work.pause()
             next_page = page.next
             if not next_page:
                 await self._end_list(page.version, uid)
@@ -354,7 +353,7 @@ class Reflector:
         patience = PAGE_SECONDS if listing else SILENCE_SECONDS
         loop = asyncio.get_running_loop()
         began = loop.time()
-        slice_end = self._slice_end()
+        work = Slice()
         active = False  # the watch delivered an event or a complete list
         path = self._resource.path(self._target.namespace)
         try:
@@ -381,10 +380,7 @@ class Reflector:
                             listing, patience, active = False, SILENCE_SECONDS, True
                             rescheduled = loop.time()
                             silence.reschedule(rescheduled + patience)
-                        if loop.time() >= slice_end:
-                            # Let other tasks run, because reading buffered lines never pauses this task.
-                            await asyncio.sleep(0)
-                            slice_end = self._slice_end()
+                        await work.pause()  # reading buffered lines never pauses this task
         except TimeoutError:
             if not listing:
                 return
@@ -427,10 +423,6 @@ class Reflector:
         else:
             assert self._pods is not None  # noqa: S101 (only Pods arrive decoded)
             self._pods(event.head, event.object)
-
-    @staticmethod
-    def _slice_end() -> float:
-        return asyncio.get_running_loop().time() + SLICE_MS.value / 1000
 
 
 def _api_error(kind: str, event: Event) -> ApiError:

@@ -21,6 +21,7 @@ from peerd.peering.peers import PeerTable
 from peerd.peering.rounds import Rounds
 from peerd.peering.targets import Resolve, Targets, resolve_host, resolver_of_announced
 from peerd.peering.tellers import Tellers
+from peerd.transport.tasks import Slice
 
 log = structlog.get_logger(__name__)
 
@@ -222,9 +223,10 @@ class Dialer:
             log.warning("peer_aged", peer=str(key), freshness=freshness.value)
 
     async def _withdraw(self, key: ObjectKey) -> None:
+        work = Slice()
         while self._importer.withdraw(key, IMPORT_BATCH):
             await self._derived()
-            await asyncio.sleep(0)  # let other tasks run even if there was nothing to derive
+            await work.pause()  # there may have been nothing to derive
 
 
 def _link_settings(remote: RemotePeer) -> tuple[object, ...]:

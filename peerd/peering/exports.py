@@ -29,13 +29,13 @@ from peerd.peering.core.resources import (
     encode_view,
 )
 from peerd.peering.core.steady import ExportChange, SteadyExports
+from peerd.transport.tasks import Slice
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.protobuf import read_map_entry
 from peerd.xds.core.rules import Offer, TypeRules
 from peerd.xds.core.store import ResourceStore
 
 _TYPES = (PEER_INFO, FEDERATED_SERVICE, SEGMENT, ADDRESS, MEMBER, VIEW)
-_ENCODE_BATCH = 100  # workloads per batch; a batch takes about 3 ms, and other tasks run between batches
 
 
 class PeerResume:
@@ -164,10 +164,10 @@ class PeerExports:
     async def _encode_all(self) -> None:
         for same_segment, workloads in self._workloads.items():
             view = self._views[same_segment, True]
-            uids = list(workloads)
-            for start in range(0, len(uids), _ENCODE_BATCH):
-                view.store.stage(_encode(workloads, uids[start : start + _ENCODE_BATCH]))
-                await asyncio.sleep(0)
+            work = Slice()
+            for uid in list(workloads):
+                view.store.stage(_encode(workloads, (uid,)))
+                await work.pause()
             view.commit()
             self._level()
 

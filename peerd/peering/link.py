@@ -27,7 +27,7 @@ from peerd.peering.rounds import Rounds
 from peerd.peering.targets import Target, Targets
 from peerd.peering.tellers import Tellers
 from peerd.transport.base import Channel, ClientStream, PeerCertificate, StatusCode, StreamClosed
-from peerd.transport.tasks import first_of, run_in_turns
+from peerd.transport.tasks import Slice, first_of, run_in_turns
 
 # The first and the longest delay between connection attempts, in seconds (exponential backoff with jitter).
 RETRY_FIRST = 1.0
@@ -107,6 +107,7 @@ class PeerLink:
         self._trusting = trusting
         self._tellers = tellers
         self._pending = 0  # changes that wait for derivation
+        self._work = Slice()
         self._log = log.bind(peer=str(remote.key), cluster=remote.cluster or None)
         self._attempts = 0  # since the last healthy connection
         self._retry_now = asyncio.Event()
@@ -214,7 +215,7 @@ class PeerLink:
             self._address = failures[-1][0]
             raise failures[-1][1]
         finally:
-            failures.clear()  # the errors would form a reference cycle with this frame
+            failures.clear()  # the errors would form a reference cycle with this frame (D61)
 
     async def _open(self, target: Target) -> tuple[Channel, ClientStream]:
         """Open the data stream at *target*. If that succeeds, the caller must close the channel."""
@@ -383,7 +384,7 @@ class PeerLink:
         if self._pending + changes > IMPORT_BATCH:
             self._pending = 0
             await self._derived()
-            await asyncio.sleep(0)  # let other tasks run even if there was nothing to derive
+            await self._work.pause()  # there may have been nothing to derive
         self._pending += changes
 
     async def _send_heartbeats(

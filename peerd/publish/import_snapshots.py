@@ -23,7 +23,7 @@ from peerd.peering.core.importer import Importer
 from peerd.peering.core.imports import HeldPeer
 from peerd.peering.core.snapshot import Planner, Snapshot, decode_snapshot, encode_snapshot
 from peerd.publish.snapshot_stores import InConfigMap, InDirectory, OvertakenError, SnapshotStore, StoreError
-from peerd.transport.tasks import run_in_turns
+from peerd.transport.tasks import Slice, run_in_turns
 
 log = structlog.get_logger("peerd.imports")
 
@@ -80,7 +80,7 @@ class ImportSnapshots:
                     await asyncio.sleep(_TICK)
                     continue
             break
-        restored = []
+        restored, work = [], Slice()
         for key, entry in snapshot.items():
             now = self._clock.time()
             try:
@@ -88,7 +88,7 @@ class ImportSnapshots:
                     restored.append(key)
             except DecodeError as error:
                 log.warning("imports_not_restored", reason=str(error))
-            await asyncio.sleep(0)
+            await work.pause()
         if restored:
             log.info("imports_restored", peers=len(restored))
         return restored

@@ -72,7 +72,7 @@ class StreamClosed(Exception):  # noqa: N818 (a close is not always an error)
         """Return the same status without a traceback.
 
         An object that stores a status must raise a copy. Otherwise the traceback would form a reference cycle
-        with that object, and the connection's buffers would stay until a full garbage collection.
+        with that object, and the connection's buffers would stay until a full garbage collection (D61).
         """
         return StreamClosed(self.code, self.message)
 

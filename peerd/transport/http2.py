@@ -293,7 +293,7 @@ async def _run(handler: Callable[[Http2Stream], Awaitable[None]], stream: Http2S
         if isinstance(closed, LastStream):
             stream.retire_connection()
         stream.finish(closed.code, closed.message)
-        closed.__traceback__ = closed.__context__ = None  # avoid a reference cycle with the stream
+        closed.__traceback__ = closed.__context__ = None  # avoid a reference cycle with the stream (D61)
     except asyncio.CancelledError:
         stream.finish(StatusCode.UNAVAILABLE, "the server is stopping")
         raise

@@ -135,8 +135,7 @@ class Http2Connection(asyncio.Protocol):
         self._wake_senders()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        # Break the reference cycle, or the transport's buffers would stay until the next garbage collection.
-        self._transport = None
+        self._transport = None  # break the reference cycle (D61)
         if self.is_client:
             self._take_turn()  # read the server's last frames: they may say why the connection ended
         cause = f": {exc}" if exc is not None else ""

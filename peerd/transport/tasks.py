@@ -1,9 +1,16 @@
-"""Helpers for tasks: wait for the first of several, and let other tasks run during long work."""
+"""Helpers for tasks: wait for the first of several, and let other tasks run during long work.
+
+Long work has two ways to let other tasks run (D3). A coroutine awaits `Slice.pause` in its loop. The core has
+no event loop and no clock, so there the work is a generator, which `run_in_turns` runs.
+"""
 
 import asyncio
 from collections import deque
 from collections.abc import Callable, Generator, Sequence
+from time import monotonic
 from typing import TypeVar
+
+from peerd.limits import SLICE_MS
 
 T = TypeVar("T")
 
@@ -25,7 +32,25 @@ async def first_of(tasks: Sequence[asyncio.Task[None]]) -> None:
             if task in done:
                 task.result()
     finally:
-        del tasks, done, task  # a task holds the error, so it would form a reference cycle with this frame
+        del tasks, done, task  # a task holds the error: avoid a reference cycle with this frame (D61)
+
+
+class Slice:
+    """The time for which a task may work before other tasks run."""
+
+    clock = staticmethod(monotonic)  # the simulation puts a counter here, so that a seed always runs the same
+
+    def __init__(self) -> None:
+        self._began = self.clock()
+
+    def is_over(self) -> bool:
+        return self.clock() - self._began >= SLICE_MS.value / 1000
+
+    async def pause(self) -> None:
+        """If the slice is over, let other tasks run, and begin the next slice."""
+        if self.is_over():
+            await asyncio.sleep(0)
+            self._began = self.clock()
 
 
 async def run_in_turns(steps: Generator[None, None, T]) -> T:

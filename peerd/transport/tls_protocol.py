@@ -220,7 +220,7 @@ class TlsConnection(asyncio.Protocol, asyncio.Transport):
 
     def _fail(self, error: Exception) -> None:
         """Drop the connection after an error. No TLS alert is sent, so the far end does not learn why."""
-        self._failure = self._failure or error.with_traceback(None)  # avoid a reference cycle
+        self._failure = self._failure or error.with_traceback(None)  # avoid a reference cycle (D61)
         self.abort()
 
     def _stop_timer(self) -> None:
@@ -254,5 +254,5 @@ async def connect(
     except BaseException:
         done.cancel()  # otherwise asyncio would log the exception of `done`, which nobody awaits now
         tls.abort()
-        del done, tls  # they hold the error, so they would form a reference cycle with this frame
+        del done, tls  # they hold the error, so they would form a reference cycle with this frame (D61)
         raise

@@ -17,6 +17,7 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, DEBUG_SYNCZ, DELTA_METH
 from peerd.transport.address import host_of
 from peerd.transport.base import Handler, StatusCode, Stream, StreamClosed
 from peerd.transport.log_limit import LogLimit
+from peerd.transport.tasks import Slice
 from peerd.xds.admission import Admission, AdmissionLimits, FirstAnswers, memory_bound, resident_bytes
 from peerd.xds.connections import ConnectionRegistry, check_node, type_views
 from peerd.xds.core.messages import DeltaRequest, Node
@@ -37,7 +38,6 @@ Allowed = Callable[[Caller, str], bool]
 # How often to check for slow clients. This is often enough, because an ACK is overdue only after 30 s. More
 # frequent checks would cost as much as a push.
 _SWEEP_SECONDS = 5.0
-_SWEEP_BATCH = 100  # check this many streams (2 ms), then let other tasks run
 _LARGE_ANSWER = 64 * 1024  # first answers below this many bytes do not count against `FirstAnswers`
 
 
@@ -244,10 +244,9 @@ class AdsService:
     async def _sweep(self) -> None:
         for turn in itertools.count():
             await asyncio.sleep(self._sweep_seconds)
-            for count, stream in enumerate(list(self._streams), 1):
-                if count % _SWEEP_BATCH == 0 or stream.machine.withholding:
-                    # Let other tasks run: there may be 1,000 streams, each with thousands of names to check.
-                    await asyncio.sleep(0)
+            work = Slice()
+            for stream in list(self._streams):
+                await work.pause()
                 if stream in self._streams:
                     stream.check()
             if turn % 2 and not self.first_answers.used:

@@ -11,6 +11,7 @@ import structlog
 
 from peerd.model.clock import Clock
 from peerd.transport.base import StatusCode, Stream, StreamClosed
+from peerd.transport.tasks import run_in_turns
 from peerd.xds.core.messages import DeltaRequest, ProtocolError, parse_ack, parse_delta_request
 from peerd.xds.core.server import DeltaServer, Outgoing
 
@@ -101,14 +102,14 @@ class DeltaStream:
             reader.uncancel()
             raise self._ending.copy() from self._ending.__cause__
         finally:
-            self._reader = reader = None  # a cancelled task would form a reference cycle with this frame
+            self._reader = reader = None  # a cancelled task would form a reference cycle (D61)
             if self._timer is not None:
                 self._timer.cancel()
             writer.cancel()
             with suppress(asyncio.CancelledError):
                 await writer
             self.machine.close()
-            # Drop the error's traceback, which would form a reference cycle with this stream.
+            # Drop the error's traceback, which would form a reference cycle with this stream (D61).
             self._ending = self._ending and self._ending.copy()
 
     def wake(self) -> None:
@@ -156,18 +157,14 @@ class DeltaStream:
             if len(message) > _LARGE_REQUEST:
                 async with self._large_requests:
                     self.receive(message)
-                    await self._compare()
+                    await run_in_turns(self.machine.compare())
             else:
                 self.receive(message)
                 if self.machine.comparing:
                     async with self._large_requests:
-                        await self._compare()
+                        await run_in_turns(self.machine.compare())
             del message  # free it now: it may take up megabytes, and the next one may come much later
             self.wake()
-
-    async def _compare(self) -> None:
-        for _ in self.machine.compare():
-            await asyncio.sleep(0)
 
     def _acknowledge(self, message: bytes) -> bool:
         """Handle a plain ACK, the most common request. Return False for any other request."""

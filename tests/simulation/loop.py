@@ -9,9 +9,14 @@ import asyncio
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
 from heapq import heappop, heappush
+from itertools import count
+from unittest.mock import patch
+
+from peerd.transport.tasks import Slice
 
 _DISK_SECONDS = 0.001  # the virtual duration of a thread's work
 _STEP_SECONDS = 0.000_02  # the virtual duration of a callback, so that time always moves
+_WORK_SECONDS = 2**-14  # the work between two looks at a `Slice`, which so ends after 66 looks
 _MOST_STEPS_AT_ONCE = 200_000  # if more callbacks run without a wait, they count as an endless loop
 
 EPOCH = 1_780_000_000.0  # the wall clock at virtual time 0
@@ -229,7 +234,8 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
 
 def run(main):
-    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+    counting = patch.object(Slice, "clock", count(0, _WORK_SECONDS).__next__)
+    with counting, asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(main)
 
 

@@ -118,7 +118,7 @@ class Names:
         """Call this once, when the stream ends."""
         for subscription in subscriptions:
             self.forget(subscription)
-        del self._stream  # break the reference cycle
+        del self._stream  # break the reference cycle (D61)
 
     def forget(self, subscription: Subscription) -> None:
         """Forget all names, because a wildcard subscription begins or the stream ends."""

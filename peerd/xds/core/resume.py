@@ -1,6 +1,6 @@
 """Starts and resumes subscriptions. A resume compares the client's versions with the published ones."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 
 from peerd.xds.core import wildcard
 from peerd.xds.core.messages import MalformedMessageError
@@ -50,7 +50,7 @@ class Resuming:
                 for _ in self.compare():
                     pass
 
-    def compare(self) -> Iterator[None]:
+    def compare(self) -> Generator[None, None, None]:
         """Compare all waiting lists of versions, in slices.
 
         The caller must run the iterator to its end. Raises the same errors as `begin`.

@@ -5,7 +5,7 @@ Changes are not queued per client. Instead, when the stream is ready for a respo
 all changes between the stream's cursor and the present revision (decision D4).
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Mapping
 
 from peerd.limits import CHANGE_LOG_NAMES, TYPES_PER_STREAM, Limit, hit
 from peerd.model.record import Record
@@ -141,7 +141,7 @@ class DeltaServer:
         """Whether `compare` has work."""
         return self._resuming.waiting
 
-    def compare(self) -> Iterator[None]:
+    def compare(self) -> Generator[None, None, None]:
         """Compare the versions of a resuming client, in slices. Run the iterator to its end.
 
         Raises:

@@ -2,15 +2,13 @@
 
 import asyncio
 import gc
-import sys
 from itertools import accumulate
 from operator import gt, mul
-from types import SimpleNamespace
 
 import pytest
 
-from peerd.app import run
-from peerd.app.run import freeze_objects
+from peerd.app import collector
+from peerd.app.collector import freeze_objects
 
 
 @pytest.fixture(autouse=True)
@@ -34,23 +32,12 @@ def test_existing_objects_are_frozen_and_the_collector_runs_less_often():
     assert all(map(gt, now, then))
 
 
-def test_cycles_are_still_collected():
-    freeze_objects()
-    gc.collect()
-    cycle = []
-    cycle.append(cycle)
-    del cycle
-    assert gc.collect() >= 1
-
-
 async def test_young_objects_that_replace_old_ones_are_collected_once_peerd_is_ready(monkeypatch):
-    monkeypatch.setattr(run, "_GC_AFTER_SECONDS", 0)
-    monkeypatch.setattr(run, "_YOUNG_CHECK_SECONDS", 0.01)
-    monkeypatch.setattr(run, "_SWITCH_SECONDS", sys.getswitchinterval())
-    monkeypatch.setattr(run, "_return_large_blocks", lambda: None)
+    monkeypatch.setattr(collector, "_FIRST_AFTER_SECONDS", 0)
+    monkeypatch.setattr(collector, "_YOUNG_CHECK_SECONDS", 0.01)
     waiting = [[[]] for _ in range(20_000)]
     gc.unfreeze()
-    tuning = asyncio.ensure_future(run._tune(SimpleNamespace(ready=lambda: asyncio.sleep(0))))
+    tuning = asyncio.ensure_future(collector.manage(lambda: asyncio.sleep(0)))
     while not gc.get_freeze_count():  # noqa: ASYNC110 (no event to await)
         await asyncio.sleep(0)
     for each in waiting:

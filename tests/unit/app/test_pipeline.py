@@ -2,36 +2,26 @@
 
 import asyncio
 import contextlib
+import itertools
 
 import pytest
 
 from peerd.app.pipeline import Pipeline
 from peerd.derive.commit import Commit
-from peerd.limits import SLICE_MS
 from peerd.model.address import Workload
 from peerd.model.changes import AllocationChange, ObjectChange
 from peerd.model.federation import Allocation
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.model.resource import ADDRESS, AUTHORIZATION
+from peerd.transport.tasks import Slice
 from tests.support.rigs.delta import ztunnel_store
 
-SLICE = SLICE_MS.value / 1000
 
-
-class TickingClock:
-    """A clock that moves by *tick* seconds whenever it is read, as if work took time."""
-
-    def __init__(self, tick=0.0):
-        self.now = 0.0
-        self.tick = tick
-
-    def time(self):
-        return self.now
-
-    def monotonic(self):
-        self.now += self.tick
-        return self.now
+@pytest.fixture(autouse=True)
+def _short_slices(monkeypatch):
+    """Each look at the clock takes a whole slice."""
+    monkeypatch.setattr(Slice, "clock", itertools.count().__next__)
 
 
 class World:
@@ -97,11 +87,11 @@ async def nothing(_commit):
 
 
 class Derivation(Pipeline):
-    """A pipeline with its world and its store. Each clock read takes *tick* seconds."""
+    """A pipeline with its world and its store."""
 
-    def __init__(self, *, steps=1, tick=SLICE, follow=nothing):
+    def __init__(self, *, steps=1, follow=nothing):
         self.world, self.sink = World(steps), Sink()
-        super().__init__(self.world, self.sink, TickingClock(tick), follow)
+        super().__init__(self.world, self.sink, follow)
 
     def submit_hosts(self, hosts):
         self.submit([change(host) for host in hosts])
@@ -164,8 +154,7 @@ async def test_waiting_for_derivation_ends_when_the_queued_changes_are_derived()
 
 
 async def test_other_tasks_run_after_each_slice_of_derivation():
-    """The batch reads the clock 40 times, and each slice ends after 4 reads."""
-    pipeline = Derivation(steps=40, tick=SLICE / 4)
+    pipeline = Derivation(steps=10)
     turns = set()
 
     async def others():

@@ -3,16 +3,17 @@
 import asyncio
 import json
 from contextlib import asynccontextmanager
+from itertools import count
 from random import Random
 
 import pytest
 
-from peerd.kube import reflector as under_test
 from peerd.kube.base import ApiUnreachableError, Response
 from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.reflector import ABSENT_SECONDS, PAGE_SECONDS, SILENCE_SECONDS, Reflector, Target
 from peerd.kube.resources import Resource
 from peerd.limits import LIST_PAGE_OBJECTS
+from peerd.transport.tasks import Slice
 from tests.simulation.loop import run
 from tests.support.fakes.fake_apiserver import Scripted, kinds, server
 from tests.support.fakes.fake_apiserver.faults import error_event, status
@@ -607,6 +608,7 @@ async def test_a_404_of_a_proxy_for_a_kind_and_its_definition_removes_no_objects
 
 @virtual
 async def test_other_tasks_run_while_many_lines_are_read():
+    Slice.clock = count().__next__  # each look takes a whole slice; `virtual` restores the clock
     bench = Bench(*(f"p{number}" for number in range(500)))
     turns = []
 
@@ -616,14 +618,9 @@ async def test_other_tasks_run_while_many_lines_are_read():
             await asyncio.sleep(0)
 
     task = asyncio.ensure_future(other())
-    real = under_test.SLICE_MS
-    under_test.SLICE_MS = real._replace(value=0)
-    try:
-        async with bench.following() as handler:
-            await handler.until(lambda: handler.lists == 1)
-    finally:
-        under_test.SLICE_MS = real
-        task.cancel()
+    async with bench.following() as handler:
+        await handler.until(lambda: handler.lists == 1)
+    task.cancel()
     assert len(turns) > 500
 
 

@@ -404,8 +404,9 @@ async def test_withheld_removals_are_sent_later():
         assert (await response(stream)).removed == ("remote",)
 
 
-async def test_other_work_runs_between_the_checks_of_streams_with_withheld_names():
+async def test_other_work_runs_between_the_checks_of_streams(monkeypatch):
     """Otherwise a thousand streams with a thousand names each would block the event loop for seconds."""
+    monkeypatch.setattr("peerd.transport.tasks.Slice.is_over", lambda _slice: True)
     steps = []
 
     class Recording(Missing):
