@@ -9,6 +9,8 @@ import tempfile
 from importlib import resources
 from pathlib import Path
 
+from grpc_tools import protoc
+
 HERE = Path(__file__).parent
 PACKAGE_DOC = '"""Generated from api/**/*.proto by `make proto`; never edited."""\n'
 
@@ -19,8 +21,6 @@ def generate(target: Path) -> None:
     Raises:
         SystemExit: protoc refused a file. protoc's error message is on standard error.
     """
-    from grpc_tools import protoc
-
     protos = sorted(str(path.relative_to(HERE)) for path in HERE.rglob("*.proto"))
     well_known = str(resources.files("grpc_tools") / "_proto")
     status = protoc.main(

@@ -11,8 +11,8 @@ from typing import Any
 import grpc
 
 from bench._processes import Command, serve, usage
-from peerd.app.parts import SystemClock
 from peerd.app.collector import collect_young_objects, freeze_objects
+from peerd.app.parts import SystemClock
 from peerd.model.identity import Caller, CallerKind
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD, Resource, ResourceChange
 from peerd.transport.base import Stream

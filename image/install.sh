@@ -11,6 +11,5 @@ python3 -m venv "$prefix"
     --requirement "$source/image/build-requirements.txt" --requirement "$source/image/requirements.txt"
 "$prefix/bin/pip" install --quiet --no-cache-dir --no-index --no-build-isolation "$source"
 "$prefix/bin/pip" uninstall --quiet --yes setuptools pip # of no use in an image
-# Bytecode is made now, because the tree is read-only later. Three quarters of all code are generated classes of
-# kubernetes_asyncio, which peerd does not import.
-"$prefix/bin/python" -m compileall -q -x 'kubernetes_asyncio/client/(api|models)/' "$prefix/lib"
+# Bytecode is made now, because the tree is read-only later.
+"$prefix/bin/python" -m compileall -q "$prefix/lib"

@@ -2,11 +2,11 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
 from peerd.app.pipeline import derivation_settings
+from peerd.app.publishing import Publishing
 from peerd.app.views import gateway_namespaces
 from peerd.linking.linker import Linking
 from peerd.linking.stores import ClusterLinks, DirectoryLinks
@@ -15,9 +15,6 @@ from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.observe.problems import Problems
 from peerd.state.keyed_log import Table
-
-if TYPE_CHECKING:
-    from peerd.app.publishing import Publishing
 
 
 class AutomaticLinks:
@@ -36,7 +33,7 @@ class AutomaticLinks:
         identity: Identity,
         problems: Problems,
         apply: Callable[[Sequence[ObjectChange]], None],
-        publishing: "Publishing | None",
+        publishing: Publishing | None,
         table: Callable[[], Table],
     ) -> None:
         namespaces = gateway_namespaces(config).remote

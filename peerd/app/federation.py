@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -30,25 +29,23 @@ from peerd.model.federation import (
 )
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
-from peerd.peering.access import PeerLocations
+from peerd.peering.access import PeerAuthorizer, PeerLocations
 from peerd.peering.core.heartbeat import heartbeat_rules
 from peerd.peering.core.importer import IMPORT_BATCH, Importer
-from peerd.peering.core.linking import Announced
+from peerd.peering.core.linking import Announced, allow_list
 from peerd.peering.core.members import CAPABILITY, VIEW_CAPABILITY
+from peerd.peering.core.messages import Hello
 from peerd.peering.core.validation import LocalCluster
+from peerd.peering.dialer import Dialer
+from peerd.peering.exports import ExportAnnouncer
 from peerd.peering.peers import PeerTable
 from peerd.peering.persistence import ImportJournal
 from peerd.peering.removed_peers import RemovedPeers
+from peerd.peering.server import PeerService
+from peerd.publish.import_snapshots import ImportSnapshots, build
 from peerd.transport.base import Handler
 from peerd.transport.tls import TlsSource
 from peerd.xds.connections import ConnectionRegistry
-
-if TYPE_CHECKING:
-    from peerd.peering.access import PeerAuthorizer
-    from peerd.peering.dialer import Dialer
-    from peerd.peering.exports import ExportAnnouncer
-    from peerd.peering.server import PeerService
-    from peerd.publish.import_snapshots import ImportSnapshots
 
 
 class Federation:
@@ -142,16 +139,14 @@ class Federation:
 
     def snapshots(
         self, permit: Permit | None, report: Callable[[Iterable[Diagnostic]], None]
-    ) -> "ImportSnapshots | None":
+    ) -> ImportSnapshots | None:
         """Return None if the state directory is the only place for imports."""
         if not self._config.peering or (self._parts.kube is None and not self._config.snapshot_dir):
             return None
-        from peerd.publish.import_snapshots import build  # imported late: a directory source rarely needs it
-
         api = None if self._parts.kube is None else self._parts.kube.transport
         return build(self._config, api, self._parts.clock, self._importer, permit=permit, report=report)
 
-    async def restore_snapshot(self, snapshots: "ImportSnapshots") -> None:
+    async def restore_snapshot(self, snapshots: ImportSnapshots) -> None:
         """Call this when the links are known, and before `sources_synced`."""
         links = {remote.key: remote for remote in self._remotes.values() if not remote.self_peer}
         self._restored |= frozenset(await snapshots.restore(links))
@@ -168,14 +163,6 @@ class Federation:
         self, own: Callable[[], SpiffeId], info: PeerInfo, tls: TlsSource, streams: OpenStreams
     ) -> dict[str, Handler]:
         """Connect to peers, and return the handlers that serve them."""
-        # Imported late: peerd does not need these modules to become ready (`Network.prepare_peers`).
-        from peerd.peering.access import PeerAuthorizer
-        from peerd.peering.core.linking import allow_list
-        from peerd.peering.core.messages import Hello
-        from peerd.peering.dialer import Dialer
-        from peerd.peering.exports import ExportAnnouncer
-        from peerd.peering.server import PeerService
-
         config, parts = self._config, self._parts
         dialer = Dialer(
             hello=Hello(
@@ -443,7 +430,7 @@ class Federation:
 
 @dataclass(frozen=True, slots=True)
 class _Connections:
-    dialer: "Dialer"
-    authorizer: "PeerAuthorizer"
-    service: "PeerService"
-    exports: "ExportAnnouncer"
+    dialer: Dialer
+    authorizer: PeerAuthorizer
+    service: PeerService
+    exports: ExportAnnouncer

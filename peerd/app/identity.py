@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from peerd.app.parts import Parts
 from peerd.app.pipeline import derivation_settings
@@ -14,23 +13,22 @@ from peerd.identity.ca_watch import WatchedCa, follow, from_files
 from peerd.identity.certificate_rules import PodIndex
 from peerd.identity.certificate_service import CertificateService
 from peerd.identity.holders import Outdated
+from peerd.identity.istiod import IstiodIdentity
 from peerd.identity.long_lived import InCluster, OnDisk
 from peerd.identity.machines import Machines, MachineTokens
 from peerd.identity.other_roots import OtherRoots
 from peerd.identity.own_certificate import CaIdentity
+from peerd.identity.token_review import TokenReviewVerifier
 from peerd.identity.tokens import JwksVerifier, TokenRefusedError, TokenVerifier
 from peerd.identity.trust import TrustHistory, trusted_roots
 from peerd.kube.client import KubeClient
+from peerd.kube.lease import Permit
 from peerd.model.config import ServeConfig
 from peerd.model.federation import Trust
 from peerd.model.forms import ConfigError
 from peerd.model.identity import SpiffeId
 from peerd.state.keyed_log import Table
 from peerd.transport.tls import public_key_sha256
-
-if TYPE_CHECKING:
-    from peerd.identity.istiod import IstiodIdentity
-    from peerd.kube.lease import Permit
 
 
 class Identity:
@@ -50,7 +48,7 @@ class Identity:
         config: ServeConfig,
         parts: Parts,
         trust_domain: Callable[[], str],
-        permit: "Permit | None",
+        permit: Permit | None,
         table: Callable[[], Table],
     ) -> None:
         self._config = config
@@ -159,9 +157,7 @@ def _authority(config: ServeConfig, parts: Parts) -> WatchedCa:
     return from_files(config, parts.clock)
 
 
-def _istiod_identity(config: ServeConfig, parts: Parts) -> "IstiodIdentity":
-    from peerd.identity.istiod import IstiodIdentity  # imported late: only mode `beside` needs it
-
+def _istiod_identity(config: ServeConfig, parts: Parts) -> IstiodIdentity:
     return IstiodIdentity(config, parts.clock, parts.random)
 
 
@@ -182,7 +178,4 @@ def _token_verifier(config: ServeConfig, parts: Parts) -> TokenVerifier | None:
             raise ConfigError("--jwks-file", config.jwks_file, str(error), "name a JWKS file") from error
     if parts.kube is None:
         return None
-    # Imported late: peerd needs this module only with an API server.
-    from peerd.identity.token_review import TokenReviewVerifier
-
     return TokenReviewVerifier(parts.kube.transport, config.token_audiences, parts.clock)

@@ -11,6 +11,8 @@ import structlog
 from peerd.identity.ca_bundle import BundleError
 from peerd.kube.base import ApiError, ApiTransport, ApiUnreachableError
 from peerd.kube.cluster_uid import ClusterUid
+from peerd.kube.http import Credentials, HttpTransport
+from peerd.kube.kubeconfig import CredentialsError
 from peerd.kube.lease import AlwaysAllowed, Permit
 from peerd.kube.messages import MalformedResponseError
 from peerd.kube.reflector import RETRY_FIRST, RETRY_LONGEST
@@ -22,6 +24,7 @@ from peerd.model.generated import IstiodFlags
 from peerd.model.retry import Backoff
 from peerd.publish.ca_secret import CaSecret, open_ca
 from peerd.publish.root_config_maps import RootConfigMaps
+from peerd.sources.istiod import IstiodWatch
 from peerd.sources.kubernetes import KubernetesSource
 
 log = structlog.get_logger("peerd.kube")
@@ -58,8 +61,6 @@ class Kube:
         self, config: ServeConfig, random: Random, changed: Callable[[IstiodFlags], None]
     ) -> None:
         """Follow the flags of the istiod in this cluster, until cancelled."""
-        from peerd.sources.istiod import IstiodWatch  # imported late: needed only with an istiod
-
         await IstiodWatch(
             self.transport,
             self.cluster_uid,
@@ -89,10 +90,6 @@ async def connect(config: ServeConfig, clock: Clock, random: Random) -> Kube:
     Raises:
         ConfigError: there are no credentials, or the CA in a Secret is invalid.
     """
-    # Imported late: the import takes half a second, and a directory source does not need this module.
-    from peerd.kube.http import Credentials, HttpTransport
-    from peerd.kube.kubeconfig import CredentialsError
-
     credentials = Credentials(config.source.partition(":")[2], config.kube_context)
     try:
         await credentials.load()

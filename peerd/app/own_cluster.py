@@ -11,6 +11,7 @@ from peerd.app.parts import Parts
 from peerd.app.pipeline import derivation_settings
 from peerd.app.publishing import Publishing
 from peerd.derive.commit import Commit
+from peerd.identity.istiod import explicit_flags
 from peerd.kube.resources import SERVICE_IMPORT
 from peerd.model.changes import Change, IstiodChange
 from peerd.model.config import ServeConfig
@@ -68,8 +69,6 @@ class OwnCluster:
         """Follow the flags of the istiod beside peerd, until cancelled (decision D41)."""
         if self._flags_known:
             return
-        from peerd.identity.istiod import explicit_flags  # imported late: needed only with an istiod
-
         explicit = explicit_flags(self._config)
         if explicit is not None:
             self._set_flags(explicit)

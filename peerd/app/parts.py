@@ -3,13 +3,13 @@
 `peerd serve` uses the real parts, and the simulation replaces them. All other code is the same.
 """
 
-import importlib
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from random import Random, SystemRandom
 from time import monotonic, time
 from typing import TYPE_CHECKING, Protocol
 
+from peerd.gateway.peer_probe import Probe, TlsProbe
 from peerd.model.clock import Clock
 from peerd.sources.base import Source
 from peerd.state.journal import Disk
@@ -20,9 +20,8 @@ from peerd.transport.http2_options import FOR_PEERS, FOR_ZTUNNELS
 from peerd.transport.tasks import Turns
 from peerd.transport.tls import TlsSource
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # `peerd gateway` uses this module, and needs no client of the API server
     from peerd.app.kube import Kube
-    from peerd.gateway.peer_probe import Probe
 
 
 class Network(Protocol):
@@ -31,15 +30,12 @@ class Network(Protocol):
     def listen(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource | None) -> Server:
         """Return a server for ztunnels and command-line tools. It requests no client certificate."""
 
-    def prepare_peers(self) -> None:
-        """Prepare `listen_peers` and `probe`. This may take a while, so call it in a thread."""
-
     def listen_peers(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource) -> Server:
         """Return a server that requires a client certificate."""
 
     def connect(self, host: str, port: int, tls: TlsSource) -> Channel: ...
 
-    def probe(self, tls: TlsSource) -> "Probe":
+    def probe(self, tls: TlsSource) -> Probe:
         """Return what checks who answers at an address of a peer."""
 
 
@@ -59,20 +55,13 @@ class SystemNetwork:
     def listen(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource | None) -> Server:
         return Http2Server(address, handlers, tls=tls, options=FOR_ZTUNNELS)
 
-    def prepare_peers(self) -> None:
-        """Import the modules that only peering needs. Importing them late makes peerd ready sooner."""
-        for name in ("peerd.peering.dialer", "peerd.peering.server"):
-            importlib.import_module(name)
-
     def listen_peers(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource) -> Server:
         return Http2Server(address, handlers, tls=tls, options=FOR_PEERS)
 
     def connect(self, host: str, port: int, tls: TlsSource) -> Channel:
         return Http2Channel(host, port, tls=tls, turns=self._dialled_handshakes)
 
-    def probe(self, tls: TlsSource) -> "Probe":
-        from peerd.gateway.peer_probe import TlsProbe
-
+    def probe(self, tls: TlsSource) -> Probe:
         return TlsProbe(tls)
 
 

@@ -3,14 +3,16 @@
 import asyncio
 from collections.abc import Coroutine, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import structlog
 
+from peerd.app.automatic_links import AutomaticLinks
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
 from peerd.app.intake import Intake, LineageCheck
 from peerd.app.listeners import Listeners, check_clash
+from peerd.app.own_cluster import OwnCluster
 from peerd.app.parts import Parts
 from peerd.app.peer_paths import PeerPaths
 from peerd.app.pipeline import Pipeline, derivation_settings
@@ -47,6 +49,7 @@ from peerd.observe.debug import Snapshot, StreamView
 from peerd.observe.peer_dials import PeerDials
 from peerd.observe.problems import DERIVED, WAITING_FOR_POLICIES, Problems, waiting_for
 from peerd.peering.shared_view import OwnView, share
+from peerd.peering.targets import resolve_host, resolver_of_announced
 from peerd.publish.allocator import Allocator, DiskAllocator
 from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
@@ -58,10 +61,6 @@ from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.store import ResourceStore
 from peerd.xds.debug import DebugTypes
 from peerd.xds.withholding import AwaitedPeers, Withholding
-
-if TYPE_CHECKING:
-    from peerd.app.automatic_links import AutomaticLinks
-    from peerd.app.own_cluster import OwnCluster
 
 log = structlog.get_logger("peerd")
 
@@ -177,11 +176,9 @@ class Peerd:
         )
         return Gateways(lambda: self.trust_domain, revocations, active=bool(self._config.gateway_addr))
 
-    def _build_own_cluster(self) -> "OwnCluster | None":
+    def _build_own_cluster(self) -> OwnCluster | None:
         if self._parts.kube is None:
             return None
-        from peerd.app.own_cluster import OwnCluster  # imported late: a directory source does not need it
-
         return OwnCluster(self._config, self._parts, self._parts.kube, self.pipeline.submit)
 
     def _build_disk_allocator(self, state: Path) -> DiskAllocator:
@@ -192,11 +189,9 @@ class Peerd:
             retry=lambda: self.pipeline.submit(()),
         )
 
-    def _build_links(self, state: Path) -> "AutomaticLinks | None":
+    def _build_links(self, state: Path) -> AutomaticLinks | None:
         if not self._config.peering or (self._own_cluster is None and not self._config.links_itself):
             return None
-        from peerd.app.automatic_links import AutomaticLinks  # imported late: few clusters need it
-
         return AutomaticLinks(
             self._config,
             self._parts.clock,
@@ -439,7 +434,6 @@ class Peerd:
     async def _serve_gateways(self) -> None:
         if not self._config.gateway_addr:
             return
-        await asyncio.to_thread(self._parts.network.prepare_peers)
         # Do not accept roots of other trust domains: their gateways belong to other clusters (D37).
         tls = await self.identity.proof.tls(self.identity.own)
         handlers = self.ads.handlers_for(self.gateways.authenticate)
@@ -453,10 +447,6 @@ class Peerd:
         return streams
 
     async def _begin_peering(self) -> None:
-        await asyncio.to_thread(self._parts.network.prepare_peers)
-        # Imported late, like every module that is needed only for peering.
-        from peerd.peering.targets import resolve_host, resolver_of_announced
-
         tls = await self.identity.proof.tls(self.identity.own, self.identity.other_roots.current)
         self.federation.announce_trust(self.identity.trust())
         info = self.federation.info

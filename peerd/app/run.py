@@ -13,6 +13,7 @@ import structlog
 import uvloop
 
 from peerd.app import collector
+from peerd.app.kube import connect
 from peerd.app.listeners import check_addresses
 from peerd.app.parts import Parts, SystemClock
 from peerd.app.peerd import Peerd
@@ -75,8 +76,6 @@ async def _serve(config: ServeConfig) -> int:
 async def _parts(config: ServeConfig) -> Parts:
     if not config.source.startswith("kube"):
         return Parts(choose(config.source))
-    from peerd.app.kube import connect  # imported late: a directory source does not need it
-
     random, clock = SystemRandom(), SystemClock()
     kube = await connect(config, clock, random)
     return Parts(kube.source(config, random), clock, random, kube=kube)

@@ -5,12 +5,12 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from http import HTTPStatus
-from typing import TYPE_CHECKING
 
 import msgspec
 from cryptography import x509
 
 from peerd.app.identity import Identity
+from peerd.app.kube import Kube
 from peerd.app.listeners import address_error
 from peerd.app.pipeline import derivation_settings
 from peerd.derive.imports.network_gateways import EAST_WEST_CLASS, REMOTE_CLASS, trusted_namespaces
@@ -24,6 +24,7 @@ from peerd.model.config import ServeConfig
 from peerd.model.federation import GatewayNamespaces
 from peerd.model.printable import printable_json
 from peerd.observe import debug
+from peerd.observe.config_dump import config_dump
 from peerd.observe.debug import (
     CaView,
     CertificatesView,
@@ -34,20 +35,17 @@ from peerd.observe.debug import (
 )
 from peerd.observe.http import Answer, HttpServer, Query
 from peerd.observe.mesh import mesh_page
+from peerd.observe.metrics import Metrics
 from peerd.observe.names import names_page
+from peerd.observe.page import page
+from peerd.observe.prometheus import Prometheus
+from peerd.observe.traffic import Traffic, traffic_page
 from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode
 from peerd.transport.tasks import Slice
 from peerd.transport.tls import public_key_sha256
 from peerd.xds.connections import Connection, ConnectionRegistry
 from peerd.xds.core.store import ResourceStore
-
-if TYPE_CHECKING:
-    from peerd.app.kube import Kube
-    from peerd.observe.metrics import Metrics
-    from peerd.observe.prometheus import Prometheus
-    from peerd.observe.traffic import Traffic
-
 
 _VIEWS: Mapping[str, Callable[[Snapshot], object]] = {
     "": debug.overview,
@@ -64,7 +62,7 @@ class Views:
     """Serves metrics and debug pages.
 
     *snapshot* is called for each request. *probe* answers `/debug/probe`. *not_ready* returns why peerd does
-    not serve yet, or an empty text. *prometheus* connects to Prometheus, if one is configured.
+    not serve yet, or an empty text. *prometheus* is None if none is configured.
     """
 
     def __init__(
@@ -76,7 +74,7 @@ class Views:
         names: ServedNames,
         probe: Callable[[Query], Awaitable[object]],
         not_ready: Callable[[], str],
-        prometheus: Callable[[], "Prometheus"] | None = None,
+        prometheus: Prometheus | None = None,
     ) -> None:
         self._snapshot = snapshot
         self._registry = registry
@@ -86,9 +84,8 @@ class Views:
         self._store = store
         self._drawing = asyncio.Lock()
         self._servers: list[HttpServer] = []
-        self._metrics: Metrics | None = None
-        self._connect = prometheus
-        self._prometheus: Prometheus | None = None
+        self._metrics = Metrics(snapshot)
+        self._prometheus = prometheus
 
     def debug_type(self, name: str, _argument: str) -> bytes | None:
         """Return the JSON of a debug type, or None for an unknown name."""
@@ -102,7 +99,7 @@ class Views:
             host,
             port,
             ready=self._not_ready,
-            metrics=self._render_metrics,
+            metrics=self._metrics.render,
             page=self._page,
             views={name: partial(self._debug_page, view) for name, view in _VIEWS.items() if name}
             | {"config_dump": self._config_dump, "names": self._names_page}
@@ -132,56 +129,34 @@ class Views:
         return self._snapshot(await stream_views_in_slices(self._registry))
 
     async def _page(self, query: Query) -> Answer:
-        from peerd.observe.page import page  # imported late: not needed to become ready
-
         traffic = await self._traffic()
         async with self._drawing:  # build one page at a time, because each may take a second
             snapshot = await self._snapshot_in_slices()
             body = await asyncio.to_thread(page.page, snapshot, self._names, query, traffic)
         return Answer(HTTPStatus.OK, "text/html; charset=utf-8", body, page.POLICY)
 
-    async def _traffic(self) -> "Traffic | None":
-        if self._prometheus is None and self._connect is not None:
-            self._prometheus = self._connect()
+    async def _traffic(self) -> Traffic | None:
         return None if self._prometheus is None else await self._prometheus.traffic()
 
     async def _traffic_page(self, _query: Query) -> object:
-        from peerd.observe.traffic import traffic_page  # imported late: rarely used
-
         return traffic_page(await self._traffic())
 
     async def _names_page(self, query: Query) -> object:
         return await asyncio.to_thread(names_page, self._names, query)
 
     async def _config_dump(self, _query: Query) -> object:
-        from peerd.observe.config_dump import config_dump  # imported late: rarely used
-
         return await config_dump(self._store)
 
-    def _render_metrics(self) -> bytes:
-        if self._metrics is None:
-            # Imported late: this import would take a tenth of the startup time.
-            from peerd.observe.metrics import Metrics
 
-            self._metrics = Metrics(self._snapshot)
-        return self._metrics.render()
-
-
-def connect_prometheus(config: ServeConfig) -> Callable[[], "Prometheus"] | None:
+def connect_prometheus(config: ServeConfig) -> Prometheus | None:
     if not config.prometheus_url:
         return None
-
-    def connect() -> "Prometheus":
-        from peerd.observe.prometheus import Prometheus  # imported late: not needed to become ready
-
-        return Prometheus(
-            config.prometheus_url,
-            config.cluster_id,
-            token_file=config.prometheus_token_file,
-            ca_file=config.prometheus_ca_file,
-        )
-
-    return connect
+    return Prometheus(
+        config.prometheus_url,
+        config.cluster_id,
+        token_file=config.prometheus_token_file,
+        ca_file=config.prometheus_ca_file,
+    )
 
 
 def ca_view(counts: Counter[str], bundle: CaBundle) -> CaView:
@@ -226,7 +201,7 @@ def gateway_namespaces(config: ServeConfig) -> GatewayNamespaces:
     )
 
 
-def work_view(registry: ConnectionRegistry, triggers: Mapping[str, int], kube: "Kube | None") -> WorkView:
+def work_view(registry: ConnectionRegistry, triggers: Mapping[str, int], kube: Kube | None) -> WorkView:
     return WorkView(
         push_sizes=registry.push_sizes,
         push_times=registry.push_times,

@@ -5,6 +5,10 @@ import click
 from peerd.cli.contexts import contexts_option, kubeconfig_option, run_each, system_namespace_option
 from peerd.cli.manifests import yaml_text
 from peerd.cli.terminal import say_json
+from peerd.operate.card import write_card
+from peerd.operate.clusters import Cluster
+from peerd.operate.describe import describe
+from peerd.operate.overview import read_overview
 
 
 @click.command(epilog="Example: peerd multicluster card --context west > west.yaml")
@@ -18,10 +22,6 @@ def card(*, kubeconfig: str, contexts: tuple[str, ...], output: str) -> None:
     The output contains no secrets. Give it to operators who have no access to this cluster. They pass it to
     `peerd multicluster link --peer FILE`.
     """
-    from peerd.operate.card import write_card
-    from peerd.operate.clusters import Cluster
-    from peerd.operate.describe import describe
-    from peerd.operate.overview import read_overview
 
     async def one(cluster: Cluster) -> None:
         tree = write_card(await describe(cluster, await read_overview(cluster)))

@@ -24,8 +24,10 @@ from peerd.cli.terminal import say
 from peerd.identity import ca_create, ca_rotate, local_tokens, own_certificate, pem
 from peerd.identity.ca_bundle import CACERTS, TLS_SECRET, BundleError, anchored, load_bundle
 from peerd.identity.ca_create import AlreadyThereError
+from peerd.identity.rotation import before_removal, before_signing
 from peerd.model import forms
 from peerd.model.printable import printable
+from peerd.operate.roots import obstacles
 from peerd.transport.tls import extension, is_ca, public_key_sha256
 
 
@@ -287,10 +289,6 @@ def _ask_mesh(
     if not contexts:
         say("Only these folders are checked. Use --contexts to check the whole mesh.", error=True)
         return
-    # Imported late: these libraries take half a second to import.
-    from peerd.identity.rotation import before_removal, before_signing
-    from peerd.operate.roots import obstacles
-
     now = time.time()
     bundles = [load_bundle(each, now) for each in directories]
     if not signs and all(ca_rotate.is_renewed(each, root) for each in bundles):

@@ -19,6 +19,10 @@ from peerd.cli.contexts import (
 )
 from peerd.cli.parameters import Duration
 from peerd.cli.terminal import fail, say, say_json
+from peerd.operate.check import bug_report, report
+from peerd.operate.check.catalogue import DIALS, IDS
+from peerd.operate.check.findings import Level
+from peerd.operate.check.gather import gather_all
 
 _EXAMPLES = """\b
 Examples:
@@ -73,12 +77,6 @@ def check(
     directory: Path | None,
 ) -> None:
     """Check that clusters are linked, and that their links work now."""
-    # Imported late: these libraries take half a second to import.
-    from peerd.operate.check import bug_report, report
-    from peerd.operate.check.catalogue import DIALS, IDS
-    from peerd.operate.check.findings import Level
-    from peerd.operate.check.gather import gather_all
-
     for option, names in (("--only", only), ("--skip", skip)):
         for name in names:
             if name not in IDS:

@@ -15,8 +15,10 @@ from peerd.cli.parameters import ListText
 from peerd.model import forms
 from peerd.model.address import parse_number
 from peerd.model.config import SETTINGS, ServeConfig, Setting
+from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.forms import ConfigError
 from peerd.model.urls import without_secrets
+from peerd.sources.choose import choose
 from peerd.transport.address import check_target, split_address
 
 _BY_NAME = {setting.name: setting for setting in SETTINGS}
@@ -94,9 +96,6 @@ def resolve(
 
 
 def _read_file(path: Path) -> dict[str, str]:
-    # Imported late: peerd usually starts without this file, and importing YAML takes 20 ms.
-    from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
-
     try:
         tree = read_settings(path.read_bytes())
     except OSError as error:
@@ -182,8 +181,6 @@ def _check_source(config: ServeConfig) -> None:
     scheme, colon, path = config.source.partition(":")
     if scheme == "kube" and bool(colon) == bool(path) and "://" not in path:
         return
-    from peerd.sources.choose import choose  # imported late: --source kube does not need it
-
     choose(config.source)
 
 

@@ -5,16 +5,18 @@ import sys
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from itertools import permutations
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from peerd.cli.parameters import CommaList, Text
 from peerd.cli.terminal import fail, say
+from peerd.kube.base import ApiError, ApiUnreachableError
+from peerd.kube.kubeconfig import CredentialsError
 from peerd.model import forms
-
-if TYPE_CHECKING:
-    from peerd.operate.clusters import Cluster
+from peerd.operate.clusters import Cluster, open_clusters
+from peerd.operate.control_plane import PageError
+from peerd.operate.errors import NotDoneError, explain
 
 FINDINGS = 1
 """Exit code: the command found problems, or did not succeed."""
@@ -64,11 +66,8 @@ system_namespace_option = click.option(
 
 def open_contexts(
     kubeconfig: str, contexts: Sequence[str]
-) -> "AbstractAsyncContextManager[tuple[Cluster, ...]]":
+) -> AbstractAsyncContextManager[tuple[Cluster, ...]]:
     """Open the clusters of the running command, with the value of `system_namespace_option`."""
-    # Imported late: these libraries take half a second to import.
-    from peerd.operate.clusters import open_clusters
-
     return open_clusters(kubeconfig, contexts, click.get_current_context().meta.get(_SYSTEM_NAMESPACES, ()))
 
 
@@ -117,8 +116,6 @@ def exit_code(command: Callable[[], Coroutine[Any, Any, int]]) -> int:
 
     If there are no usable credentials, exit with code 2.
     """
-    # Imported late: these libraries take half a second to import.
-    from peerd.kube.kubeconfig import CredentialsError
 
     async def guarded() -> int:
         codes: list[int] = []
@@ -164,10 +161,6 @@ def run_each(
 @contextmanager
 def reported(codes: list[int]) -> Iterator[None]:
     """Catch an error from a cluster, print it, and add the matching exit code to *codes*."""
-    from peerd.kube.base import ApiError, ApiUnreachableError  # imported late, as above
-    from peerd.operate.control_plane import PageError
-    from peerd.operate.errors import NotDoneError, explain
-
     try:
         yield
     except NotDoneError as error:

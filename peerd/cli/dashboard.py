@@ -12,6 +12,7 @@ import click
 
 from peerd.cli.contexts import context_option, kubeconfig_option, open_contexts, run, system_namespace_option
 from peerd.cli.terminal import fail, say
+from peerd.operate.dashboard import forward_page
 
 _PORT = 15014
 
@@ -37,8 +38,6 @@ def dashboard(*, kubeconfig: str, context: str, port: int | None, no_browser: bo
 
 
 async def _show(kubeconfig: str, context: str, port: int | None, *, browser: bool) -> int:
-    from peerd.operate.dashboard import forward_page  # imported late: the import takes half a second
-
     loop, task = asyncio.get_running_loop(), asyncio.current_task()
     assert task is not None  # noqa: S101 (asyncio.run starts a task)
     for number in (signal.SIGTERM, signal.SIGINT):

@@ -14,6 +14,9 @@ from peerd.cli.contexts import (
     worst,
 )
 from peerd.cli.terminal import say
+from peerd.operate.clusters import has_context
+from peerd.operate.drain import gateways_of, set_weight
+from peerd.operate.links import read_sides
 
 _EXAMPLES = """\b
 Examples:
@@ -43,10 +46,6 @@ def drain(
     CLUSTER and PEER are ids of clusters. Use --context if the name of the kubeconfig context differs from the
     cluster id.
     """
-    # Imported late: these libraries take half a second to import.
-    from peerd.operate.clusters import has_context
-    from peerd.operate.drain import gateways_of, set_weight
-    from peerd.operate.links import read_sides
 
     async def command() -> int:
         codes = [0]

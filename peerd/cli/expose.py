@@ -9,6 +9,9 @@ from peerd.cli.manifests import directory_option, show_file, wait_option
 from peerd.cli.parameters import Text
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
+from peerd.operate import expose as work
+from peerd.operate.clusters import Cluster
+from peerd.operate.files import to_apply
 
 
 @click.command(epilog="Example: peerd multicluster expose --context east")
@@ -48,9 +51,6 @@ def expose(
     """
     if directory and not generate:
         fail("--dir: can be used only with --generate")
-    from peerd.operate import expose as work  # imported late: these libraries take half a second to import
-    from peerd.operate.clusters import Cluster
-    from peerd.operate.files import to_apply
 
     async def one(cluster: Cluster) -> None:
         if generate:

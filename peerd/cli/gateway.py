@@ -4,22 +4,23 @@ import asyncio
 import signal
 import sys
 from random import SystemRandom
-from typing import TYPE_CHECKING
 
 import click
 import msgspec
 
+from peerd.app.listeners import check_address
+from peerd.app.parts import SystemClock
+from peerd.cli import logging
 from peerd.cli.parameters import Address, IpAddresses, NonEmptyPath, Seconds, Text
 from peerd.cli.terminal import fail, say
+from peerd.gateway.companion import Companion, find_envoy
 from peerd.gateway.companion_settings import GatewaySettings
+from peerd.identity.certificate_client import CertificateError, ask_over_grpc
 from peerd.model import forms
 from peerd.model.address import parse_locality
 from peerd.model.forms import ConfigError
 from peerd.model.gateway_config import HEALTH_PORT, STATS_PORT
 from peerd.model.identity import SpiffeId
-
-if TYPE_CHECKING:
-    from peerd.gateway.companion import Companion
 
 _EXAMPLE = """
     \b
@@ -208,9 +209,6 @@ def gateway(
     **others: object,
 ) -> None:
     """Give an east-west gateway's Envoy its certificate and files, and drain it at the end."""
-    from peerd.cli import logging
-    from peerd.gateway.companion import find_envoy
-
     namespace, _, name = gateway.partition("/")
     root_files = tuple((domain, path) for domain, _, path in (text.partition("=") for text in trust))
     if any(not domain or not path for domain, path in root_files):
@@ -247,11 +245,6 @@ def gateway(
 
 
 async def _run(settings: GatewaySettings, *, once: bool) -> int:
-    from peerd.app.listeners import check_address
-    from peerd.app.parts import SystemClock
-    from peerd.gateway.companion import Companion
-    from peerd.identity.certificate_client import CertificateError, ask_over_grpc
-
     loop, task = asyncio.get_running_loop(), asyncio.current_task()
     assert task is not None  # noqa: S101 (asyncio.run starts a task)
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -275,7 +268,7 @@ async def _run(settings: GatewaySettings, *, once: bool) -> int:
     return await _run_until_end(companion)
 
 
-async def _run_until_end(companion: "Companion") -> int:
+async def _run_until_end(companion: Companion) -> int:
     """Renew the certificate until a signal arrives or Envoy exits. Return 0 after a signal."""
     renewal = asyncio.ensure_future(companion.run())
     try:

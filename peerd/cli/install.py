@@ -3,7 +3,7 @@
 import re
 import sys
 from collections.abc import Sequence
-from typing import IO, TYPE_CHECKING, NoReturn
+from typing import IO, NoReturn
 
 import click
 
@@ -11,10 +11,11 @@ from peerd.cli.contexts import FINDINGS, context_option, kubeconfig_option
 from peerd.cli.parameters import Duration
 from peerd.cli.terminal import fail, say
 from peerd.operate.errors import NotDoneError
-
-if TYPE_CHECKING:
-    from peerd.operate.install.description import Description
-    from peerd.operate.install.tools import Tools
+from peerd.operate.install import readiness, script, versions
+from peerd.operate.install.description import Description, InvalidDescriptionError, read_description
+from peerd.operate.install.gitops import gitops
+from peerd.operate.install.preflight import Preflight
+from peerd.operate.install.tools import Tools, run
 
 _AGAIN = "Fix this, and run the command again."
 _EXAMPLES = """\b
@@ -64,16 +65,11 @@ def install(
     and ztunnel. peerd's charts install peerd and the east-west gateway. The command first checks that it can
     finish, and at the end waits until everything is ready. Otherwise it names the cause and exits with 1.
     """
-    from peerd.operate.install.description import InvalidDescriptionError, read_description  # imported late
-    from peerd.operate.install.gitops import gitops
-    from peerd.operate.install.script import script
-    from peerd.operate.install.tools import Tools
-
     if output and not generate:
         fail("--output: can be used only with --generate")
     try:
         wanted, warnings = read_description(description.read(), mode or "")
-        text = gitops(wanted, output) if output else script(wanted, kubeconfig, context)
+        text = gitops(wanted, output) if output else script.script(wanted, kubeconfig, context)
     except InvalidDescriptionError as error:
         *others, last = (f"{description.name}: {problem}" for problem in error.problems)
         for problem in others:
@@ -87,11 +83,7 @@ def install(
     _carry_out(wanted, Tools(kubeconfig, context), patience)
 
 
-def _carry_out(wanted: "Description", tools: "Tools", patience: float) -> None:
-    from peerd.operate.install import readiness, script, versions  # imported late
-    from peerd.operate.install.preflight import Preflight
-    from peerd.operate.install.tools import run
-
+def _carry_out(wanted: Description, tools: Tools, patience: float) -> None:
     say("Checking tools, versions, rights and charts")
     found = Preflight(wanted, tools)
     found.look()

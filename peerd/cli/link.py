@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from functools import partial
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import click
 
@@ -19,9 +19,10 @@ from peerd.cli.manifests import directory_option, show_file, wait_option
 from peerd.cli.parameters import Text
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
-
-if TYPE_CHECKING:
-    from peerd.operate.card import Card
+from peerd.operate.card import Card, read_card
+from peerd.operate.clusters import Cluster
+from peerd.operate.files import files
+from peerd.operate.link import Wanted, plan_links, wait, write
 
 _EXAMPLES = """\b
 Examples:
@@ -87,10 +88,6 @@ def link(
     output = "yaml" if generate else output
     if directory and not output:
         fail("--dir: can be used only with -o yaml or -o values")
-    # Imported late: these libraries take half a second to import.
-    from peerd.operate.clusters import Cluster
-    from peerd.operate.files import files
-    from peerd.operate.link import Wanted, plan_links, wait, write
 
     async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
         attempt = partial(reported, codes)
@@ -110,9 +107,7 @@ def link(
     run_all(kubeconfig, contexts, work)
 
 
-def _read_cards(files: Iterable[IO[bytes]]) -> "tuple[Card, ...]":
-    from peerd.operate.card import read_card  # imported late, as above
-
+def _read_cards(files: Iterable[IO[bytes]]) -> tuple[Card, ...]:
     cards = []
     for file in files:
         card, warnings = read_card(file.name, file.read())

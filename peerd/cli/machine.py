@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Coroutine
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -12,9 +12,9 @@ from peerd.cli.manifests import yaml_text
 from peerd.cli.parameters import Address, CommaList, IpAddresses, Text
 from peerd.cli.terminal import fail, say, say_table
 from peerd.model import forms
-
-if TYPE_CHECKING:
-    from peerd.operate.clusters import Cluster
+from peerd.operate.clusters import Cluster
+from peerd.operate.machines import work
+from peerd.operate.machines.objects import Machine, Port
 
 _EXAMPLES = """\b
 Examples:
@@ -118,15 +118,12 @@ def add(
 
     Run the command again after a change of the machine's address or ports.
     """
-    from peerd.operate.machines import work  # imported late: these libraries take half a second to import
-    from peerd.operate.machines.objects import Machine, Port
-
     if ":" in address:
         fail(f"--address {address}: is an IPv6 address; machines need an IPv4 address")
     namespace, _, name = machine.partition("/")
     wanted = Machine(namespace, name, address, account or name, network, tuple(Port(*each) for each in ports))
 
-    async def one(cluster: "Cluster") -> None:
+    async def one(cluster: Cluster) -> None:
         if generate:
             trees, notes = await work.generate(cluster, wanted)
             for note in notes:
@@ -152,11 +149,9 @@ def renew(
 
     Machines renew their tokens themselves. Use this command for a machine that was off for more than a day.
     """
-    from peerd.operate.machines import work  # imported late, as above
-
     namespace, _, name = machine.partition("/")
 
-    async def one(cluster: "Cluster") -> None:
+    async def one(cluster: Cluster) -> None:
         place = folder or Path(name)
         await work.renew(cluster, namespace, name, place, say, control_plane=control_plane)
 
@@ -170,8 +165,6 @@ def renew(
 @contexts_option
 def remove(*, machine: str, kubeconfig: str, contexts: tuple[str, ...]) -> None:
     """Remove a machine from the mesh. Stop its ztunnel first."""
-    from peerd.operate.machines import work  # imported late, as above
-
     namespace, _, name = machine.partition("/")
     _run(kubeconfig, contexts, lambda cluster: work.remove(cluster, namespace, name, say))
 
@@ -182,9 +175,8 @@ def remove(*, machine: str, kubeconfig: str, contexts: tuple[str, ...]) -> None:
 @contexts_option
 def list_machines(*, kubeconfig: str, contexts: tuple[str, ...]) -> None:
     """List machines, and whether they are connected."""
-    from peerd.operate.machines import work  # imported late, as above
 
-    async def one(cluster: "Cluster") -> None:
+    async def one(cluster: Cluster) -> None:
         say_table(await work.table(cluster))
 
     run_each(kubeconfig, contexts, one)

@@ -1,7 +1,5 @@
 """The `peerd` command."""
 
-import importlib
-
 import click
 from click.shell_completion import get_completion_class
 
@@ -37,7 +35,7 @@ class _Commands(LazyGroup):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         name, command, arguments = super().resolve_command(ctx, args)
         if command is not None and not ctx.resilient_parsing:
-            from peerd.cli.repeats import settle_repeats  # imported late: `peerd --help` does not need it
+            from peerd.cli.repeats import settle_repeats  # noqa: PLC0415 (`--help` needs only click)
 
             arguments = settle_repeats(ctx, command, arguments)
         return name, command, arguments
@@ -46,7 +44,8 @@ class _Commands(LazyGroup):
         try:
             return super().invoke(ctx)
         except click.ClickException as error:
-            printable = importlib.import_module("peerd.model.printable").printable
+            from peerd.model.printable import printable  # noqa: PLC0415 (as above)
+
             error.message = printable(error.message, keep="\n")  # type: ignore[misc] # final by its type only
             raise
 

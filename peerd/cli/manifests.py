@@ -2,15 +2,14 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from peerd.cli.parameters import Duration
 from peerd.cli.terminal import say
-
-if TYPE_CHECKING:
-    from peerd.operate.files import File
+from peerd.model.documents import write_yaml
+from peerd.operate.files import File
 
 _PRINTED = "peerd.printed_clusters"
 
@@ -29,12 +28,10 @@ def wait_option(what: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
 
 
 def yaml_text(trees: Iterable[Mapping[str, Any]]) -> str:
-    from peerd.model.documents import write_yaml  # imported late: most commands print no YAML
-
     return write_yaml(trees)
 
 
-def show_file(file: "File", directory: Path | None = None) -> None:
+def show_file(file: File, directory: Path | None = None) -> None:
     """Print the command that uses *file*. Print the content too, or write it into *directory*."""
     if directory is None:
         printed = click.get_current_context().meta.setdefault(_PRINTED, [])

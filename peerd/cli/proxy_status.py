@@ -13,6 +13,8 @@ from peerd.cli.contexts import (
     system_namespace_option,
 )
 from peerd.cli.terminal import say, say_json, say_table
+from peerd.operate import proxy_status as read
+from peerd.operate.clusters import Cluster
 
 _EXAMPLES = """\b
 Examples:
@@ -67,9 +69,6 @@ def proxy_status(
 
     The ones that are not up to date are listed first.
     """
-    # Imported late: these libraries take half a second to import.
-    from peerd.operate import proxy_status as read
-    from peerd.operate.clusters import Cluster
 
     async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
         clients: list[read.Client] = []

@@ -6,9 +6,13 @@ from pathlib import Path
 
 import click
 
+from peerd.app.run import run
+from peerd.cli import logging
 from peerd.cli.config import options, resolve
 from peerd.cli.terminal import fail
 from peerd.model.forms import ConfigError
+from peerd.sources.base import SourceError
+from peerd.state.journal import StateError
 
 _EXAMPLE = """
     \b
@@ -30,12 +34,6 @@ def serve(config_file: Path | None, **flags: str | None) -> None:
         config = resolve(flags, os.environ, config_file)
     except ConfigError as error:
         fail(str(error))
-    # Imported late, so that `--help` and errors in flags appear at once.
-    from peerd.app.run import run
-    from peerd.cli import logging
-    from peerd.sources.base import SourceError
-    from peerd.state.journal import StateError
-
     logging.configure(config.log_format, config.log_level)
     try:
         sys.exit(run(config))

@@ -8,7 +8,12 @@ import click
 from peerd.cli.contexts import context_option
 from peerd.cli.parameters import Seconds, Text
 from peerd.cli.terminal import fail, say
+from peerd.kube.base import ApiError, ApiUnreachableError
+from peerd.kube.client import KubeClient
+from peerd.kube.http import Credentials, HttpTransport
+from peerd.kube.kubeconfig import CredentialsError
 from peerd.model import forms
+from peerd.operate.uninstall import StillRunningError, Uninstall
 
 _EXAMPLE = """
     \b
@@ -46,12 +51,6 @@ def uninstall(
     *, kubeconfig: str, context: str, system_namespace: str, deployment: str, purge: bool, patience: float
 ) -> None:
     """Remove what peerd wrote into a cluster."""
-    # Imported late: these libraries take half a second to import.
-    from peerd.kube.base import ApiError, ApiUnreachableError
-    from peerd.kube.client import KubeClient
-    from peerd.kube.http import Credentials, HttpTransport
-    from peerd.kube.kubeconfig import CredentialsError
-    from peerd.operate.uninstall import StillRunningError, Uninstall
 
     async def run() -> None:
         credentials = Credentials(kubeconfig, context)

@@ -17,6 +17,10 @@ from peerd.cli.contexts import (
 from peerd.cli.manifests import directory_option, show_file
 from peerd.cli.parameters import Duration
 from peerd.cli.terminal import fail, say
+from peerd.operate.clusters import Cluster
+from peerd.operate.files import deletions
+from peerd.operate.links import read_sides
+from peerd.operate.unlink import delete_all, links_between, read_effect, sentences
 
 _EXAMPLES = """\b
 Examples:
@@ -64,11 +68,6 @@ def unlink(
     contexts, pairs = choose_pairs(contexts, source, target, other=gone, option="--cluster")
     if directory and not generate:
         fail("--dir: can be used only with --generate")
-    # Imported late: these libraries take half a second to import.
-    from peerd.operate.clusters import Cluster
-    from peerd.operate.files import deletions
-    from peerd.operate.links import read_sides
-    from peerd.operate.unlink import delete_all, links_between, read_effect, sentences
 
     async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
         attempt = partial(reported, codes)

@@ -6,6 +6,7 @@ from weakref import WeakValueDictionary
 from peerd.derive import labels
 from peerd.derive.gateways.gateway_endpoints import ranked
 from peerd.derive.local.pod_facts import node_locality
+from peerd.gateway.envoy_clusters import encode_endpoints
 from peerd.model.address import Locality, parse_locality
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.gateway_config import PLACE, GatewayEndpoints, GatewayLocation
@@ -96,7 +97,5 @@ class _View:
             return resource
         cached = self._cache.get(resource.name)
         if cached is None or cached[0] is not endpoints:
-            from peerd.gateway.envoy_clusters import encode_endpoints  # imported late: for gateways only
-
             cached = self._cache[resource.name] = (endpoints, encode_endpoints(ranked(endpoints, self._here)))
         return cached[1]

@@ -17,8 +17,8 @@ class AdminError(Exception):
 
 async def ask(directory: Path, method: str, path: str) -> str:
     """Return the body of Envoy's answer. Raises AdminError after a timeout or a status other than 200."""
-    import aiohttp  # imported late: only the shutdown of a gateway needs it
-    from yarl import URL
+    import aiohttp  # noqa: PLC0415 (10 MiB in every gateway Pod, needed only for its shutdown)
+    from yarl import URL  # noqa: PLC0415
 
     address = URL(f"http://envoy{path}", encoded=True)
     try:

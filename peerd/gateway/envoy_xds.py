@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 
 from peerd.derive.commit import Commit
+from peerd.gateway import envoy_clusters, envoy_listeners
 from peerd.gateway.endpoint_views import GatewayPlaces, GatewayViews
 from peerd.gateway.revocations import Revocations
 from peerd.identity.authentication import Authenticate, by_certificate, chain
@@ -98,8 +99,6 @@ class Gateways:
     def resources(self, commit: Commit) -> Iterator[ResourceChange]:
         if not self._active:
             return
-        from peerd.gateway import envoy_clusters, envoy_listeners  # imported late: for gateways only
-
         if self._refused != self.revocations.serials:
             self._refused = self.revocations.serials
             route = envoy_listeners.encode_route(self._refused)

@@ -141,7 +141,7 @@ async def _call(applicant: Applicant, ask: Ask, message: bytes) -> bytes:
 
 def ask_over_grpc(applicant: Applicant) -> Channel:
     """Implement `Ask` with a gRPC connection. Raises OSError if the roots file cannot be read."""
-    from peerd.transport.grpcaio import GrpcChannel  # slow to import, and only needed here
+    from peerd.transport.grpcaio import GrpcChannel  # noqa: PLC0415 (8 MiB that few peerds need)
 
     return GrpcChannel(
         applicant.ca, roots=Path(applicant.roots_file).read_bytes(), server_name=applicant.ca_server_name

@@ -4,16 +4,15 @@ import asyncio
 import io
 import os
 import ssl
-import sys
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
 from contextlib import asynccontextmanager
-from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
-from types import ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+import aiohttp
 
 from peerd import __version__
+from peerd.kube.access import Access, from_kubeconfig, from_service_account
 from peerd.kube.base import FORBIDDEN, UNAUTHORIZED, ApiError, ApiUnreachableError, Response
 from peerd.kube.kubeconfig import CredentialsError, choose_proxy, impersonation, read_kubeconfig
 from peerd.kube.login import log_in
@@ -34,81 +33,6 @@ _HEADERS = {
 _LARGE_BODY = 1 << 20  # bytes
 
 
-class _WithoutRoots(ssl.SSLContext):
-    """An SSL context that does not load this machine's root certificates until its first use."""
-
-    def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
-        self.__class__ = ssl.SSLContext  # type: ignore[assignment]
-        self.set_default_verify_paths()
-        return self.wrap_bio(*arguments, **options)
-
-
-def _import_aiohttp() -> ModuleType:
-    """Import aiohttp without loading the root certificates of this machine.
-
-    aiohttp would load them twice, which takes 130 ms. They are not needed: an API server has its own CA.
-    """
-
-    def leave_out(context: ssl.SSLContext) -> None:
-        context.__class__ = _WithoutRoots
-
-    ssl.SSLContext.set_default_verify_paths = leave_out  # type: ignore[assignment, method-assign]
-    try:
-        return import_module("aiohttp")
-    finally:
-        del ssl.SSLContext.set_default_verify_paths
-
-
-class _LateModule(ModuleType):
-    """A placeholder that imports the real module at its first use."""
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(import_module(self.__name__), name)
-
-
-def _import_loaders() -> tuple[Any, Any]:
-    """Import only the credential loaders of kubernetes_asyncio.
-
-    The library's packages import 850 generated modules: that takes half a second and 40 MB. So those packages
-    are replaced with empty ones during this import. A later import gets the whole library. urllib3 is
-    replaced too, because the library needs it only for a function that we do not use.
-    """
-    library = find_spec("kubernetes_asyncio")
-    assert library is not None  # noqa: S101 (a dependency)
-    assert library.submodule_search_locations  # noqa: S101 (it is a package)
-    before = {name: sys.modules.pop(name) for name in _of_library()}
-    root, client = ModuleType("kubernetes_asyncio"), ModuleType("kubernetes_asyncio.client")
-    root.__path__ = list(library.submodule_search_locations)
-    client.__path__ = [f"{path}/client" for path in root.__path__]
-    sys.modules |= {root.__name__: root, client.__name__: client}
-    urllib3 = sys.modules.setdefault("urllib3", _LateModule("urllib3"))
-    try:
-        from kubernetes_asyncio.client.configuration import Configuration
-
-        vars(client).update(Configuration=Configuration, ApiClient=None)
-        from kubernetes_asyncio import config
-    finally:
-        for name in _of_library():
-            del sys.modules[name]
-        sys.modules |= before
-        if isinstance(urllib3, _LateModule):
-            del sys.modules["urllib3"]
-    return config, Configuration
-
-
-def _of_library() -> list[str]:
-    return [name for name in sys.modules if name.partition(".")[0] == "kubernetes_asyncio"]
-
-
-if TYPE_CHECKING:
-    import aiohttp
-    from kubernetes_asyncio import config as loaders
-    from kubernetes_asyncio.client import Configuration
-else:
-    aiohttp = _import_aiohttp()
-    loaders, Configuration = _import_loaders()
-
-
 class Credentials:
     """The address and credentials of one API server, and an HTTP session that uses them.
 
@@ -120,7 +44,7 @@ class Credentials:
     def __init__(self, kubeconfig: str = "", context: str = "") -> None:
         self._kubeconfig = kubeconfig
         self._context = context
-        self._configuration = Configuration()
+        self._access = Access("")
         self._loading = asyncio.Lock()
         self._loaded_at = 0.0
         self._impersonation: list[tuple[str, str]] = []
@@ -130,7 +54,6 @@ class Credentials:
 
     async def load(self) -> None:
         """Read the configuration; raises CredentialsError."""
-        configuration = Configuration()
         files = await asyncio.to_thread(read_kubeconfig, self._kubeconfig) if self._kubeconfig else None
         try:
             if files is not None:
@@ -139,19 +62,19 @@ class Credentials:
                 proxy = choose_proxy(cluster["server"], cluster.get("proxy-url", ""), os.environ)
                 if plugin := user.pop("exec", None):
                     user |= await log_in(plugin, cluster)
-                await loaders.load_kube_config_from_dict(_alone(cluster, user), "the", configuration)
+                access = await from_kubeconfig(cluster, user)
             else:
-                loaders.load_incluster_config(configuration)  # type: ignore[no-untyped-call]
-                headers, proxy = [], choose_proxy(str(configuration.host), "", os.environ)
-            inputs = await asyncio.to_thread(_session_inputs, configuration)
+                access = await asyncio.to_thread(from_service_account, os.environ)
+                headers, proxy = [], choose_proxy(access.host, "", os.environ)
+            inputs = await asyncio.to_thread(_session_inputs, access)
         except Exception as error:  # the library raises errors of many types
             raise CredentialsError(f"{self._origin}: {error}") from error
-        self._configuration, self._impersonation, self._proxy = configuration, headers, proxy
+        self._access, self._impersonation, self._proxy = access, headers, proxy
         self._loaded_at = asyncio.get_running_loop().time()
         if self._session is None or inputs != self._session_inputs:
             previous = self._session
             try:
-                self._session = _open_session(configuration)
+                self._session = _open_session(access)
             except OSError as error:  # includes ssl.SSLError
                 raise CredentialsError(f"{self._origin}: unusable certificates: {error}") from error
             self._session_inputs = inputs
@@ -171,7 +94,7 @@ class Credentials:
     @property
     def host(self) -> str:
         """The server's URL: scheme, host name and port."""
-        return str(self._configuration.host)
+        return self._access.host
 
     async def request(self, method: str, path: str, **options: Any) -> aiohttp.ClientResponse:
         """Send a request with the credentials; the caller must release the response."""
@@ -201,14 +124,14 @@ class Credentials:
         if session is None:
             raise ApiUnreachableError(f"{self._origin}: not loaded")
         headers = [*options.get("headers", {}).items(), *self._impersonation]
-        token = await self._configuration.get_api_key_with_prefix("BearerToken")
+        token = await self._access.authorization()
         if token:
             headers.append(("Authorization", token.strip()))
         options = {**options, "headers": headers}
         if self._proxy:
             options["proxy"] = self._proxy
-        if self._configuration.tls_server_name:
-            options["server_hostname"] = self._configuration.tls_server_name
+        if self._access.tls_server_name:
+            options["server_hostname"] = self._access.tls_server_name
         return session, options
 
     async def close(self) -> None:
@@ -221,34 +144,25 @@ class Credentials:
         return f"kubeconfig {self._kubeconfig}" if self._kubeconfig else "service account of this Pod"
 
 
-def _alone(cluster: dict[str, Any], user: dict[str, Any]) -> dict[str, Any]:
-    """Return a kubeconfig with one context, from which kubernetes_asyncio loads certificates and tokens."""
-    return {
-        "contexts": [{"name": "the", "context": {"cluster": "the", "user": "the"}}],
-        "clusters": [{"name": "the", "cluster": cluster}],
-        "users": [{"name": "the", "user": user or {"token": ""}}],  # the library fails on an empty user
-    }
-
-
-def _open_session(configuration: Configuration) -> aiohttp.ClientSession:
+def _open_session(access: Access) -> aiohttp.ClientSession:
     """The session ignores the environment: aiohttp would send the passwords of `.netrc`."""
-    tls = ssl.create_default_context(cafile=configuration.ssl_ca_cert)
+    tls = ssl.create_default_context(cafile=access.ca_file)
     # By default, Python 3.13 refuses CAs without key identifiers. EKS has such a CA; kubectl accepts it.
     tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    if configuration.cert_file:
-        tls.load_cert_chain(configuration.cert_file, configuration.key_file)
-    if not configuration.verify_ssl:
+    if access.cert_file:
+        tls.load_cert_chain(access.cert_file, access.key_file)
+    if not access.verify_ssl:
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
     return aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=0, ssl=tls), read_bufsize=2 << 20)
 
 
-def _session_inputs(configuration: Configuration) -> tuple[object, ...]:
+def _session_inputs(access: Access) -> tuple[object, ...]:
     """Return the settings of a session. If one of them changes, the session needs new connections."""
-    files = (configuration.ssl_ca_cert, configuration.cert_file, configuration.key_file)
+    files = (access.ca_file, access.cert_file, access.key_file)
     return (
-        configuration.host,
-        configuration.verify_ssl,
-        configuration.tls_server_name,
+        access.host,
+        access.verify_ssl,
+        access.tls_server_name,
         *(Path(file).read_bytes() if file else b"" for file in files),
     )
 

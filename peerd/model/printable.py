@@ -2,6 +2,8 @@
 
 import re
 
+import msgspec
+
 # JSON requires escapes only for character codes below 32. But a name may contain other characters that
 # control a terminal: DEL, the C1 control characters, line separators, and marks that change the writing
 # direction.
@@ -28,6 +30,4 @@ def printable_json(body: bytes) -> bytes:
 
 
 def json_lines(value: object) -> bytes:
-    import msgspec  # imported late, so that `peerd --help` needs only click
-
     return printable_json(msgspec.json.format(msgspec.json.encode(value), indent=2)) + b"\n"

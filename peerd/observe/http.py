@@ -1,7 +1,7 @@
 """The HTTP listener: `/ready` and `/metrics` for everybody, `/` and `/debug/…` for authorised callers (D42).
 
-It uses no framework, because importing one would triple the time until peerd is ready. It answers one GET or
-HEAD request per connection. The size and duration of a request are limited, as is the number of connections.
+It answers one GET or HEAD request per connection. The size and duration of a request are limited, as is the
+number of connections. `aiohttp.web` has no such limit on connections (D45).
 """
 
 import asyncio

@@ -13,6 +13,7 @@ from peerd.model.urls import shown_url
 from peerd.sources.base import Source
 from peerd.sources.directory import DirectorySource
 from peerd.sources.feed import FeedSource
+from peerd.sources.http_feed import read_http
 from peerd.sources.joined import JoinedSource
 
 _NEXT = re.compile(",(?=(?:dir|https?|plugin):)")
@@ -41,8 +42,6 @@ def _choose(text: str) -> Source:
                 )
             return DirectorySource(Path(rest))
         case "http" | "https":
-            from peerd.sources.http_feed import read_http  # imported late: only this source needs it
-
             return FeedSource(_check_url(text), partial(read_http, text))
         case "plugin" if rest:
             name, _, argument = rest.partition(":")

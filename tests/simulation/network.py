@@ -113,9 +113,6 @@ class Host:
     def listen(self, address, handlers, _tls, max_message=MAX_MESSAGE):
         return SimServer(self, address, handlers, mutual=False, max_message=max_message)
 
-    def prepare_peers(self):
-        """Do nothing, because the simulated network has no modules to import."""
-
     def listen_peers(self, address, handlers, _tls):
         return SimServer(self, address, handlers, mutual=True)
 

@@ -19,11 +19,7 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
 
-_USED = (
-    *("peerd.cli.serve", "peerd.cli.logging", "peerd.app.run", "peerd.app.kube", "peerd.app.own_cluster"),
-    *("peerd.peering.server", "peerd.peering.dialer", "peerd.transport.grpcaio", "peerd.transport.http2"),
-    *("peerd.observe.metrics", "peerd.gateway.peer_probe", "peerd.cli.gateway", "peerd.gateway.companion"),
-)
+_USED = ("peerd.cli.serve", "peerd.cli.gateway", "peerd.transport.grpcaio", "kubernetes_asyncio")
 """The modules that `peerd serve` and `peerd gateway` import, including those imported inside functions."""
 _SET_PARENT_DEATH_SIGNAL = 1  # of prctl(2)
 

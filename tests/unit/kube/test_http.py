@@ -100,14 +100,6 @@ async def answer(_request):
     return web.Response(body=b"{}")
 
 
-def test_the_roots_of_the_machine_are_loaded_for_the_first_connection_that_needs_them():
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.__class__ = http._WithoutRoots  # aiohttp's own contexts get this class during import
-    context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="prometheus.example")
-    assert type(context) is ssl.SSLContext
-    assert context.cert_store_stats() == ssl.create_default_context().cert_store_stats()
-
-
 async def test_a_request_carries_method_query_body_and_token(rig):
     received = {}
 
@@ -303,10 +295,8 @@ async def test_a_pod_finds_its_server_by_its_service_account(rig, certificates, 
         host, _, port = url.removeprefix("https://").partition(":")
         monkeypatch.setenv("KUBERNETES_SERVICE_HOST", host)
         monkeypatch.setenv("KUBERNETES_SERVICE_PORT", port)
-        defaults = {"token_filename": str(token), "cert_filename": str(certificates / "ca.pem")}
-        library = http.loaders.incluster_config
-        real = library.InClusterConfigLoader
-        monkeypatch.setattr(library, "InClusterConfigLoader", lambda **given: real(**{**given, **defaults}))
+        monkeypatch.setattr("peerd.kube.access._ACCOUNT", tmp_path)
+        (tmp_path / "ca.crt").write_text((certificates / "ca.pem").read_text())
         credentials = Credentials()
         await credentials.load()
         transport = HttpTransport(credentials)
@@ -314,6 +304,10 @@ async def test_a_pod_finds_its_server_by_its_service_account(rig, certificates, 
         token.write_text("second")
         read_again(transport)
         assert (await transport.request("GET", "/")).status == 200
+        token.write_text("third")
+        monkeypatch.setattr("peerd.kube.access._TOKEN_SECONDS", 0)
+        async with await credentials.request("GET", "/") as response:  # without a refusal first
+            assert response.status == 200
         await transport.close()
 
 
