@@ -4,7 +4,8 @@ import asyncio
 
 import pytest
 
-from peerd.transport.tasks import first_of, run_in_turns
+from peerd.limits import SLICE_MS
+from peerd.transport.tasks import Slice, first_of, run_in_turns
 
 
 async def _for_ever():
@@ -64,3 +65,16 @@ async def test_an_error_in_long_work_is_raised():
 
     with pytest.raises(ValueError, match="in the second step"):
         await run_in_turns(steps())
+
+
+async def test_a_slice_pauses_only_when_it_is_over(monkeypatch):
+    now, others = 0.0, []
+    monkeypatch.setattr(Slice, "clock", staticmethod(lambda: now))
+    work = Slice()
+    asyncio.get_running_loop().call_soon(others.append, "ran")
+    await work.pause()
+    assert not others
+    now += SLICE_MS.value / 1000
+    await work.pause()
+    assert others
+    assert not work.is_over()
