@@ -111,8 +111,8 @@ def test_a_step_that_cuts_somebody_off_is_refused_or_forced(run, tmp_path, monke
     async def obstacles(*_):
         return (Obstacle("west", "does not trust the root", "add it"),)
 
-    monkeypatch.setattr("peerd.operate.clusters.open_clusters", open_clusters)
-    monkeypatch.setattr("peerd.operate.roots.obstacles", obstacles)
+    monkeypatch.setattr("peerd.cli.contexts.open_clusters", open_clusters)
+    monkeypatch.setattr("peerd.cli.certs.obstacles", obstacles)
     run("root --dir certs")
     run("cluster east --root certs --dir certs")
     file = tmp_path / "certs" / "east" / "ca-cert.pem"

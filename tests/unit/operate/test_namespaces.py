@@ -129,6 +129,6 @@ def test_the_option_reaches_the_clusters(monkeypatch, command):
     def open_clusters(_kubeconfig, _contexts, system_namespaces):
         raise SystemExit(",".join(system_namespaces))
 
-    monkeypatch.setattr("peerd.operate.clusters.open_clusters", open_clusters)
+    monkeypatch.setattr("peerd.cli.contexts.open_clusters", open_clusters)
     result = CliRunner().invoke(main, [*command.split(), "--context=east", "--system-namespace=mesh,nodes"])
     assert result.output.strip() == "mesh,nodes"
