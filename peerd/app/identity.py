@@ -59,7 +59,9 @@ class Identity:
         self.other_roots = OtherRoots(derivation_settings(config))
         self.ca = None if beside else _authority(config, parts)
         self.proof: CaIdentity | IstiodIdentity = (
-            _istiod_identity(config, parts) if self.ca is None else CaIdentity(self.ca, parts.clock)
+            IstiodIdentity(config, parts.clock, parts.random)
+            if self.ca is None
+            else CaIdentity(self.ca, parts.clock)
         )
         self.root_config_maps = (
             None
@@ -155,10 +157,6 @@ def _authority(config: ServeConfig, parts: Parts) -> WatchedCa:
     if parts.kube is not None and parts.kube.ca is not None:
         return parts.kube.ca
     return from_files(config, parts.clock)
-
-
-def _istiod_identity(config: ServeConfig, parts: Parts) -> IstiodIdentity:
-    return IstiodIdentity(config, parts.clock, parts.random)
 
 
 def _authenticate(config: ServeConfig, parts: Parts, trust_domain: Callable[[], str]) -> Authenticate:
