@@ -24,6 +24,7 @@ from peerd.model.config import ServeConfig
 from peerd.model.federation import GatewayNamespaces
 from peerd.model.printable import printable_json
 from peerd.observe import debug
+from peerd.observe.call import call_page
 from peerd.observe.config_dump import config_dump
 from peerd.observe.debug import (
     CaView,
@@ -102,7 +103,7 @@ class Views:
             metrics=self._metrics.render,
             page=self._page,
             views={name: partial(self._debug_page, view) for name, view in _VIEWS.items() if name}
-            | {"config_dump": self._config_dump, "names": self._names_page}
+            | {"config_dump": self._config_dump, "names": self._names_page, "call": self._call_page}
             | {"probe": self._probe, "traffic": self._traffic_page},
             authorise=access,
         )
@@ -143,6 +144,9 @@ class Views:
 
     async def _names_page(self, query: Query) -> object:
         return await asyncio.to_thread(names_page, self._names, query)
+
+    async def _call_page(self, query: Query) -> object:
+        return await call_page(await self._snapshot_in_slices(), self._store, self._names, query)
 
     async def _config_dump(self, _query: Query) -> object:
         return await config_dump(self._store)

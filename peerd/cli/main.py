@@ -13,6 +13,7 @@ _HELPS = {
     "charts": "Print the folder with peerd's Helm charts.",
     "gateway": "Give an east-west gateway's Envoy its certificate and files, and drain it.",
     "multicluster": "Link clusters, from any machine that has a kubeconfig.",
+    "explain": "Follow one call, and say where it fails and how to fix that.",
     "machine": "Connect machines outside Kubernetes to the mesh.",
     "dashboard": "Open the page that shows a cluster and its peers.",
     "proxy-status": "Show whether ztunnels, gateways and peers are up to date.",

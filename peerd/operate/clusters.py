@@ -55,6 +55,11 @@ def has_context(kubeconfig: str, name: str) -> bool:
     return name in read_kubeconfig(_files(kubeconfig)).contexts
 
 
+def default_namespace(kubeconfig: str, context: str) -> str:
+    """Return the namespace that kubectl uses in a context, unless it is told another."""
+    return str(read_kubeconfig(_files(kubeconfig)).contexts[context].get("namespace", "default"))
+
+
 def _files(kubeconfig: str) -> str:
     return kubeconfig or os.environ.get("KUBECONFIG", "") or "~/.kube/config"
 

@@ -6,6 +6,7 @@ number.
 """
 
 import asyncio
+from collections.abc import AsyncIterator
 from types import TracebackType
 from typing import Self
 
@@ -20,6 +21,39 @@ from peerd.transport.tcp_server import TcpServer
 _PROTOCOL = "v4.channel.k8s.io"
 _DATA, _ERRORS = 0, 1
 _PIECE = 64 * 1024
+_REFUSAL_SECONDS = 2.0
+
+
+async def is_listening(credentials: Credentials, namespace: str, pod: str, port: int) -> bool | None:
+    """Open a connection to a port of a Pod, and send nothing. Return None if that cannot be tried.
+
+    The kubelet reports only a failure, so silence means that the connection is open.
+    """
+    path = POD.path(namespace, pod, "portforward")
+    try:
+        socket = await credentials.websocket(path, query={"ports": str(port)}, protocol=_PROTOCOL)
+        async with socket, asyncio.timeout(_REFUSAL_SECONDS):
+            async for channel, content in _contents(socket):
+                if channel == _ERRORS:
+                    return False if b"refused" in content.lower() else None
+                return True
+    except TimeoutError:
+        return True
+    except (ApiUnreachableError, aiohttp.ClientError, OSError):
+        return None
+    return None
+
+
+async def _contents(socket: aiohttp.ClientWebSocketResponse) -> AsyncIterator[tuple[int, bytes]]:
+    """Yield the channel and the content of each message."""
+    begun = set()
+    async for message in socket:
+        if message.type is not aiohttp.WSMsgType.BINARY or not message.data:
+            continue
+        channel = message.data[0]
+        if channel in begun:  # the first message only repeats the port
+            yield channel, message.data[1:]
+        begun.add(channel)
 
 
 class PortForward:
@@ -67,14 +101,8 @@ class PortForward:
             await socket.send_bytes(bytes((_DATA,)) + piece)
 
     async def _receive(self, writer: asyncio.StreamWriter, socket: aiohttp.ClientWebSocketResponse) -> None:
-        begun = set()
-        async for message in socket:
-            if message.type is not aiohttp.WSMsgType.BINARY or not message.data:
-                continue
-            channel, content = message.data[0], message.data[1:]
-            if channel not in begun:
-                begun.add(channel)  # this message only repeats the port
-            elif channel == _DATA:
+        async for channel, content in _contents(socket):
+            if channel == _DATA:
                 writer.write(content)
                 await writer.drain()
             elif channel == _ERRORS:

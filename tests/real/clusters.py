@@ -5,6 +5,7 @@ import os
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import cached_property
 
 NAMESPACE = os.environ.get("PEERD_TEST_NAMESPACE") or "peerd-test"
 SYSTEM = os.environ.get("PEERD_TEST_SYSTEM_NAMESPACE") or "istio-system"
@@ -83,11 +84,15 @@ class Cluster:
         selector = "gateway.networking.k8s.io/gateway-name,peerd.io/generated"
         return self.items(kind, "--selector", selector, "--all-namespaces")
 
+    @cached_property
+    def id(self):
+        arguments = self.peerd()["spec"]["template"]["spec"]["containers"][0]["args"]
+        (name,) = (each.partition("=")[2] for each in arguments if each.startswith("--cluster-id="))
+        return name
+
     def link_to(self, other):
         """Return this cluster's Gateway for the cluster *other*."""
-        arguments = other.peerd()["spec"]["template"]["spec"]["containers"][0]["args"]
-        (name,) = (each.partition("=")[2] for each in arguments if each.startswith("--cluster-id="))
-        selector = f"topology.istio.io/cluster={name}"
+        selector = f"topology.istio.io/cluster={other.id}"
         for gateway in self.items(GATEWAYS, "--selector", selector, "--all-namespaces"):
             if gateway["spec"]["gatewayClassName"] == "istio-remote":
                 return gateway

@@ -1,4 +1,4 @@
-"""The sample application. It answers with its argument, the name of its cluster."""
+"""The sample application. It answers with its first argument, on port 8080 and on the ports that follow."""
 
 import http.server
 import os
@@ -25,4 +25,6 @@ class Server(http.server.ThreadingHTTPServer):
 
 # Like any server that is rolled out without loss, it answers for a few more seconds after SIGTERM.
 signal.signal(signal.SIGTERM, lambda *_: threading.Timer(5, os._exit, [0]).start())
+for port in sys.argv[2:]:
+    threading.Thread(target=Server(("", int(port)), Answer).serve_forever).start()
 Server(("", 8080), Answer).serve_forever()

@@ -70,8 +70,8 @@ class Kubelet:
         pod = f"{request.match_info['namespace']}/{request.match_info['pod']}"
         try:
             reader, writer = await asyncio.open_connection("127.0.0.1", self.ports[pod, port])
-        except (KeyError, OSError) as error:
-            await socket.send_bytes(b"\x01" + f"nothing listens on port {port}: {error!r}".encode())
+        except (KeyError, OSError):
+            await socket.send_bytes(b"\x01" + f"nothing listens on port {port}: connection refused".encode())
             await socket.close()
             return socket
         down = asyncio.ensure_future(_to_client(reader, socket))

@@ -1,0 +1,231 @@
+"""The last hops: which Pods and port does a call reach, and do their policies admit the caller?"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from fractions import Fraction
+
+import msgspec
+
+from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STRICT
+from peerd.explain.admission import Admission, Connection, admission
+from peerd.explain.caller import NO_ZTUNNEL_FIX, Caller
+from peerd.explain.facts import Door, Tree, condition, dig
+from peerd.explain.hops import Hop, Result, Step, listed
+from peerd.explain.records import Chosen
+from peerd.explain.view import View
+from peerd.model.address import TunnelProtocol, Workload
+from peerd.model.authorization import Action
+from peerd.model.kube.meta import LabelSelector
+
+_Finding = tuple[Result, str, str]  # with its text and its fix
+_Ports = Callable[[Workload], int]
+_OUTSIDER = "a caller outside the mesh"
+
+
+def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> list[Hop]:
+    """Return the hops at the *chosen* endpoints of *view*. *called* is the Service's port, or 0."""
+    if not chosen:
+        return []
+    # The Pods of one Deployment run the same program, so one test connection speaks for all of them.
+    doors: dict[tuple[str, int], Door] = {}
+    for each in chosen:
+        if (pod := view.pod(each)) is not None and not _is_probed(pod, port(each)):
+            door = Door(view.context, each.namespace, each.name, port(each))
+            doors.setdefault((each.workload_name, port(each)), door)
+
+    def port_of(each: Workload) -> _Finding:
+        return _port(view, caller, each, port(each), doors.get((each.workload_name, port(each))))
+
+    hops = list(_grouped(view, Step.PODS, chosen, port_of))
+    hops[0] = msgspec.structs.replace(hops[0], doors=tuple(doors.values()))
+    reached = {each: share for each, share in chosen.items() if port_of(each)[0] is not Result.FAILED}
+    return [*hops, *policy_hops(view, caller, reached, port, called)]
+
+
+def policy_hops(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> Iterator[Hop]:
+    return _grouped(view, Step.POLICY, chosen, lambda each: _policy(view, caller, each, port(each), called))
+
+
+def _grouped(view: View, step: Step, chosen: Chosen, judge: Callable[[Workload], _Finding]) -> Iterator[Hop]:
+    """Yield one hop for all endpoints with the same finding. `{pods}` in its text stands for their names."""
+    groups: dict[_Finding, list[Workload]] = defaultdict(list)
+    for workload in chosen:
+        groups[judge(workload)].append(workload)
+    for (result, text, fix), workloads in groups.items():
+        names, share = (
+            tuple(each.name for each in workloads),
+            sum(map(chosen.__getitem__, workloads), Fraction()),
+        )
+        yield Hop(step, result, text.replace("{pods}", listed(names)), fix, view.cluster, share, names)
+
+
+# -- the port --------------------------------------------------------------------------------------------
+
+
+def _port(view: View, caller: Caller, workload: Workload, port: int, door: Door | None) -> _Finding:
+    pod, place = view.pod(workload), f"port {port} of {{pods}}"
+    has_ztunnel = workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.native_tunnel
+    if has_ztunnel and view.lacks_ztunnel(workload.node):
+        return Result.FAILED, f"node {workload.node} of {{pods}} has no ready ztunnel", NO_ZTUNNEL_FIX
+    if "//Pod/" not in workload.uid:
+        return Result.UNKNOWN, f"only a call can show whether {place} answers, which is not a Pod", ""
+    if pod is None:
+        return Result.OK, f"the call goes to {place}", ""
+    on_wire = HBONE_PORT if has_ztunnel and caller.identity is not None else port
+    if closed := _closed_by(view, pod, on_wire):
+        text = f"NetworkPolicy {listed(closed)} does not open port {on_wire} of {{pods}}"
+        return (
+            Result.SUSPECT,
+            text,
+            "allow that port too; calls in the mesh arrive there" if on_wire != port else "allow it",
+        )
+    return _program(pod, port, listens=True if door is None else view.objects.listening.get(door))
+
+
+def _program(pod: Tree, port: int, *, listens: bool | None) -> _Finding:
+    place, declared = f"port {port} of {{pods}}", sorted(_declared(pod).values())
+    if listens or (listens is None and port in declared):
+        return Result.OK, f"the call goes to {place}" + (", where a program listens" if listens else ""), ""
+    fix = "set the Service's targetPort to the port of the program"
+    if declared and port not in declared:
+        fix += f" (its containers declare {listed(declared)})"
+    if listens is False:
+        # The test goes to localhost, so it misses a program that listens only on the Pod's address.
+        return Result.SUSPECT if port in declared else Result.FAILED, f"nothing listens on {place}", fix
+    if declared:
+        return Result.SUSPECT, f"no container declares {place}", fix
+    return (
+        Result.UNKNOWN,
+        f"it is not known whether a program listens on {place}",
+        "declare the containerPort",
+    )
+
+
+def _containers(pod: Tree) -> list[Tree]:
+    return [*(dig(pod, "spec", "containers") or ()), *(dig(pod, "spec", "initContainers") or ())]
+
+
+def _declared(pod: Tree) -> dict[str | int, int]:
+    """Return the TCP ports of a Pod by name, or by number if they have no name."""
+    return {
+        each.get("name") or each["containerPort"]: each["containerPort"]
+        for container in _containers(pod)
+        for each in container.get("ports") or ()
+        if each.get("protocol", "TCP") == "TCP"
+    }
+
+
+def _is_probed(pod: Tree, port: int) -> bool:
+    """Whether the kubelet finds that a program listens on *port*."""
+    probes = (
+        dig(container, "readinessProbe", kind, "port")
+        for container in _containers(pod)
+        for kind in ("tcpSocket", "httpGet", "grpc")
+    )
+    is_ready = condition(pod, "Ready").get("status") == "True"
+    return is_ready and any(_declared(pod).get(each, each) == port for each in probes)
+
+
+def _closed_by(view: View, pod: Tree, port: int) -> list[str]:
+    """Return the NetworkPolicies of a Pod, if none of them opens *port* to anybody."""
+    policies = [
+        policy
+        for policy in view.objects.of("NetworkPolicy", pod["metadata"]["namespace"])
+        if "Ingress" in (dig(policy, "spec", "policyTypes") or ("Ingress",))
+        and msgspec.convert(dig(policy, "spec", "podSelector") or {}, LabelSelector).matches(
+            dig(pod, "metadata", "labels") or {}
+        )
+    ]
+    for rule in (rule for policy in policies for rule in dig(policy, "spec", "ingress") or ()):
+        for entry in rule.get("ports") or ({"port": port},):
+            first = _declared(pod).get(entry.get("port", port), entry.get("port", port))
+            is_tcp = entry.get("protocol", "TCP") == "TCP"
+            if is_tcp and isinstance(first, int) and first <= port <= entry.get("endPort", first):
+                return []
+    return [policy["metadata"]["name"] for policy in policies]
+
+
+# -- policies --------------------------------------------------------------------------------------------
+
+
+def _policy(view: View, caller: Caller, workload: Workload, port: int, called: int) -> _Finding:
+    if workload.tunnel_protocol is TunnelProtocol.NONE:
+        return (
+            Result.WARNING,
+            "the call reaches {pods} as plain TCP, outside the mesh, where no policy applies",
+            "",
+        )
+    if workload.native_tunnel:
+        return Result.UNKNOWN, "the sidecar of {pods} judges the call", "see `istioctl x authz check`"
+    if not caller.workload.name:
+        return Result.OK, "policies are judged for a named caller only", ""
+    connection = Connection(caller.identity, caller.address, next(iter(workload.addresses), None), port)
+    answer = admission(workload, view.records.policies, connection)
+    who, names = connection.principal or _OUTSIDER, _names(answer)
+    unread = _unread(view, workload)
+    if answer.admitted is None:
+        depends = "the caller's trust domain, which only peerd knows"
+        if caller.address is None and not view.from_objects:
+            depends = f"the source address, which is that of {view.cluster}'s gateway and not the caller's"
+        return Result.UNKNOWN, f"{names} may depend on {depends}", ""
+    if answer.admitted:
+        text = f"{names} allows {who}" if answer.policies else f"no policy restricts {who}"
+        return (
+            (Result.UNKNOWN, unread, "let an operator run this command") if unread else (Result.OK, text, "")
+        )
+    return _refusal(view, workload, answer, connection, called)
+
+
+def _refusal(
+    view: View, workload: Workload, answer: Admission, connection: Connection, called: int
+) -> _Finding:
+    first, who, names, port = (
+        answer.policies[0],
+        connection.principal or _OUTSIDER,
+        _names(answer),
+        connection.port,
+    )
+    if first.name == STATIC_STRICT or first.name.startswith(CONVERTED_PREFIX):
+        text = "a PeerAuthentication in mode STRICT refuses callers outside the mesh"
+        return Result.FAILED, text, "add the caller to the mesh"
+    if first.action is Action.DENY:
+        return Result.FAILED, f"{names} denies {who}", _fix(view, answer, "change or delete that policy")
+    fix = _fix(
+        view,
+        answer,
+        f"add {who} to a rule's principals" if connection.principal else "add the caller to the mesh",
+    )
+    if admission(workload, answer.policies, msgspec.structs.replace(connection, port=called)).admitted:
+        fix = f"write the Pod's port {port} in the policy, not the Service's port {called}"
+    # An ALLOW policy that cannot be read might admit the caller.
+    return (
+        Result.SUSPECT if _unread(view, workload) else Result.FAILED,
+        f"no rule of {names} allows {who} on port {port}",
+        fix,
+    )
+
+
+def _names(answer: Admission) -> str:
+    return f"AuthorizationPolicy {listed(policy.resource_name for policy in answer.policies)}"
+
+
+def _fix(view: View, answer: Admission, fix: str) -> str:
+    """Add to *fix* what peerd has to say about the refusing policies."""
+    problems = view.served.problems_of(
+        *(f"AuthorizationPolicy/{each.resource_name}" for each in answer.policies)
+    )
+    return next((f"{fix}, or {each.fix} (in {each.field}, {each.message})" for each in problems), fix)
+
+
+def _unread(view: View, workload: Workload) -> str:
+    """Return which policies are missing from the facts, if any."""
+    if not view.from_objects:
+        return ""
+    if not view.objects.has("AuthorizationPolicy", workload.namespace):
+        return (
+            f"you may not list the AuthorizationPolicies of namespace {workload.namespace} in {view.cluster}"
+        )
+    if not view.objects.has("AuthorizationPolicy", view.objects.system_namespace):
+        return f"you may not list the policies for the whole mesh in {view.cluster}"
+    return ""

@@ -1,0 +1,80 @@
+"""The first hop: is the caller in the mesh?"""
+
+from peerd.derive import labels
+from peerd.derive.local.pod_facts import pod_uid
+from peerd.explain.facts import Call, Tree, dig
+from peerd.explain.hops import Hop, Result, Step
+from peerd.explain.records import identity_of
+from peerd.explain.view import View
+from peerd.model.address import NetworkMode, TunnelProtocol, Workload
+from peerd.model.identity import SpiffeId
+from peerd.model.record import Record
+
+DATAPLANE_MODE = "istio.io/dataplane-mode"
+NO_ZTUNNEL_FIX = "see the Pods of the DaemonSet ztunnel, and whether it tolerates the node's taints"
+
+
+class Caller(Record, frozen=True):
+    """Who opens a connection. Without a `workload.name`, it is any Pod in the mesh."""
+
+    workload: Workload
+    identity: SpiffeId | None  # None: it is outside the mesh. An empty trust domain is unknown
+    address: bytes | None  # as the callee sees it; None: that of a gateway
+
+    @classmethod
+    def of(cls, workload: Workload, view: View) -> "Caller":
+        identity = identity_of(workload)
+        if view.from_objects:
+            identity = SpiffeId("", identity.namespace, identity.service_account)
+        return cls(workload, identity, next(iter(workload.addresses), None))
+
+
+def find_caller(call: Call, home: View) -> tuple[Caller | None, Hop]:
+    """Return the caller, or None if the call cannot be followed."""
+    if not call.pod:
+        anybody = Workload("", "", call.namespace, network=home.served.network, cluster_id=home.cluster)
+        return Caller.of(anybody, home), home.hop(Step.CALLER, Result.OK, "a Pod in the mesh calls")
+    name, pod = f"Pod {call.namespace}/{call.pod}", home.objects.get("Pod", call.namespace, call.pod)
+    workload = home.records.workloads.get(pod_uid(home.cluster, call.namespace, call.pod))
+    phase = dig(pod, "status", "phase")
+    if workload is None and pod is not None and phase != "Running":
+        text, fix = f"{name} does not run (it is {phase})", "see its Events, or name a Pod that runs"
+        return None, home.hop(Step.CALLER, Result.FAILED, text, fix)
+    if workload is None:
+        fix = f"if the Pod is not new, check that discoverySelectors select namespace {call.namespace}"
+        return None, home.hop(Step.CALLER, Result.SUSPECT, f"ztunnels do not know {name}", fix)
+    return _known(name, workload, home)
+
+
+def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, Hop]:
+    if labels.has_sidecar(dig(home.pod(workload), "metadata", "labels") or {}):
+        text = f"{name} has a sidecar, and istiod decides where its calls go"
+        return None, home.hop(Step.CALLER, Result.UNKNOWN, text, "see `istioctl proxy-config`")
+    if workload.tunnel_protocol is TunnelProtocol.NONE:
+        text, fix = outside_mesh(workload, home)
+        caller = Caller(workload, None, workload.addresses[0])
+        return caller, home.hop(Step.CALLER, Result.WARNING, f"{name} {text}", fix)
+    if home.lacks_ztunnel(workload.node):
+        text = f"node {workload.node} of {name} has no ready ztunnel"
+        return None, home.hop(Step.CALLER, Result.FAILED, text, NO_ZTUNNEL_FIX)
+    caller = Caller.of(workload, home)
+    who = f"service account {identity_of(workload).service_account}" if home.from_objects else caller.identity
+    return caller, home.hop(Step.CALLER, Result.OK, f"{name} is in the mesh, as {who}")
+
+
+def outside_mesh(workload: Workload, view: View) -> tuple[str, str]:
+    """Return why a workload is outside the mesh, as the end of a sentence, and the fix."""
+    pod: Tree | None = view.pod(workload)
+    if workload.network_mode is NetworkMode.HOST_NETWORK:
+        return "is on the host's network, which cannot be in the mesh", "run it without hostNetwork"
+    if "//Pod/" not in workload.uid:
+        return "is not a Pod, and has no ztunnel", "put a waypoint in front of the service"
+    if own := dig(pod, "metadata", "labels", DATAPLANE_MODE):
+        if own != "ambient":
+            return f"is outside the mesh by its label {DATAPLANE_MODE}={own}", "remove that label"
+    elif pod is None or view.inherited(pod, "labels", DATAPLANE_MODE) != "ambient":
+        return "is outside the mesh", f"label namespace {workload.namespace} {DATAPLANE_MODE}=ambient"
+    return (
+        "is labelled for the mesh, but istio-cni has not added it",
+        f"see istio-cni on node {workload.node}",
+    )

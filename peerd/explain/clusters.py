@@ -1,0 +1,94 @@
+"""The hops between clusters: which cluster gets which share, and the way into each."""
+
+from collections.abc import Mapping
+from fractions import Fraction
+
+from peerd.explain.hops import Destination, Hop, Result, Step, listed, percent
+from peerd.explain.records import Chosen, key_of, own_port, target_port
+from peerd.explain.view import View
+from peerd.model.address import LoadBalancing, Service, Workload
+from peerd.model.routing import Reason
+
+CHECK = "run `peerd multicluster check`"
+_FARTHER = "farther"
+
+
+def unseen(cluster: str, home: View) -> str:
+    return f"name the context of {cluster} too: --contexts {home.context or home.cluster},{cluster}"
+
+
+def no_port(cluster: str, port: int) -> tuple[str, str]:
+    return f"the Service in {cluster} has no port {port}", "give it the same ports in all clusters"
+
+
+def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home: View) -> Hop:
+    """The shares are those of ztunnel's choice. The reasons are those of the routing decision."""
+    shares = {cluster: sum(each.values(), Fraction()) for cluster, each in chosen.items()}
+    decided = {each.cluster: each for each in home.served.shares}
+    offered = {each.cluster_id for each in home.records.ready(service) if target_port(service, each, port)}
+    scopes = ", then ".join(
+        each.name.lower() for each in (service.load_balancing or LoadBalancing()).routing_preference
+    )
+    destinations = []
+    for cluster in dict.fromkeys((*shares, *decided)):
+        share, known = shares.get(cluster, Fraction()), decided.get(cluster)
+        reason, text = (
+            (Reason.SERVING.value, Reason.SERVING.text) if known is None else (known.reason, known.text)
+        )
+        if not share and reason == Reason.SERVING:
+            reason, text = Reason.NO_ENDPOINTS.value, Reason.NO_ENDPOINTS.text
+            if cluster in offered and scopes:
+                reason, text = _FARTHER, f"stands by, because the name prefers the caller's {scopes}"
+        destinations.append(Destination(cluster, share, reason, text))
+    total = sum(shares.values(), Fraction())
+    text = listed(f"{cluster} gets {percent(share)}" for cluster, share in shares.items())
+    result = Result.OK if shares else Result.WARNING
+    return Hop(
+        Step.CLUSTERS, result, text or "none gets calls", "", home.cluster, total, (), tuple(destinations)
+    )
+
+
+def gateway_hop(service: Service | None, port: int, chosen: Chosen, home: View) -> Hop:
+    """Return the way to the *chosen* endpoints, which are in one other cluster or network."""
+    result, text, fix = _way(service, port, list(chosen), home)
+    cluster = next(iter(chosen)).cluster_id or home.cluster
+    return Hop(Step.GATEWAY, result, text, fix, cluster, sum(chosen.values(), Fraction()))
+
+
+def _way(
+    service: Service | None, port: int, endpoints: list[Workload], home: View
+) -> tuple[Result, str, str]:
+    first = endpoints[0]
+    cluster, link = first.cluster_id, home.served.link(first.cluster_id)
+    gateways = [each.network_gateway for each in endpoints if each.network_gateway is not None]
+    way, answer = (
+        "none, because the clusters share a network",
+        f"the Pods of {cluster} do not answer on port 15008",
+    )
+    if first.network != home.served.network:
+        if not gateways or any(home.records.gateway(each, first.namespace) is None for each in gateways):
+            return (
+                Result.FAILED,
+                f"no gateway into network {first.network} is known",
+                "create one, and link to it",
+            )
+        way = listed(f"{key_of(each).rpartition('/')[2]}:{each.hbone_mtls_port}" for each in gateways)
+        answer = f"{cluster}'s gateway {way} does not answer peerd's probes"
+        if cluster in {"", home.cluster}:
+            return (
+                Result.UNKNOWN,
+                f"the call goes through {way} into network {first.network}, and no further is known",
+                "",
+            )
+        way = f"the call enters at {way}"
+    if link is not None and link.unreachable:
+        return Result.FAILED, answer, f"check its Pods, load balancer and firewall, or {CHECK}"
+    if link is not None and link.trust_domain not in {"", home.served.trust_domain}:
+        text = f"the ztunnels of {cluster} refuse callers of the trust domain {home.served.trust_domain}"
+        return Result.FAILED, text, CHECK
+    is_member = service is not None and first in home.records.members(service)
+    if service is not None and is_member and own_port(service, first, port) is None and not first.addresses:
+        return Result.FAILED, *no_port(cluster, port)
+    if link is not None and link.state != "live":
+        way += f"; the link is {link.state}, so what is known of {cluster} may be out of date"
+    return Result.OK, way, ""

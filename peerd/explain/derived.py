@@ -1,0 +1,178 @@
+"""What stands in for peerd if it cannot be asked: its derivation, run on the objects that the user may read.
+
+That tells everything about one cluster. For other clusters there is only the status that peerd has written.
+"""
+
+import re
+from collections.abc import Iterator
+
+import msgspec
+
+from peerd.derive.addresses import choose_allocation
+from peerd.derive.names.scope import SCOPE
+from peerd.derive.world import World
+from peerd.explain.facts import Call, Objects, Served, Tree, condition, dig
+from peerd.explain.hostnames import service_of
+from peerd.explain.view import View
+from peerd.model.address import NetworkAddress, Port, Scope, Service, ServicePorts, Workload, parse_ip
+from peerd.model.authorization import Authorization
+from peerd.model.changes import AllocationChange, Change, ObjectChange
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.generated import GENERATED_KINDS, is_generated
+from peerd.model.kube.kinds import KINDS_BY_NAME
+from peerd.model.mesh import Settings
+from peerd.model.record import Record
+from peerd.publish.generated_manifests import CLUSTERS, SERVICE
+from peerd.publish.service_conditions import FEDERATED, NO_WAY, ROUTED
+from peerd.sources.decode import DecodeError, decode_checked
+from peerd.xds.core.address import address_payload
+from peerd.xds.core.authorization import policy_payload
+
+_OWN_ID = re.compile(r"(\S+) \(this cluster\)")
+_CALLED = re.compile(r" go to ([^;]+)")
+_HERE = "this cluster"
+
+
+class Routed(Record, frozen=True):
+    """Where the status says that the calls of a name go. Without a `message`, they stay in this cluster."""
+
+    message: str = ""
+    fault: bool = False  # they have no way that works
+    here: bool = False
+    others: tuple[str, ...] = ()
+    exporters: tuple[str, ...] = ()  # all other clusters that have the name
+    is_probed: bool = False  # a fault of a gateway would show
+
+
+def derived_view(call: Call, objects: Objects, context: str) -> View:
+    services = (tree for (kind, _), trees in objects.lists.items() if kind == "Service" for tree in trees)
+    ids = (_OWN_ID.search(condition(tree, FEDERATED).get("message", "")) for tree in services)
+    cluster = next((match[1] for match in ids if match), context)
+    world = World(Settings(cluster_id=cluster, system_namespace=objects.system_namespace))
+    records: dict[str, Workload | Service | None] = {}
+    policies: dict[str, Authorization | None] = {}
+    problems: dict[str, Diagnostic | None] = {}
+    taken: set[bytes] = set()
+    changes = list(_changes(objects))
+    while changes or not world.idle:
+        world.apply(changes)
+        world.work()
+        commit = world.commit()
+        records |= commit.addresses
+        policies |= dict(commit.policies)
+        problems |= dict(commit.diagnostics)
+        changes = []
+        for host, pool in commit.wanted_hosts:
+            if pool is not None and (allocation := choose_allocation(host, pool, taken)) is not None:
+                taken |= {allocation.ipv4, allocation.ipv6}
+                changes.append(AllocationChange(host, allocation))
+    known = _with_generated({key: each for key, each in records.items() if each is not None}, objects)
+    served = Served(
+        cluster,
+        addresses=tuple(map(address_payload, known.values())),
+        policies=tuple(map(policy_payload, filter(None, policies.values()))),
+        problems=tuple(filter(None, problems.values())),
+        nearby=tuple(
+            each.hostname
+            for each in known.values()
+            if isinstance(each, Service) and each.namespace == service_of(call.host, call.namespace)[0]
+        ),
+    )
+    return View(served, objects, context, from_objects=True)
+
+
+def _changes(objects: Objects) -> Iterator[Change]:
+    for (name, _), trees in objects.lists.items():
+        kind = KINDS_BY_NAME.get(name)
+        for tree in trees:
+            if kind is None or (name in GENERATED_KINDS and is_generated(tree["metadata"])):
+                continue
+            try:
+                value, _, _ = decode_checked(kind, _as_exported(tree) if name == "Service" else dict(tree))
+            except DecodeError:
+                continue  # peerd leaves it out too
+            yield ObjectChange(name, value.key, value)
+
+
+def _as_exported(service: Tree) -> dict[str, object]:
+    """The status says that a Service is global, even if the cause is in an object that cannot be read."""
+    metadata = dict(service["metadata"])
+    if condition(service, FEDERATED).get("status") == "True":
+        metadata["labels"] = {SCOPE: "global", **(metadata.get("labels") or {})}
+    return {**service, "metadata": metadata}
+
+
+def _generated(objects: Objects) -> Iterator[Tree]:
+    entries = (tree for (kind, _), trees in objects.lists.items() if kind == "ServiceEntry" for tree in trees)
+    return (tree for tree in entries if is_generated(tree["metadata"]))
+
+
+def _with_generated(
+    records: dict[str, Workload | Service], objects: Objects
+) -> dict[str, Workload | Service]:
+    """Add the names that only peerd's ServiceEntries show: those of other clusters, or of another domain."""
+    for entry in _generated(objects):
+        namespace, hosts = entry["metadata"]["namespace"], dig(entry, "spec", "hosts")
+        name = (dig(entry, "metadata", "annotations", SERVICE) or "").rpartition("/")[2]
+        for host in hosts:
+            texts = (
+                each["value"] for each in dig(entry, "status", "addresses") or () if each.get("host") == host
+            )
+            addresses = tuple(NetworkAddress("", ip) for ip in map(parse_ip, texts) if ip is not None)
+            own = records.get(f"{namespace}/{name}.{namespace}.mesh.internal")
+            if isinstance(known := records.get(f"{namespace}/{host}"), Service):
+                service = msgspec.structs.replace(known, addresses=addresses or known.addresses)
+            elif isinstance(own, Service) and host.startswith(f"{name}.{namespace}."):
+                service = msgspec.structs.replace(own, hostname=host, addresses=addresses)
+                records |= dict(_also_in(service, own, records))
+            else:
+                ports = tuple(Port(each["number"]) for each in dig(entry, "spec", "ports") or ())
+                service = Service(name, namespace, host, addresses, ports, canonical=True)
+            records[service.resource_name] = service
+    return records
+
+
+def _also_in(
+    service: Service, own: Service, records: dict[str, Workload | Service]
+) -> Iterator[tuple[str, Workload]]:
+    for key, each in records.items():
+        for entry in each.services if isinstance(each, Workload) else ():
+            if isinstance(each, Workload) and entry.service == own.resource_name:
+                more = ServicePorts(service.resource_name, entry.ports)
+                yield key, msgspec.structs.replace(each, services=(*each.services, more))
+
+
+def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
+    """Read the status of a name. If this cluster *has_own* endpoints and prefers them, others stand by."""
+    tree = view.objects.get("Service", service.namespace, service.name)
+    entry = next(
+        (each for each in _generated(view.objects) if service.hostname in dig(each, "spec", "hosts")), None
+    )
+    exporters = _names(dig(entry, "metadata", "annotations", CLUSTERS) or "")
+    status, federated = condition(tree, ROUTED), condition(tree, FEDERATED).get("message", "")
+    if status and (entry is not None or service.hostname in federated):
+        exporters = exporters or _names(federated.partition(" clusters ")[2].partition(";")[0])
+        match = _CALLED.search(status["message"])
+        called = () if match is None else _names(match[1])
+        scopes = () if service.load_balancing is None else service.load_balancing.routing_preference
+        here = _HERE in called
+        stays = has_own and here and scopes[:1] == (Scope.NETWORK,)
+        return Routed(
+            status["message"] + ("; the name prefers the caller's network" if stays else ""),
+            fault=status["reason"] == NO_WAY,
+            here=here,
+            others=() if stays else tuple(each for each in called if each != _HERE),
+            exporters=tuple(each for each in exporters if each != view.cluster),
+            is_probed=True,
+        )
+    if has_own or not exporters:
+        return Routed()
+    return Routed(
+        f"{service.hostname} is exported by {', '.join(exporters)}", others=exporters, exporters=exporters
+    )
+
+
+def _names(text: str) -> tuple[str, ...]:
+    """Return the clusters of a list in a status, without their marks and without the closing "3 more"."""
+    names = (each.partition(" (")[0].strip() for each in text.split(","))
+    return tuple(each for each in names if each and not each.endswith(" more"))

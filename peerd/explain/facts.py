@@ -1,0 +1,110 @@
+"""What is known about a call: what each cluster's peerd serves, and the objects that the user may read."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.record import Record
+
+Tree = Mapping[str, Any]
+"""A Kubernetes object, as the API server returns it."""
+
+
+class Call(Record, frozen=True):
+    """A call of the Pod `namespace`/`pod`. Without `pod`, the caller is any Pod in the mesh."""
+
+    host: str  # a name in lower case, perhaps a short one, or an IP address
+    port: int = 0  # 0: the first port of the service
+    namespace: str = ""
+    pod: str = ""
+
+
+class Share(Record, frozen=True):
+    """One cluster's part in a global name, from the routing decision."""
+
+    cluster: str
+    link: str  # the key of its istio-remote Gateway; empty for the cluster that decides
+    reason: str  # a `Reason`, or one that only a newer peerd knows
+    text: str  # the end of a sentence that begins with the cluster's name
+
+
+class Link(Record, frozen=True, rename="camel"):
+    """A link to another cluster."""
+
+    key: str
+    cluster: str
+    state: str = "live"
+    error: str = ""
+    trust_domain: str = ""
+    unreachable: bool = False  # it does not answer probes
+
+
+class Served(Record, frozen=True, rename="camel"):
+    """What the ztunnels of a cluster hold about one call, and why: the page `/debug/call`.
+
+    `addresses` and `policies` are the protobuf messages that ztunnels receive.
+    """
+
+    cluster: str
+    network: str = ""
+    trust_domain: str = ""  # empty: unknown
+    domain: str = "cluster.local"
+    mode: str = ""
+    ztunnel: str = ""  # the oldest version among the connected ztunnels
+    addresses: tuple[bytes, ...] = ()
+    policies: tuple[bytes, ...] = ()
+    shares: tuple[Share, ...] = ()
+    links: tuple[Link, ...] = ()
+    problems: tuple[Diagnostic, ...] = ()
+    nearby: tuple[str, ...] = ()  # host names that the caller may have meant
+
+    def link(self, cluster: str) -> Link | None:
+        return next((link for link in self.links if link.cluster == cluster), None)
+
+    def problems_of(self, *objects: str) -> list[Diagnostic]:
+        return [problem for problem in self.problems if problem.object in objects]
+
+
+class Door(Record, frozen=True, order=True):
+    """A port of a Pod."""
+
+    context: str
+    namespace: str
+    pod: str
+    port: int
+
+
+class Objects(Record, frozen=True):
+    """Kubernetes objects by kind and namespace. A missing key means that they could not be read."""
+
+    lists: Mapping[tuple[str, str], tuple[Tree, ...]] = {}
+    system_namespace: str = "istio-system"
+    ztunnel_nodes: frozenset[str] | None = None  # the nodes with a ready ztunnel; None: unknown
+    dns_capture: bool | None = None
+    listening: Mapping[Door, bool] = {}  # whether a test connection was accepted
+
+    def has(self, kind: str, namespace: str) -> bool:
+        return (kind, namespace) in self.lists
+
+    def of(self, kind: str, namespace: str) -> tuple[Tree, ...]:
+        return self.lists.get((kind, namespace), ())
+
+    def get(self, kind: str, namespace: str, name: str) -> Tree | None:
+        return next((tree for tree in self.of(kind, namespace) if tree["metadata"]["name"] == name), None)
+
+    def with_namespace(self, tree: Tree) -> Iterator[Tree]:
+        """Yield an object, and then the Namespace from which it inherits labels and annotations."""
+        yield tree
+        yield from self.of("Namespace", tree["metadata"]["namespace"])
+
+
+def dig(tree: Tree | None, *path: str) -> Any:
+    """Return a field of an object, or None if it is absent."""
+    value: Any = tree
+    for name in path:
+        value = None if value is None else value.get(name)
+    return value
+
+
+def condition(tree: Tree | None, kind: str) -> Tree:
+    return next((each for each in dig(tree, "status", "conditions") or () if each["type"] == kind), {})

@@ -1,0 +1,107 @@
+"""The hops of a call, and the verdict that follows from them."""
+
+from collections.abc import Iterable
+from enum import StrEnum
+from fractions import Fraction
+
+from peerd.explain.facts import Door
+from peerd.model.record import Record
+
+_LISTED = 3
+
+
+class Step(StrEnum):
+    """The kinds of hops, in the order of a call."""
+
+    CALLER = "caller"
+    NAME = "name"
+    WAYPOINT = "waypoint"
+    CLUSTERS = "clusters"
+    GATEWAY = "gateway"
+    PODS = "pods"
+    POLICY = "policy"
+
+
+class Result(StrEnum):
+    """What happens at a hop, from best to worst."""
+
+    OK = "ok"
+    WARNING = "warning"  # the call passes, but perhaps not as its author means
+    UNKNOWN = "unknown"
+    SUSPECT = "suspect"  # the call probably ends here
+    FAILED = "failed"
+
+
+class Destination(Record, frozen=True):
+    """A cluster that has the called name."""
+
+    cluster: str
+    share: Fraction  # of all calls
+    reason: str
+    text: str  # the end of a sentence that begins with the cluster's name
+
+
+class Hop(Record, frozen=True):
+    """One finding about `share` of all calls. `text` and `fix` are parts of a sentence."""
+
+    step: Step
+    result: Result
+    text: str
+    fix: str = ""
+    cluster: str = ""
+    share: Fraction = Fraction(1)
+    endpoints: tuple[str, ...] = ()  # the Pods that it is about
+    destinations: tuple[Destination, ...] = ()
+    doors: tuple[Door, ...] = ()  # test connections to these ports would make the finding surer
+
+
+class Explanation(Record, frozen=True):
+    """The hops of a call. Unless `exact`, it is not known how the calls are shared among clusters."""
+
+    hops: tuple[Hop, ...]
+    exact: bool = True
+    notes: tuple[str, ...] = ()  # what could not be read
+
+    @property
+    def decisive(self) -> Hop | None:
+        """The first hop with the worst result; None if the call works."""
+        for result in (Result.FAILED, Result.SUSPECT, Result.UNKNOWN):
+            for hop in self.hops:
+                if hop.result is result:
+                    return hop
+        return None
+
+    @property
+    def fails(self) -> bool:
+        """Whether some calls fail, surely or probably."""
+        return any(hop.result in {Result.FAILED, Result.SUSPECT} for hop in self.hops)
+
+    def share(self, result: Result) -> Fraction:
+        return min(Fraction(1), sum((hop.share for hop in self.hops if hop.result is result), Fraction()))
+
+    @property
+    def verdict(self) -> str:
+        """One sentence: the call works, or the first hop that fails and the fix."""
+        hop = self.decisive
+        if hop is None:
+            ends = (each.cluster for each in self.hops if each.step is Step.PODS)
+            return f"The call works, and is answered in {listed(ends)}."
+        rest = f"{hop.text}; {hop.fix}." if hop.fix else f"{hop.text}."
+        if hop.result is Result.UNKNOWN:
+            return f"Nothing that is known stops the call, but {rest}"
+        share, probably = self.share(hop.result), "probably " * (hop.result is Result.SUSPECT)
+        who = f"About {percent(share)} of the calls" if self.exact else "Some calls"
+        start = f"The call {probably}fails" if share == 1 else f"{who} {probably}fail"
+        return f"{start} at the {hop.step} in {hop.cluster}: {rest}"
+
+
+def percent(share: Fraction) -> str:
+    """Only nothing is 0%, and only all is 100%."""
+    return f"{min(99, max(1, round(100 * share))) if 0 < share < 1 else 100 * share}%"
+
+
+def listed(names: Iterable[object]) -> str:
+    """Return a few of *names*, and the number of the others."""
+    unique = list(dict.fromkeys(map(str, names)))
+    more = len(unique) - _LISTED
+    return ", ".join(unique[:_LISTED]) + (f" and {more} more" if more > 0 else "")

@@ -1,0 +1,199 @@
+"""The second hop: what does the name resolve to, and if to nothing, why?"""
+
+import difflib
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from peerd.derive.names.scope import SCOPE
+from peerd.explain.facts import Call, Tree, dig
+from peerd.explain.hops import Hop, Result, Step, listed
+from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, service_of
+from peerd.explain.view import View
+from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
+from peerd.model.federation import DEFAULT_DOMAIN
+
+_DNS_CAPTURE = "ambient.istio.io/dns-capture"
+_Cause = tuple[str, str]  # a text and its fix
+
+
+def is_ordinary(host: str, home: View) -> bool:
+    """Whether the cluster's own DNS answers for a full name."""
+    return host.endswith(f".svc.{home.served.domain}")
+
+
+def resolve(call: Call, home: View) -> Service | list[Workload] | None:
+    """Return the service that a call reaches, or the workloads if it goes to their own addresses."""
+    records, address = home.records, parse_ip(call.host)
+    service = records.service(call)
+    if address is not None:
+        workload = records.workload_at(address, home.served.network)
+        return service or (None if workload is None else [workload])
+    if service is None:
+        return _named_pod(call, home)
+    if (address := records.address(service)) is not None:
+        return records.service(msgspec.structs.replace(call, host=ip_text(address))) or service
+    return service if is_headless(service, home) else None
+
+
+def is_headless(service: Service, home: View) -> bool:
+    return not service.addresses and is_ordinary(service.hostname, home)
+
+
+def _named_pod(call: Call, home: View) -> list[Workload] | None:
+    for host in expansions(call.host, call.namespace, home.served.domain):
+        name, _, parent = host.partition(".")
+        service = home.records.service(msgspec.structs.replace(call, host=parent))
+        if service is not None and service.hostname == parent and is_headless(service, home):
+            ready = home.records.ready(service)
+            return [
+                each for each in ready if (dig(home.pod(each), "spec", "hostname") or each.name) == name
+            ] or None
+    return None
+
+
+def resolved(call: Call, service: Service, port: int, home: View) -> Hop:
+    """Return the hop of a name that ztunnel knows."""
+    host, ports = service.hostname, [each.service_port for each in service.ports]
+    if parse_ip(call.host) is None and host.endswith(GLOBAL_DOMAINS) and (cause := _no_dns(call, home)):
+        return home.hop(Step.NAME, Result.FAILED, f"{host} does not resolve, because {cause[0]}", cause[1])
+    if is_headless(service, home):
+        return home.hop(
+            Step.NAME, Result.OK, f"{host} is headless, and resolves to the addresses of its Pods"
+        )
+    if port not in ports:
+        fix = f"call port {listed(ports)}" if ports else "give the Service a TCP port"
+        if meant := [each.service_port for each in service.ports if each.target_port == port]:
+            fix = f"call port {meant[0]}, which leads to port {port} of the Pods"
+        return home.hop(Step.NAME, Result.FAILED, f"{host} has no TCP port {port}", fix)
+    address = None if home.from_objects else home.records.address(service)
+    text = f"{host} resolves" if address is None else f"{host} resolves to {ip_text(address)}"
+    others = "" if call.port or len(ports) == 1 else f" (the first of its {len(ports)} ports)"
+    return home.hop(Step.NAME, Result.OK, f"{text}, and has port {port}{others}")
+
+
+def _no_dns(call: Call, home: View) -> _Cause | None:
+    own = dig(home.objects.get("Pod", call.namespace, call.pod), "metadata", "annotations", _DNS_CAPTURE)
+    if own == "false":
+        return f"the caller has the annotation {_DNS_CAPTURE}=false", "remove it, and replace the Pod"
+    if home.objects.dns_capture is False and own != "true":
+        return "istio-cni does not capture DNS", "set its value ambient.dnsCapture=true, and replace the Pod"
+    return None
+
+
+def unresolved(call: Call, home: View, others: Sequence[View]) -> Hop:
+    """Return the hop of a name that ztunnel does not know."""
+    host, place = call.host, service_of(call.host, call.namespace)
+    namespace, service = place[0], home.objects.get("Service", *place)
+    if parse_ip(host) is not None:
+        text = f"no Service or Pod that is known has the address {host}, so the call goes there as plain TCP"
+        return home.hop(Step.NAME, Result.UNKNOWN, text)
+    is_global = host.endswith(GLOBAL_DOMAINS)
+    kinds = ("Service", "Pod", "ServiceEntry") if is_global else ("Service", "Pod")
+    if home.from_objects and (unread := [kind for kind in kinds if not home.objects.has(kind, namespace)]):
+        text = f"you may not list the kind {listed(unread)} in namespace {namespace} of {home.cluster}"
+        return home.hop(
+            Step.NAME, Result.UNKNOWN, text, "ask for that right, or let an operator run this command"
+        )
+    if not is_global and (alias := dig(service, "spec", "externalName")):
+        return home.hop(Step.NAME, Result.UNKNOWN, f"{host} is another name for {alias}", "explain that name")
+    is_short = "." not in host or (host.count(".") == 1 and bool(home.objects.of("Namespace", namespace)))
+    if not (is_global or is_short or host.endswith(".svc") or is_ordinary(host, home)):
+        text = f"{host} is no name of the mesh, so the cluster's DNS decides where the call goes"
+        close = _similar(call, home)
+        return home.hop(Step.NAME, Result.UNKNOWN, text, f"perhaps you mean {close}" if close else "")
+    causes = _of_global(call, home, others) if is_global else _of_ordinary(call, home)
+    text, fix = next(causes)
+    # Without the Namespace, peerd keeps its record of a global name where a developer cannot see it.
+    is_sure = not (home.from_objects and is_global and not home.objects.of("Namespace", namespace))
+    result = Result.FAILED if is_sure else Result.SUSPECT
+    return home.hop(Step.NAME, result, f"{host} does not resolve, because {text}", fix)
+
+
+def _similar(call: Call, home: View) -> str:
+    names = expansions(call.host, call.namespace, home.served.domain)
+    full = next((name for name in names if name.endswith((*GLOBAL_DOMAINS, home.served.domain))), call.host)
+    domain = next((each for each in GLOBAL_DOMAINS if full.endswith(each)), "")
+    nearby = [each for each in home.served.nearby if each.endswith(domain)]
+    # Compare the first labels too, because the long common domain makes all names look alike.
+    close = difflib.get_close_matches(full, nearby, cutoff=0.8)
+    first = full.partition(".")[0]
+    return next(
+        (each for each in close if difflib.get_close_matches(first, [each.partition(".")[0]], cutoff=0.75)),
+        "",
+    )
+
+
+def _of_ordinary(call: Call, home: View) -> Iterator[_Cause]:
+    namespace, name = service_of(call.host, call.namespace)
+    if home.objects.get("Service", namespace, name) is not None:
+        yield f"Service {namespace}/{name} has no ready Pod of that name", "check the name and the Pod"
+    text, shared = f"{home.cluster} has no Service {namespace}/{name}", f"{name}.{namespace}.{DEFAULT_DOMAIN}"
+    if shared in home.served.nearby:
+        yield text, f"call the global name {shared}, which reaches other clusters"
+    close = _similar(call, home)
+    yield text, f"perhaps you mean {close}" if close else "check the name, or create the Service"
+
+
+def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[_Cause]:
+    """Yield possible causes, the likeliest first."""
+    namespace, name = service_of(call.host, call.namespace)
+    if home.records.service(call) is not None:
+        yield "it has no address yet", "if that lasts, run `peerd multicluster check --only writer`"
+    for far in others:
+        if far.records.service(call) is not None and (far.from_objects or _exports(far)):
+            yield _not_imported(call, home, far)
+    for view in (*others, home):
+        if (service := view.objects.get("Service", namespace, name)) is not None:
+            yield _not_global(call, service, view)
+    text = f"no cluster that is linked to {home.cluster} exports a Service {namespace}/{name} to it"
+    if close := _similar(call, home):
+        yield text, f"perhaps you mean {close}"
+    if down := [link.cluster or link.key for link in home.served.links if link.state not in {"live", "self"}]:
+        yield f"{text}, and the link to {listed(down)} is down", "run `peerd multicluster check`"
+    look = "" if others else ", and add --contexts to look into its cluster"
+    yield text, f"check that the Service has the label {SCOPE}=global{look}"
+
+
+def _exports(view: View) -> bool:
+    return any(not share.link for share in view.served.shares)
+
+
+def _not_imported(call: Call, home: View, far: View) -> _Cause:
+    link = home.served.link(far.cluster)
+    service = far.objects.get("Service", *service_of(call.host, call.namespace))
+    if service is not None and far.inherited(service, "labels", SCOPE) == "segment":
+        return f"{far.cluster} exports it only to its own segment", f"set the label {SCOPE}=global there"
+    if link is None and not home.from_objects:
+        fix = f"run `peerd multicluster link --from {home.context} --to {far.context}`"
+        return f"{home.cluster} has no link to {far.cluster}, which exports it", fix
+    if link is not None and link.state != "live":
+        state = f"{link.state} ({link.error})" if link.error else link.state
+        return f"the link to {far.cluster}, which exports it, is {state}", "run `peerd multicluster check`"
+    text = f"{far.cluster} exports it, but {home.cluster} has not imported it"
+    for problem in () if link is None else home.served.problems_of(f"Gateway/{link.key}"):
+        return f"{text}: {problem.message}", problem.fix
+    return text, "if that lasts, let an operator run `peerd multicluster check`"
+
+
+def _not_global(call: Call, service: Tree, view: View) -> _Cause:
+    namespace, name = service_of(call.host, call.namespace)
+    what, label = f"Service {namespace}/{name} in {view.cluster}", f"give it the label {SCOPE}=global"
+    if dig(service, "metadata", "annotations", SCOPE):
+        return f"{what} has {SCOPE} as an annotation, which has no effect", label
+    for problem in view.served.problems_of(f"Service/{namespace}/{name}", f"Namespace/{namespace}"):
+        if problem.field.startswith(("metadata.labels", "spec.type", "spec.ports")):
+            return f"{what} is not global ({problem.field}: {problem.message})", problem.fix
+    if call.host.endswith(GLOBAL_DOMAINS[1]):
+        return f"{what} has no ServiceExport", "create one with the same name"
+    return f"{what} is not global", label
+
+
+def direct(call: Call, workloads: list[Workload], home: View) -> Hop:
+    """Return the hop of a call that goes to a workload's own address."""
+    names = listed(f"{each.namespace}/{each.name}" for each in workloads)
+    if not call.port:
+        return home.hop(Step.NAME, Result.UNKNOWN, f"{names} has no default port", f"write {call.host}:PORT")
+    if any(each.status is not WorkloadStatus.HEALTHY for each in workloads):
+        return home.hop(Step.NAME, Result.WARNING, f"{call.host} is {names}, which is not ready")
+    return home.hop(Step.NAME, Result.OK, f"{call.host} is {names}")

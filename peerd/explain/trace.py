@@ -1,0 +1,381 @@
+"""Follows a call from its caller to the Pods that answer, through all clusters that are known."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from fractions import Fraction
+
+import msgspec
+
+from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.explain import name, waypoint
+from peerd.explain.arrival import arrive, policy_hops
+from peerd.explain.caller import Caller, find_caller
+from peerd.explain.clusters import CHECK, clusters_hop, gateway_hop, no_port, unseen
+from peerd.explain.derived import Routed, routed
+from peerd.explain.facts import Call
+from peerd.explain.hops import Explanation, Hop, Result, Step, listed
+from peerd.explain.hostnames import GLOBAL_DOMAINS
+from peerd.explain.no_endpoint import Lack, lack_of
+from peerd.explain.records import Chosen, by_weight, identity_of, key_of, own_port, target_port
+from peerd.explain.view import View
+from peerd.model.address import GatewayAddress, LoadBalancing, Mode, Service, TunnelProtocol, Workload
+from peerd.model.routing import Reason
+
+_ALL = Fraction(1)
+
+
+def explain(call: Call, home: View, others: Sequence[View] = ()) -> Explanation:
+    """Follow *call* from the cluster *home*. Knowledge ends at the clusters that are not among *others*."""
+    caller, first = find_caller(call, home)
+    if caller is None:
+        return Explanation((first,))
+    target = name.resolve(call, home)
+    host = target.hostname if isinstance(target, Service) else call.host
+    is_global = host.endswith(GLOBAL_DOMAINS) or (
+        bool(home.served.shares) and not name.is_ordinary(host, home)
+    )
+    if caller.identity is None and is_global:
+        text = f"{first.text}, and only Pods in the mesh can call {host}"
+        return Explanation((home.hop(Step.CALLER, Result.FAILED, text, first.fix),))
+    if target is None:
+        return Explanation((first, name.unresolved(call, home, others)))
+    port = call.port
+    if isinstance(target, Service):
+        port = port or next((each.service_port for each in target.ports), 0)
+        second = name.resolved(call, target, port, home)
+    else:
+        second = name.direct(call, target, home)
+    if second.result in {Result.FAILED, Result.UNKNOWN}:
+        return Explanation((first, second))
+    trace = _Trace(home, others, port)
+    hops = trace.to_service(caller, target) if isinstance(target, Service) else trace.to_pods(caller, target)
+    return Explanation((first, second, *hops), exact=not home.from_objects)
+
+
+class _Trace:
+    """Each method yields the hops of the *share* of all calls that takes its way."""
+
+    def __init__(self, home: View, others: Sequence[View], port: int) -> None:
+        self._home = home
+        self._others = {view.cluster: view for view in others}
+        self._port = port
+
+    def to_pods(self, caller: Caller, workloads: list[Workload]) -> Iterator[Hop]:
+        """The caller dials the workloads' own addresses, so no Service maps the port."""
+        home, direct = self._home, {}
+        for workload in workloads:
+            share = Fraction(1, len(workloads))
+            if workload.waypoint is None or caller.identity is None:
+                direct[workload] = share
+            elif pods := self._waypoint_pods(home, caller, workload.waypoint):
+                text = f"{workload.name} has the waypoint {key_of(workload.waypoint)}"
+                yield home.hop(Step.WAYPOINT, Result.OK, text, share=share)
+                yield from waypoint.waypoint_policies(None, pods[0], home, share)
+                yield from arrive(home, Caller.of(pods[0], home), {workload: share}, lambda _: self._port, 0)
+            else:
+                yield _waypoint_down(home, workload.waypoint, share)
+        for cluster, chosen in _by_cluster(direct, home).items():
+            if cluster == home.cluster:
+                yield from arrive(home, caller, chosen, lambda _: self._port, 0)
+            else:
+                yield from self._on_our_network(caller, cluster, chosen, None)
+
+    def to_service(self, caller: Caller, service: Service) -> Iterator[Hop]:
+        home = self._home
+        if name.is_headless(service, home):
+            ready = [each for each in home.records.ready(service) if each.network == home.served.network]
+            yield from self.to_pods(caller, ready) if ready else self._nowhere(service, _ALL)
+        elif caller.identity is None:
+            yield from self._past_the_mesh(caller, service)
+        elif waypoints := home.records.waypoints(service):
+            for address, share in waypoints.items():
+                yield from self._to_waypoint(caller, service, address, share)
+        else:
+            yield (hop := waypoint.without_waypoint(service, home, _ALL))
+            if hop.result is not Result.UNKNOWN:
+                yield from self._choose(caller, service, _ALL)
+
+    def _past_the_mesh(self, caller: Caller, service: Service) -> Iterator[Hop]:
+        """Kubernetes sends the call to any ready Pod of this cluster."""
+        home = self._home
+        if not name.is_ordinary(service.hostname, home):
+            yield home.hop(
+                Step.PODS, Result.UNKNOWN, "a ServiceEntry has no effect on a caller outside the mesh"
+            )
+            return
+        if service.waypoint is not None:
+            yield home.hop(Step.WAYPOINT, Result.WARNING, "a caller outside the mesh bypasses the waypoint")
+        yield from self._to_own(home, caller, service, _ALL)
+
+    # -- waypoints ---------------------------------------------------------------------------------------
+
+    def _waypoint_pods(self, view: View, caller: Caller, address: GatewayAddress) -> list[Workload]:
+        behind = view.records.gateway(address, caller.workload.namespace)
+        if not isinstance(behind, Service):
+            return [] if behind is None else [behind]
+        has_port = any(each.service_port == address.hbone_mtls_port for each in behind.ports)
+        usable = [each for each in view.records.ready(behind) if has_port or each.application_tunnel]
+        if view is self._home:
+            return view.records.nearest(behind, usable, caller.workload)
+        return [each for each in usable if _is_own(each, view)]
+
+    def _to_waypoint(
+        self, caller: Caller, service: Service, address: GatewayAddress, share: Fraction
+    ) -> Iterator[Hop]:
+        home = self._home
+        pods = by_weight(self._waypoint_pods(home, caller, address), share)
+        own = {each: part for each, part in pods.items() if _is_own(each, home)}
+        if own:
+            yield from self._through(home, caller, service, own)
+        if detour := {each: part for each, part in pods.items() if each not in own}:
+            text = "it has no ready Pod, so the waypoints of other clusters take over"
+            yield home.hop(Step.WAYPOINT, Result.WARNING, text, "repair the waypoint", share)
+            yield from self._spread(caller, service, detour)
+        elif not own and home.from_objects and (status := routed(service, home)).others and not status.fault:
+            yield from self._by_status(caller, service, status, share)
+        elif not own:
+            yield _waypoint_down(home, address, share)
+
+    def _through(self, view: View, caller: Caller, service: Service, pods: Chosen) -> Iterator[Hop]:
+        """The waypoint opens a connection of its own, so the Pods behind it see its identity."""
+        first, share = next(iter(pods)), sum(pods.values(), Fraction())
+        names = tuple(each.name for each in pods)
+        yield Hop(
+            Step.WAYPOINT, Result.OK, f"the call goes through {listed(names)}", "", view.cluster, share, names
+        )
+        captured = {each: part for each, part in pods.items() if _has_ztunnel(each)}
+        for hop in policy_hops(view, caller, captured, self._tunnel_port, 0):
+            if hop.result is not Result.OK:
+                yield hop
+                share -= hop.share if hop.result is Result.FAILED else 0
+        if not share:
+            return
+        yield from waypoint.waypoint_policies(service, first, view, share)
+        if routes := waypoint.routes_of(service, view):
+            text = f"only the waypoint knows where {listed(routes)} sends a request"
+            yield view.hop(Step.WAYPOINT, Result.UNKNOWN, text, "explain the names of its backendRefs", share)
+        elif view is self._home:
+            yield from self._choose(Caller.of(first, view), service, share)
+        else:
+            yield from self._to_own(view, Caller.of(first, view), service, share)
+
+    def _tunnel_port(self, pod: Workload) -> int:
+        return (pod.application_tunnel and pod.application_tunnel.port) or self._port
+
+    # -- the choice of clusters --------------------------------------------------------------------------
+
+    def _choose(self, caller: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
+        home = self._home
+        if (service.load_balancing or LoadBalancing()).mode is Mode.PASSTHROUGH:
+            text = (
+                "the ServiceEntry has resolution NONE, so the call goes to the dialled address as plain TCP"
+            )
+            yield home.hop(Step.PODS, Result.UNKNOWN, text, share=share)
+            return
+        usable = [each for each in home.records.ready(service) if target_port(service, each, self._port)]
+        chosen = by_weight(home.records.nearest(service, usable, caller.workload), share)
+        if home.from_objects and (status := routed(service, home, has_own=bool(chosen))).message:
+            yield from self._by_status(caller, service, status, share, chosen)
+        elif chosen:
+            yield from self._spread(caller, service, chosen)
+        else:
+            yield from self._nowhere(service, share)
+
+    def _spread(self, caller: Caller, service: Service, chosen: Chosen) -> Iterator[Hop]:
+        home = self._home
+        clusters = _by_cluster(chosen, home)
+        yield clusters_hop(service, self._port, clusters, home)
+        for cluster, endpoints in clusters.items():
+            near = {each: part for each, part in endpoints.items() if each.network == home.served.network}
+            if near and cluster == home.cluster:
+                yield from self._arrive(home, caller, service, near)
+            elif near:
+                yield from self._on_our_network(caller, cluster, near, service)
+            if distant := {each: part for each, part in endpoints.items() if each not in near}:
+                yield (hop := gateway_hop(service, self._port, distant, home))
+                if hop.result is Result.OK:
+                    yield from self._enter(caller, cluster, service, hop.share)
+
+    def _by_status(
+        self, caller: Caller, service: Service, status: Routed, share: Fraction, own: Chosen | None = None
+    ) -> Iterator[Hop]:
+        """Without peerd, the status tells which clusters get calls, but not how many."""
+        home = self._home
+        if status.fault:
+            yield home.hop(Step.GATEWAY, Result.FAILED, status.message, f"let an operator {CHECK}", share)
+            return
+        # A cluster without a usable endpoint gets no calls, whatever the status calls it.
+        others = [each for each in status.others if self._may_serve(each, service)]
+        own = own if status.here else None
+        if not others and not own:
+            yield from self._nowhere(service, share, status.exporters)
+            return
+        yield home.hop(Step.CLUSTERS, Result.OK, status.message, share=share)
+        part = share / (len(others) + bool(own))
+        if own:
+            yield from self._arrive(home, caller, service, by_weight(own, part))
+        for cluster in others:
+            if status.is_probed:
+                yield Hop(Step.GATEWAY, Result.OK, "the status reports no fault", "", cluster, part)
+            else:
+                text = f"no status that you may read says whether {cluster}'s gateway answers"
+                yield Hop(Step.GATEWAY, Result.UNKNOWN, text, f"let an operator {CHECK}", cluster, part)
+            yield from self._enter(caller, cluster, service, part)
+
+    def _may_serve(self, cluster: str, called: Service) -> bool:
+        far = self._others.get(cluster)
+        service = None if far is None else _same(called, far)
+        if far is None or service is None:
+            return True
+        return bool(far.records.waypoints(service) or self._behind_gateway(far, service))
+
+    def _nowhere(self, service: Service, share: Fraction, exporters: Sequence[str] = ()) -> Iterator[Hop]:
+        """No cluster has an endpoint. The most telling cause comes first, and stands for all calls."""
+        home = self._home
+        if home.served.shares:
+            yield clusters_hop(service, self._port, {}, home)
+        causes: list[tuple[int, Hop]] = []
+        peers = {each.cluster: each for each in home.served.shares if each.link}
+        for cluster in (*peers, *exporters):
+            far, known = self._others.get(cluster), peers.get(cluster)
+            if known is not None and known.reason == Reason.NO_GATEWAY:
+                fix = "run `peerd multicluster expose` there, and link the clusters again"
+                causes.append((0, Hop(Step.GATEWAY, Result.FAILED, f"{cluster} {known.text}", fix, cluster)))
+            elif any(
+                each.cluster_id == cluster and not each.addresses for each in home.records.ready(service)
+            ):
+                causes.append((0, Hop(Step.GATEWAY, Result.FAILED, *no_port(cluster, self._port), cluster)))
+            elif known is not None and known.reason not in {Reason.SERVING, Reason.NO_ENDPOINTS}:
+                causes.append(
+                    (1, Hop(Step.CLUSTERS, Result.FAILED, f"{cluster} {known.text}", CHECK, cluster))
+                )
+            elif far is None or (theirs := _same(service, far)) is None:
+                text, fix = f"{cluster} offers no ready endpoint for port {self._port}", unseen(cluster, home)
+                causes.append((1, Hop(Step.PODS, Result.FAILED, text, fix, cluster)))
+            elif down := self._dead_waypoint(far, theirs):
+                causes.append((0, _waypoint_down(far, down, _ALL)))
+            else:
+                lack = lack_of(theirs, self._port, far, from_afar=True)
+                causes.append((2 if lack.vague else 0, _lack_hop(far, lack, _ALL)))
+        is_ours = any(not each.link for each in home.served.shares)
+        if not causes or is_ours or home.objects.get("Service", service.namespace, service.name):
+            lack = lack_of(service, self._port, home, from_afar=False)
+            causes.append((3 if lack.vague else 0, _lack_hop(home, lack, _ALL)))
+        for position, (_, hop) in enumerate(sorted(causes, key=lambda cause: cause[0])):
+            yield msgspec.structs.replace(hop, share=Fraction() if position else share)
+
+    def _dead_waypoint(self, far: View, service: Service) -> GatewayAddress | None:
+        anybody = Caller.of(Workload("", "", service.namespace), far)
+        waypoints = far.records.waypoints(service)
+        return next((each for each in waypoints if not self._waypoint_pods(far, anybody, each)), None)
+
+    # -- other clusters ----------------------------------------------------------------------------------
+
+    def _on_our_network(
+        self, caller: Caller, cluster: str, chosen: Chosen, service: Service | None
+    ) -> Iterator[Hop]:
+        yield (hop := gateway_hop(service, self._port, chosen, self._home))
+        if hop.result is not Result.OK:
+            return
+        far = self._others.get(cluster)
+        if far is None:
+            yield self._unseen(cluster, hop.share)
+            return
+        theirs: Chosen = {}
+        ports = {}
+        for workload, share in chosen.items():
+            there = far.records.workload_at(workload.addresses[0], far.served.network) or workload
+            theirs[there] = share
+            ports[there] = self._port if service is None else target_port(service, workload, self._port)
+        yield from arrive(far, caller, theirs, ports.__getitem__, self._port)
+
+    def _unseen(self, cluster: str, share: Fraction) -> Hop:
+        text = f"the Pods and policies of {cluster} were not looked at"
+        return Hop(Step.PODS, Result.UNKNOWN, text, unseen(cluster, self._home), cluster, share)
+
+    def _enter(self, caller: Caller, cluster: str, called: Service, share: Fraction) -> Iterator[Hop]:
+        """Follow the call from the gateway of *cluster*."""
+        far = self._others.get(cluster)
+        if far is None or (far.from_objects and not far.objects.has("Service", called.namespace)):
+            yield self._unseen(cluster, share)
+            return
+        service = _same(called, far)
+        if service is None or all(each.service_port != self._port for each in service.ports):
+            text = f"{cluster} does not serve {called.hostname}:{self._port}"
+            yield far.hop(Step.GATEWAY, Result.FAILED, text, f"if that lasts, {CHECK}", share)
+            return
+        caller = msgspec.structs.replace(caller, address=None)
+        if waypoints := far.records.waypoints(service):
+            for address, part in waypoints.items():
+                pods = by_weight(self._waypoint_pods(far, caller, address), share * part)
+                yield from (
+                    self._through(far, caller, service, pods)
+                    if pods
+                    else [_waypoint_down(far, address, share * part)]
+                )
+            return
+        if (hop := waypoint.without_waypoint(service, far, share)).result is not Result.OK:
+            yield hop
+            if hop.result is Result.UNKNOWN:
+                return
+        chosen = by_weight(self._behind_gateway(far, service), share)
+        if not chosen:
+            yield _lack_hop(far, lack_of(service, self._port, far, from_afar=True), share)
+            return
+        if not far.from_objects and not self._home.from_objects:
+            strangers = [each for each in chosen if str(identity_of(each)) not in called.subject_alt_names]
+            if strangers:
+                text = f"{self._home.cluster} has not heard that {identity_of(strangers[0])} serves the name"
+                part = sum((chosen.pop(each) for each in strangers), Fraction())
+                yield far.hop(Step.PODS, Result.FAILED, text, f"if that lasts, {CHECK}", part)
+        yield from self._arrive(far, caller, service, chosen)
+
+    def _behind_gateway(self, far: View, service: Service) -> list[Workload]:
+        return [
+            each
+            for each in far.records.ready(service)
+            if _is_own(each, far)
+            and own_port(service, each, self._port) is not None
+            and (_has_ztunnel(each) or own_port(service, each, HBONE_PORT) is not None)
+        ]
+
+    def _to_own(self, view: View, caller: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
+        ready = (each for each in view.records.ready(service) if _is_own(each, view))
+        if chosen := by_weight((each for each in ready if target_port(service, each, self._port)), share):
+            yield from self._arrive(view, caller, service, chosen)
+        else:
+            yield _lack_hop(view, lack_of(service, self._port, view, from_afar=False), share)
+
+    def _arrive(self, view: View, caller: Caller, service: Service, chosen: Chosen) -> list[Hop]:
+        return arrive(view, caller, chosen, lambda each: target_port(service, each, self._port), self._port)
+
+
+def _same(service: Service, far: View) -> Service | None:
+    return far.records.service(Call(service.hostname, namespace=service.namespace))
+
+
+def _is_own(workload: Workload, view: View) -> bool:
+    return workload.network == view.served.network and workload.cluster_id in {"", view.cluster}
+
+
+def _has_ztunnel(workload: Workload) -> bool:
+    return workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.native_tunnel
+
+
+def _by_cluster(chosen: Chosen, home: View) -> dict[str, Chosen]:
+    """Our own cluster comes first."""
+    clusters: dict[str, Chosen] = defaultdict(dict)
+    for workload, share in chosen.items():
+        clusters[workload.cluster_id or home.cluster][workload] = share
+    return dict(sorted(clusters.items(), key=lambda item: (item[0] != home.cluster, item[0])))
+
+
+def _waypoint_down(view: View, address: GatewayAddress, share: Fraction) -> Hop:
+    text = f"the waypoint {key_of(address).partition('/')[2]} has no ready Pod"
+    return view.hop(
+        Step.WAYPOINT, Result.FAILED, text, "repair it, or remove the label istio.io/use-waypoint", share
+    )
+
+
+def _lack_hop(view: View, lack: Lack, share: Fraction) -> Hop:
+    return view.hop(Step.PODS, Result.FAILED, lack.text, lack.fix, share)

@@ -1,0 +1,52 @@
+"""All facts about one cluster."""
+
+from collections.abc import Mapping
+from fractions import Fraction
+
+from peerd.explain.facts import Objects, Served, Tree, dig
+from peerd.explain.hops import Hop, Result, Step
+from peerd.explain.records import Records
+from peerd.model.address import Workload
+from peerd.xds.core.address import decode_address
+from peerd.xds.core.authorization import decode_policy
+
+
+class View:
+    """One cluster. Raises DecodeError if *served* has a broken message.
+
+    If *from_objects*, peerd could not be asked, and *served* is derived from *objects* (derived.py). It then
+    says nothing about other clusters.
+    """
+
+    def __init__(
+        self, served: Served, objects: Objects | None = None, context: str = "", *, from_objects: bool = False
+    ) -> None:
+        self.served = served
+        self.cluster = served.cluster
+        self.objects = objects or Objects()
+        self.context = context
+        self.from_objects = from_objects
+        self.records = Records(
+            map(decode_address, served.addresses), map(decode_policy, served.policies), served
+        )
+        self._pods: Mapping[tuple[str, str], Tree] = {
+            (namespace, tree["metadata"]["name"]): tree
+            for (kind, namespace), trees in self.objects.lists.items()
+            if kind == "Pod"
+            for tree in trees
+        }
+
+    def pod(self, workload: Workload) -> Tree | None:
+        return self._pods.get((workload.namespace, workload.name)) if "//Pod/" in workload.uid else None
+
+    def inherited(self, tree: Tree, part: str, key: str) -> str | None:
+        """Return a label or an annotation of an object, or else of its Namespace."""
+        values = (dig(each, "metadata", part, key) for each in self.objects.with_namespace(tree))
+        return next((value for value in values if value is not None), None)
+
+    def lacks_ztunnel(self, node: str) -> bool:
+        nodes = self.objects.ztunnel_nodes
+        return nodes is not None and bool(node) and node not in nodes
+
+    def hop(self, step: Step, result: Result, text: str, fix: str = "", share: Fraction = Fraction(1)) -> Hop:
+        return Hop(step, result, text, fix, self.cluster, share)

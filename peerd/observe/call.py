@@ -1,0 +1,48 @@
+"""`/debug/call`: the part of the served resources that decides one call, for `peerd explain`."""
+
+from peerd.derive.routing.served_names import ServedNames
+from peerd.explain.facts import Call, Link, Served
+from peerd.explain.served import collect
+from peerd.model.resource import AUTHORIZATION
+from peerd.model.ztunnel_features import release_of
+from peerd.observe.debug import Snapshot
+from peerd.observe.http import Query, QueryError
+from peerd.publish.gateway_conditions import Path
+from peerd.transport.tasks import run_in_turns
+from peerd.xds.core.store import ResourceStore
+
+
+async def call_page(snapshot: Snapshot, store: ResourceStore, names: ServedNames, query: Query) -> Served:
+    """The parameter `host` is the called name or address. `namespace` and `pod` name the caller."""
+    if not query.get("host"):
+        raise QueryError("host: is missing; write ?host=NAME&namespace=NAMESPACE&pod=POD")
+    call = Call(query["host"].lower(), 0, query.get("namespace", ""), query.get("pod", ""))
+    return await run_in_turns(collect(call, _cluster(snapshot), store, names))
+
+
+def _cluster(snapshot: Snapshot) -> Served:
+    versions = {
+        stream.version
+        for stream in snapshot.streams
+        if any(each.type_url == AUTHORIZATION for each in stream.types)  # only ztunnels ask for this type
+    }
+    return Served(
+        cluster=snapshot.cluster,
+        network=snapshot.network,
+        trust_domain=snapshot.trust_domain,
+        domain=snapshot.cluster_domain,
+        mode=snapshot.mode,
+        ztunnel=min(filter(release_of, versions), key=lambda each: release_of(each) or (), default=""),
+        links=tuple(
+            Link(
+                key=str(peer.key),
+                cluster=peer.cluster,
+                state=peer.status.state.value,
+                error=peer.status.last_error,
+                trust_domain=peer.remote.trust_domain,
+                unreachable=snapshot.paths.get(peer.key) is Path.UNREACHABLE,
+            )
+            for peer in snapshot.peers
+        ),
+        problems=snapshot.diagnostics,
+    )

@@ -1,0 +1,175 @@
+"""Gathers the facts for `peerd explain`, with whatever rights the user has."""
+
+import asyncio
+from collections.abc import Iterable, Sequence
+
+import msgspec
+
+from peerd.explain.derived import derived_view
+from peerd.explain.facts import Call, Door, Objects, Served, dig
+from peerd.explain.hops import Explanation
+from peerd.explain.hostnames import service_of
+from peerd.explain.trace import explain
+from peerd.explain.view import View
+from peerd.explain.waypoint import ROUTE_KINDS
+from peerd.kube import resources
+from peerd.kube.base import FORBIDDEN, NOT_FOUND, ApiError, ApiUnreachableError
+from peerd.kube.resources import Resource, resource_of
+from peerd.model import forms
+from peerd.model.kube import kinds
+from peerd.model.resource import DecodeError
+from peerd.operate.clusters import Cluster
+from peerd.operate.control_plane import PageError, find_replicas, read_page, searched
+from peerd.operate.errors import explain as explain_error
+from peerd.operate.namespaces import component_namespaces, peerd_namespaces
+from peerd.operate.port_forward import is_listening
+from peerd.operate.trees import NAMESPACE, Tree, conditions
+
+_POLICIES = [resource_of(kind) for kind in (kinds.AUTHORIZATION_POLICY, kinds.PEER_AUTHENTICATION)]
+_FOR_CAUSES = [
+    resources.POD,
+    resources.SERVICE,
+    _POLICIES[0],
+    Resource("networking.k8s.io", "v1", "networkpolicies", "NetworkPolicy"),
+    *(Resource(kinds.GATEWAY.group, "v1", f"{kind.lower()}s", kind) for kind in ROUTE_KINDS),
+]
+_FOR_DERIVATION = [
+    _POLICIES[1],
+    resources.GATEWAY,
+    resources.SERVICE_ENTRY,
+    resources.WORKLOAD_ENTRY,
+    resources.SERVICE_EXPORT,
+    resource_of(kinds.ENDPOINT_SLICE),
+]
+_TEST_CONNECTIONS = 8
+
+_Lists = dict[tuple[str, str], tuple[Tree, ...]]
+
+
+async def explain_call(
+    call: Call, home: Cluster, others: Sequence[Cluster] = (), *, connect: bool = True
+) -> tuple[Explanation, bool]:
+    """Explain a call from the cluster *home*, and return whether all *others* answered too.
+
+    With *connect*, test whether a program listens on the called Pods' port. Raises ApiError and
+    ApiUnreachableError if *home* does not answer.
+    """
+    notes: list[str] = []
+    here = await _view(home, call, notes)
+    service = here.records.service(call)
+    # Other clusters know neither the caller nor what its short name stands for.
+    there = Call(call.host, call.port, call.namespace)
+    if service is not None:
+        there = Call(service.hostname, call.port, service.namespace)
+
+    async def far_view(cluster: Cluster) -> View | None:
+        try:
+            return await _view(cluster, there, notes)
+        except (ApiError, ApiUnreachableError) as error:
+            notes.append(f"context {cluster.context} could not be reached: {error}")
+            return None
+
+    others = [cluster for cluster in others if cluster is not home]
+    views = [here, *filter(None, await asyncio.gather(*map(far_view, others)))]
+    explanation = explain(call, here, views[1:])
+    doors = sorted({door for hop in explanation.hops for door in hop.doors})[:_TEST_CONNECTIONS]
+    if connect and doors:
+        listening = await _test(doors, [home, *others])
+        for view in views:
+            view.objects = msgspec.structs.replace(view.objects, listening=listening)
+        explanation = explain(call, here, views[1:])
+    return msgspec.structs.replace(explanation, notes=tuple(sorted(notes))), len(views) > len(others)
+
+
+async def _test(doors: Sequence[Door], clusters: Iterable[Cluster]) -> dict[Door, bool]:
+    credentials = {cluster.context: cluster.credentials for cluster in clusters}
+    answers = await asyncio.gather(
+        *(is_listening(credentials[door.context], door.namespace, door.pod, door.port) for door in doors)
+    )
+    return {door: answer for door, answer in zip(doors, answers, strict=True) if answer is not None}
+
+
+async def _view(cluster: Cluster, call: Call, notes: list[str]) -> View:
+    answer = await _ask_peerd(cluster, call)
+    system = (await peerd_namespaces(cluster))[0]
+    namespaces, wanted = {service_of(call.host, call.namespace)[0]}, _FOR_CAUSES
+    if isinstance(answer, View):
+        records = answer.records
+        namespaces |= {each.namespace for each in records.services.values()}
+        namespaces |= {each.namespace for each in records.workloads.values() if not records.services}
+    else:
+        notes.append(f"in {cluster.context}, only objects and their status were read, because {answer}")
+        wanted = [*_FOR_CAUSES, *_FOR_DERIVATION]
+    # The guess from a name outside the mesh may be no namespace at all.
+    namespaces = {each for each in namespaces if forms.fits(forms.NAMESPACE, each)}
+    lists: _Lists = {}
+    await asyncio.gather(
+        *(_read(cluster, lists, resource, namespace) for namespace in namespaces for resource in wanted),
+        *(_read(cluster, lists, resource, system) for resource in _POLICIES),
+        *(_read(cluster, lists, NAMESPACE, each, each) for each in {*namespaces, call.namespace}),
+    )
+    if call.pod and ("Pod", call.namespace) not in lists:
+        await _read(cluster, lists, resources.POD, call.namespace, call.pod)
+    if not isinstance(answer, View):
+        return derived_view(call, Objects(lists, system), cluster.context)
+    nodes, dns = await _components(cluster)
+    return View(answer.served, Objects(lists, system, nodes, dns), cluster.context)
+
+
+async def _ask_peerd(cluster: Cluster, call: Call) -> View | str:
+    """Return what peerd serves, or why it cannot be asked. The API server checks the right to ask."""
+    try:
+        replicas = await find_replicas(cluster)
+    except ApiError as error:
+        if error.status != FORBIDDEN:
+            raise
+        return "you may not ask peerd"
+    problem = f"no ready Pod of peerd runs {await searched(cluster)}"
+    for replica in (each for each in replicas if each.ready):
+        try:
+            page = await read_page(
+                cluster, replica, "call", host=call.host, namespace=call.namespace, pod=call.pod
+            )
+            view = View(msgspec.convert(page, Served))
+        except (PageError, msgspec.ValidationError, DecodeError) as error:
+            problem = "this peerd is too old" if ": 404 no such page" in str(error) else explain_error(error)
+        else:
+            return "istiod serves the ztunnels" if view.served.mode == "beside" else view
+    return problem
+
+
+async def _read(cluster: Cluster, lists: _Lists, resource: Resource, namespace: str, name: str = "") -> None:
+    """Add the objects of a namespace, or the one with *name*, to *lists* if the user may read them."""
+    try:
+        if resource.namespaced:
+            trees = await cluster.client.list(resource, namespace, fields=name and f"metadata.name={name}")
+        else:
+            trees = list(filter(None, [await cluster.client.get(resource, "", name)]))
+    except ApiError as error:
+        if error.status == FORBIDDEN:
+            return
+        if error.status != NOT_FOUND:  # then the CustomResourceDefinition is not installed
+            raise
+        trees = []
+    lists[resource.kind, namespace] = tuple(trees)
+
+
+async def _components(cluster: Cluster) -> tuple[frozenset[str] | None, bool | None]:
+    """Return the nodes with a ready ztunnel, and whether istio-cni captures DNS. None means unknown."""
+    trusted = await component_namespaces(cluster, ())
+
+    async def of_operators(resource: Resource, *, labels: str = "", fields: str = "") -> list[Tree]:
+        try:
+            trees = await cluster.client.list(resource, labels=labels, fields=fields)
+        except ApiError:
+            return []
+        return [tree for tree in trees if tree["metadata"]["namespace"] in trusted]
+
+    ztunnels, settings = await asyncio.gather(
+        of_operators(resources.POD, labels="app=ztunnel"),
+        of_operators(resources.CONFIG_MAP, fields="metadata.name=istio-cni-config"),
+    )
+    ready = (pod for pod in ztunnels if (conditions(pod).get("Ready") or {}).get("status") == "True")
+    captures = [str(dig(tree, "data", "AMBIENT_DNS_CAPTURE")).lower() == "true" for tree in settings]
+    nodes = frozenset(dig(pod, "spec", "nodeName") for pod in ready)
+    return nodes if ztunnels else None, any(captures) if captures else None

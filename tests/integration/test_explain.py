@@ -1,0 +1,135 @@
+"""`peerd explain` with real API servers and peerds, as an operator and as a developer with few rights."""
+
+import asyncio
+import json
+
+import pytest
+import pytest_asyncio
+
+from tests.support.apiserver import kubeconfig
+from tests.support.builders.kube_objects import SYSTEM, kube_object, pod
+from tests.support.rigs.checked_pair import CheckedPair
+from tests.support.rigs.documented import ROOT, commands
+from tests.support.rigs.operated import peerd
+from tests.support.rigs.ports import unused_ports
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+RBAC = "rbac.authorization.k8s.io"
+WEST_ONLY = "west-only.shop.mesh.internal"
+
+
+def developer(api):
+    """Return the access of an account that may only read Pods, Services and Istio's objects in shop."""
+    kinds = ["pods", "services", "serviceentries", "authorizationpolicies"]
+    groups = ["", "networking.istio.io", "security.istio.io"]
+    named = {"apiVersion": f"{RBAC}/v1", "metadata": {"name": "developer", "namespace": "shop"}}
+    api.admin.create(
+        named
+        | {"kind": "Role", "rules": [{"apiGroups": groups, "resources": kinds, "verbs": ["get", "list"]}]}
+    )
+    subjects = [{"kind": "ServiceAccount", "namespace": "shop", "name": "developer"}]
+    role = {"apiGroup": RBAC, "kind": "Role", "name": "developer"}
+    api.admin.create(named | {"kind": "RoleBinding", "roleRef": role, "subjects": subjects})
+    return api.access(api.token("shop", "developer"))
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def pair(module_api_servers, tmp_path_factory):
+    """West's Pod declares no port. Its kubelet has nothing behind port 8080."""
+    pair = CheckedPair(module_api_servers, tmp_path_factory.mktemp("pair"))
+    try:
+        await pair.begin()
+        east, west = pair.east.api, pair.west.api
+        east.admin.create(pod("client", "client", "10.244.9.1"))
+        west.admin.create(pod("deaf-1", "deaf", "10.244.9.2", node="node-with-kubelet"))
+        west.admin.create(
+            pod("ztunnel-2", "ztunnel", "10.244.9.3", namespace=SYSTEM, node="node-with-kubelet")
+        )
+        pair.west.service("deaf", "0.20", 0, labels={"solo.io/service-scope": "global"})
+        deny = {"action": "DENY", "rules": [{}], "selector": {"matchLabels": {"app": "west-only"}}}
+        west.admin.create(kube_object("AuthorizationPolicy", "closed", "shop", spec=deny))
+        gone = {"server": f"https://127.0.0.1:{unused_ports(1)[0]}"}, east.access()[1]
+        contexts = {"east": east.access(), "west": west.access(), "gone": gone}
+        kubeconfig.write(
+            pair.kubeconfig, contexts | {"dev-east": developer(east), "dev-west": developer(west)}
+        )
+        yield pair
+    finally:
+        await pair.close()
+
+
+async def explain(pair, *words, until, code):
+    """Run the command until it says the words *until*, because peerd needs a moment for new objects."""
+    async with asyncio.timeout(60):
+        while True:
+            done = await peerd("explain", *words, "--from", "shop/client", config=pair.kubeconfig, code=None)
+            if until in done.output:
+                assert done.exit_code == code, done.output
+                return done.output
+            print(done.output, done.exception)  # pytest shows it after a timeout
+            await asyncio.sleep(1)
+
+
+async def test_an_operator_follows_the_call_as_far_as_the_contexts_reach(pair):
+    output = await explain(pair, WEST_ONLY, "--contexts", "west,east", "-o", "json", until="denies", code=1)
+    report = json.loads(output)
+    assert [hop["hop"] for hop in report["hops"]] == [
+        "caller",
+        "name",
+        "waypoint",
+        "clusters",
+        "gateway",
+        "pods",
+        "policy",
+    ]
+    assert (report["cause"]["cluster"], report["notes"]) == ("west", [])
+    await explain(pair, f"http://{WEST_ONLY.upper()}./path", until="Nothing that is known stops", code=0)
+    await explain(pair, WEST_ONLY, "--contexts", "east,gone", until="gone could not be reached", code=3)
+
+
+async def test_the_example_of_the_manual(pair):
+    """The addresses differ, and this Pod declares no port."""
+    (command,) = commands("docs/explain.md", "Follow a call")
+    await explain(pair, WEST_ONLY, "--contexts", "east,west", until="denies", code=1)
+    output = (await peerd(*command.split()[1:], config=pair.kubeconfig, code=1)).output
+    page = (ROOT / "docs/explain.md").read_text()
+    assert [line.split()[1] for line in output.splitlines() if line not in page] == [
+        "name",
+        "gateway",
+        "pods",
+        "declare",
+    ]
+
+
+async def test_a_test_connection_finds_that_nothing_listens(pair):
+    words = "deaf.shop.mesh.internal:80", "--contexts", "east,west"
+    await explain(pair, *words, until="nothing listens on port 8080 of deaf-1", code=1)
+    await explain(pair, *words, "--no-connect", until="not known whether a program listens", code=0)
+
+
+async def test_a_developer_gets_the_cause_from_the_own_namespace_alone(pair):
+    mark = pair.east.api.audit.mark()
+    output = await explain(
+        pair, WEST_ONLY, "--contexts", "dev-east,dev-west", until="shop/closed denies", code=1
+    )
+    assert "because you may not ask peerd" in output
+    await explain(pair, "both.shop.mesh.internal", "--context", "dev-east", until=" go to ", code=0)
+    await explain(pair, "bot.shop.mesh.internal", "--context", "dev-east", until="you mean both.shop", code=1)
+    await explain(pair, f"istiod.{SYSTEM}.svc", "--context", "dev-east", until="you may not list", code=0)
+    requests = pair.east.api.audit.requests("system:serviceaccount:shop:developer", since=mark)
+    assert {each.verb for each in requests} == {"get", "list"}
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        (["a.b:99999", "--from", "shop/client"], "is not NAME[:PORT]"),
+        (["a b", "--from", "shop/client"], "is not NAME[:PORT]"),
+        (["a", "--from", "shop/../client"], "is not a Pod"),
+        (["a", "--from", "shop/client", "-n", "bank"], "names another namespace"),
+        (["a", "--from", "client"], "no such Pod in namespace default of east"),
+    ],
+)
+async def test_wrong_usage_is_named(pair, words, message):
+    assert message in (await peerd("explain", *words, config=pair.kubeconfig, code=2)).output

@@ -1,0 +1,128 @@
+"""Linked clusters without processes, and what `peerd explain` learns about them.
+
+    mesh = Mesh(east=[pod(...)], west=[service(...), pod(...)])
+    mesh.explain("reviews.shop.mesh.internal:80").verdict
+
+An operator's facts go through the store and the JSON of `/debug/call`. A developer's facts are the objects of
+the namespace shop, with the status that peerd would write.
+"""
+
+from collections import defaultdict
+
+import msgspec
+
+from peerd.explain.derived import derived_view
+from peerd.explain.facts import Call, Link, Objects, Served
+from peerd.explain.served import collect
+from peerd.explain.trace import explain
+from peerd.explain.view import View
+from peerd.model.generated import Generate, GeneratedServiceEntry
+from peerd.model.kube.kinds import KINDS_BY_NAME
+from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
+from peerd.model.steps import run_to_end
+from peerd.publish.generated_manifests import manifest
+from peerd.publish.service_conditions import service_conditions, serving_clusters
+from peerd.xds.core.address import encode_address
+from peerd.xds.core.authorization import encode_policy
+from peerd.xds.core.store import ResourceStore
+from tests.support.builders import kube_objects
+from tests.support.rigs.clusters import Cluster, put, remote_gateway, system
+
+
+def page(cluster, call, basis):
+    """Return `/debug/call` of a `Cluster`. *basis* has what derivation does not know, such as the links."""
+    store = ResourceStore((ADDRESS, AUTHORIZATION), "test")
+    store.commit(
+        [
+            *(
+                ResourceChange(ADDRESS, name, encode_address(each))
+                for name, each in cluster.addresses.items()
+            ),
+            *(
+                ResourceChange(AUTHORIZATION, name, encode_policy(each))
+                for name, each in cluster.policies.items()
+            ),
+        ]
+    )
+    store.close_window()
+    served = run_to_end(collect(call, basis, store, cluster.world.served_names))
+    return msgspec.json.decode(msgspec.json.encode(served), type=Served)
+
+
+class Mesh:
+    """Clusters with these objects. The first one calls, and is linked to all others."""
+
+    def __init__(self, networks=None, **trees):
+        self.trees = {name: [kube_objects.namespace("shop"), *each] for name, each in trees.items()}
+        self.home, *self.others = trees
+        self.links = {name: Link(f"istio-system/{name}", name) for name in self.others}
+        self.clusters = {}
+        networks = {name: name for name in trees} | (networks or {})
+        for name, each in self.trees.items():
+            known = {(tree["kind"], *map(tree["metadata"].get, ("namespace", "name"))): tree for tree in each}
+            self.trees[name] = list(known.values())
+            changes = [put(tree["kind"], tree) for tree in known.values() if tree["kind"] in KINDS_BY_NAME]
+            self.clusters[name] = Cluster(
+                name, [system(networks[name]), *changes], generate=Generate.STANDALONE
+            )
+        for number, name in enumerate(self.others, 1):
+            self.clusters[self.home].apply([remote_gateway(name, networks[name], f"198.51.100.{number}")])
+            self.clusters[self.home].pull(name, self.clusters[name])
+
+    def explain(self, name, pod="client", *, contexts=True, developer=False, hidden=(), **facts):
+        """Explain a call of the Pod `shop/<pod>`. The user may not list the *hidden* kinds."""
+        host, _, port = name.partition(":")
+        call = Call(host, int(port or 0), "shop", pod)
+
+        def view(cluster, asked):
+            objects = Objects(self._lists(cluster, hidden, developer=developer), **facts)
+            if developer:
+                return derived_view(asked, objects, cluster)
+            return View(page(self.clusters[cluster], asked, self._basis(cluster)), objects, cluster)
+
+        home = view(self.home, call)
+        service = home.records.service(call)
+        there = Call(host if service is None else service.hostname, namespace="shop")
+        return explain(call, home, [view(each, there) for each in self.others if contexts])
+
+    def _basis(self, name):
+        cluster = self.clusters[name]
+        return Served(
+            name,
+            cluster.network,
+            cluster.info.trust_domain,
+            links=tuple(self.links.values()) if name == self.home else (),
+            problems=tuple(cluster.diagnostics.values()),
+        )
+
+    def _lists(self, name, hidden, *, developer):
+        lists = defaultdict(tuple, {(kind, "shop"): () for kind in (*KINDS_BY_NAME, "NetworkPolicy")})
+        for tree in self._with_status(name) if developer else self.trees[name]:
+            metadata = tree["metadata"]
+            lists[tree["kind"], metadata.get("namespace") or metadata["name"]] += (tree,)
+        return {
+            key: each
+            for key, each in lists.items()
+            if key[0] not in hidden and (key[1] == "shop" or not developer)
+        }
+
+    def _with_status(self, name):
+        cluster, services = self.clusters[name], set()
+        for tree in self.trees[name]:
+            if tree["kind"] != "Service":
+                yield tree
+                continue
+            services.add(key := "{namespace}/{name}".format_map(tree["metadata"]))
+            names = [each for each in cluster.federation.values() if each.service == key]
+            conditions = map(msgspec.to_builtins, service_conditions(name, names, {}, ()))
+            yield tree | {"status": {"conditions": list(conditions)}}
+        for entry in cluster.generated.values():
+            if isinstance(entry, GeneratedServiceEntry):
+                served = next(each for each in cluster.federation.values() if each.service == entry.service)
+                tree = manifest(
+                    entry, None, "" if entry.service in services else ", ".join(serving_clusters(served))
+                )
+                yield tree | {
+                    "kind": "ServiceEntry",
+                    "status": {"addresses": [{"host": host, "value": "240.64.0.1"} for host in entry.hosts]},
+                }

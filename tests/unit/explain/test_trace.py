@@ -1,0 +1,337 @@
+"""Each mistake is named at its hop, with its fix, and healthy variants are not taken for mistakes."""
+
+import pytest
+
+from peerd.explain import report
+from peerd.explain.facts import Door, Link
+from peerd.model.changes import ProbeChange
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.routing import Health, Probed, ProbedAddress
+from tests.support.builders.kube_objects import kube_object, namespace, pod, service
+from tests.support.rigs.explained import Mesh
+
+SCOPE = "solo.io/service-scope"
+GLOBAL = {SCOPE: "global"}
+NAME = "reviews.shop.mesh.internal"
+CLIENT = pod("client", "client", "10.0.0.1")
+PRINCIPAL = "cluster.local/ns/shop/sa/client"
+REVIEWS = service("reviews", GLOBAL)
+GUARDED = service("reviews", GLOBAL | {"istio.io/use-waypoint": "gate"})
+
+
+def server(name="reviews-0", ip="10.1.0.1", **options):
+    return pod(name, "reviews", ip, **{"ports": {"http": 8080}} | options)
+
+
+def changed(tree, part, **fields):
+    return tree | {part: tree[part] | fields}
+
+
+def policy(*rules, action="ALLOW", where="shop", **spec):
+    return kube_object(
+        "AuthorizationPolicy", "rules", where, spec={"action": action, "rules": list(rules), **spec}
+    )
+
+
+def source(**fields):
+    return {"from": [{"source": fields}]}
+
+
+def waypoint(*, ready=True):
+    spec = {
+        "gatewayClassName": "istio-waypoint",
+        "listeners": [{"name": "mesh", "port": 15008, "protocol": "HBONE"}],
+    }
+    status = {"addresses": [{"type": "Hostname", "value": "gate.shop.svc.cluster.local"}]}
+    return [
+        kube_object("Gateway", "gate", "shop", spec=spec, status=status),
+        service("gate", ports=({"port": 15008, "targetPort": 15008},)),
+        pod("gate-0", "gate", "10.1.0.9", ambient=False, ready=ready),
+    ]
+
+
+def network_policy(*ports):
+    spec = {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"ports": list(ports)}]}
+    return {"kind": "NetworkPolicy", "metadata": {"name": "wall", "namespace": "shop"}, "spec": spec}
+
+
+def in_west(*objects, east=()):
+    return Mesh(east=[CLIENT, *east], west=objects)
+
+
+def outcome(explanation):
+    hop = explanation.decisive
+    return "works" if hop is None else f"{hop.result} {hop.step} {hop.cluster}"
+
+
+NAMED_PORT = service("reviews", GLOBAL, ports=({"port": 80, "targetPort": "web"},))
+FOR_WAYPOINT = policy({}, targetRefs=[{"kind": "Service", "name": "reviews"}])
+CRASHING = changed(
+    server(ready=False), "status", containerStatuses=[{"state": {"waiting": {"reason": "CrashLoopBackOff"}}}]
+)
+
+IN_WEST = {
+    "no label": (
+        [service("reviews"), server()],
+        "failed name east",
+        "reviews in west is not global; give it the label",
+    ),
+    "annotation": (
+        [service("reviews", annotations=GLOBAL), server()],
+        "failed name east",
+        "as an annotation",
+    ),
+    "unknown scope": (
+        [service("reviews", {SCOPE: "globl"}), server()],
+        "failed name east",
+        "unknown scope 'globl'",
+    ),
+    "other name": (
+        [service("review", GLOBAL)],
+        "failed name east",
+        "perhaps you mean review.shop.mesh.internal",
+    ),
+    "selector": ([REVIEWS, pod("x", "review", "10.1.0.1")], "failed pods west", "selector app=reviews of"),
+    "not ready": ([REVIEWS, server(ready=False)], "failed pods west", "reviews-0 fails its readiness check"),
+    "crashing": ([REVIEWS, CRASHING], "failed pods west", "CrashLoopBackOff"),
+    "outside": (
+        [REVIEWS, server(ambient=False)],
+        "failed pods west",
+        "label namespace shop istio.io/dataplane-mode",
+    ),
+    "host network": (
+        [REVIEWS, changed(server(ambient=False), "spec", hostNetwork=True)],
+        "failed pods west",
+        "without hostNetwork",
+    ),
+    "port name": ([NAMED_PORT, server()], "failed pods west", "targetPort 'web'"),
+    "port number": ([REVIEWS, server(ports={"http": 9080})], "suspect pods west", "containers declare 9080"),
+    "network policy": (
+        [REVIEWS, server(), network_policy({"port": "http"})],
+        "suspect pods west",
+        "does not open port 15008",
+    ),
+    "dead waypoint": (
+        [GUARDED, server(), *waypoint(ready=False)],
+        "failed waypoint west",
+        "has no ready Pod",
+    ),
+    "denied": (
+        [REVIEWS, server(), policy(source(namespaces=["shop"]), action="DENY")],
+        "failed policy west",
+        f"shop/rules denies {PRINCIPAL}",
+    ),
+    "not allowed": (
+        [REVIEWS, server(), policy(source(namespaces=["bank"]))],
+        "failed policy west",
+        f"add {PRINCIPAL} to",
+    ),
+    "service's port": (
+        [REVIEWS, server(), policy({"to": [{"operation": {"ports": ["80"]}}]})],
+        "failed policy west",
+        "the Pod's port 8080",
+    ),
+    "http rule": (
+        [REVIEWS, server(), policy({"to": [{"operation": {"methods": ["GET"]}}]})],
+        "failed policy west",
+        "cannot see methods",
+    ),
+    "waypoint not allowed": (
+        [GUARDED, server(), *waypoint(), policy(source(principals=[PRINCIPAL]))],
+        "failed policy west",
+        "allows cluster.local/ns/shop/sa/gate on port",
+    ),
+}
+
+
+@pytest.mark.parametrize(("objects", "expected", "words"), IN_WEST.values(), ids=IN_WEST)
+def test_a_mistake_in_another_cluster_is_named_to_operators_and_developers(objects, expected, words):
+    mesh = in_west(*objects)
+    explanation = mesh.explain(NAME)
+    assert (outcome(explanation), explanation.fails) == (expected, True)
+    assert words in explanation.verdict
+    limited = mesh.explain(NAME, developer=True)
+    assert outcome(limited).split()[1:] == expected.split()[1:]
+    assert limited.fails
+    assert words in limited.verdict
+
+
+HEALTHY = {
+    "plain": [REVIEWS, server()],
+    "named port": [NAMED_PORT, server(ports={"web": 9000})],
+    "one of two ready": [REVIEWS, server(), server("reviews-1", "10.1.0.2", ready=False)],
+    "allowed": [REVIEWS, server(), policy(source(principals=[PRINCIPAL]))],
+    "others denied": [REVIEWS, server(), policy(source(namespaces=["bank"]), action="DENY")],
+    "open network policy": [REVIEWS, server(), network_policy({"port": 15000, "endPort": 15010})],
+    "waypoint": [GUARDED, server(ambient=False), *waypoint()],
+    "scope of the namespace": [namespace("shop", GLOBAL), service("reviews"), server()],
+}
+
+
+@pytest.mark.parametrize("objects", HEALTHY.values(), ids=HEALTHY)
+def test_a_healthy_variant_works(objects):
+    mesh = in_west(*objects)
+    assert mesh.explain(NAME).verdict == "The call works, and is answered in west."
+    assert not mesh.explain(NAME, developer=True, hidden=["Namespace"]).fails
+
+
+def test_without_contexts_knowledge_ends_at_the_gateway():
+    explanation = in_west(REVIEWS, server(), policy()).explain(NAME, contexts=False)
+    assert (outcome(explanation), explanation.fails) == ("unknown pods west", False)
+    assert "--contexts east,west" in explanation.verdict
+    empty = in_west(REVIEWS, east=[REVIEWS]).explain(NAME, contexts=False)
+    assert "west offers no ready endpoint" in empty.verdict
+
+
+@pytest.mark.parametrize(
+    ("objects", "words"),
+    [
+        ([GUARDED, *waypoint(), FOR_WAYPOINT], "only the waypoint can judge AuthorizationPolicy shop/rules"),
+        ([REVIEWS, policy(source(ipBlocks=["10.0.0.1"]))], "that of west's gateway"),
+    ],
+)
+def test_what_cannot_be_judged_is_named_and_not_guessed(objects, words):
+    explanation = in_west(server(), *objects).explain(NAME)
+    assert outcome(explanation) == "unknown policy west"
+    assert words in explanation.verdict
+
+
+def test_a_route_ends_what_is_known_behind_a_waypoint():
+    spec = {"parentRefs": [{"kind": "Service", "name": "reviews"}]}
+    route = {"kind": "HTTPRoute", "metadata": {"name": "split", "namespace": "shop"}, "spec": spec}
+    explanation = Mesh(east=[CLIENT, GUARDED, *waypoint(), route]).explain("reviews")
+    assert outcome(explanation) == "unknown waypoint east"
+    assert "HTTPRoute shop/split" in explanation.verdict
+
+
+@pytest.mark.parametrize(
+    ("objects", "words"), [([GUARDED], "does not exist"), ([REVIEWS, FOR_WAYPOINT], "nothing enforces")]
+)
+def test_a_missing_waypoint_is_a_warning(objects, words):
+    explanation = in_west(server(), *objects).explain(NAME)
+    assert outcome(explanation) == "works"
+    assert [words in hop.text for hop in explanation.hops if hop.result == "warning"] == [True]
+
+
+def test_a_dead_waypoint_of_ours_is_replaced_by_that_of_another_cluster():
+    mesh = in_west(GUARDED, server(), *waypoint(), east=[GUARDED, server(), *waypoint(ready=False)])
+    assert mesh.explain(NAME).verdict == "The call works, and is answered in west."
+    assert not mesh.explain(NAME, developer=True).fails
+
+
+@pytest.mark.parametrize(
+    ("name", "expected", "words"),
+    [
+        ("reviews", "works", "east"),
+        ("reviews.shop:80", "works", "east"),
+        (REVIEWS["spec"]["clusterIP"], "works", "east"),
+        ("10.1.0.1:8080", "works", "east"),
+        ("reviews-0.each:8080", "works", "east"),
+        ("each:8080", "works", "east"),
+        ("each:80", "suspect pods east", "no container declares port 80"),
+        ("reviews:8080", "failed name east", "call port 80, which leads to port 8080"),
+        ("reviws", "failed name east", "perhaps you mean reviews.shop.svc.cluster.local"),
+        ("far.shop.svc.cluster.local", "failed name east", "call the global name far.shop.mesh.internal"),
+        ("far.shop.svc.clusterset.local", "failed name east", "far in west has no ServiceExport"),
+        ("reviews.bank.mesh.internal", "failed name east", "perhaps you mean reviews.shop.mesh.internal"),
+        ("example.org:443", "unknown name east", "no name of the mesh"),
+        ("192.0.2.1:80", "unknown name east", "plain TCP"),
+    ],
+)
+def test_forms_of_names(name, expected, words):
+    headless = service("each", clusterIP="None", selector={"app": "reviews"})
+    explanation = in_west(service("far", GLOBAL), east=[REVIEWS, headless, server()]).explain(name)
+    assert outcome(explanation) == expected
+    assert words in explanation.verdict
+
+
+def test_a_caller_outside_the_mesh_reaches_only_ordinary_names_without_strict_mode():
+    objects = [pod("client", "client", "10.0.0.1", ambient=False), REVIEWS, server()]
+    assert outcome(Mesh(east=objects).explain(NAME)) == "failed caller east"
+    assert outcome(Mesh(east=objects).explain("reviews")) == "works"
+    strict = kube_object("PeerAuthentication", "default", "shop", spec={"mtls": {"mode": "STRICT"}})
+    assert "mode STRICT" in Mesh(east=[*objects, strict]).explain("reviews").verdict
+
+
+@pytest.mark.parametrize(
+    ("facts", "expected", "words"),
+    [
+        ({"dns_capture": False}, "failed name east", "ambient.dnsCapture=true"),
+        ({"ztunnel_nodes": frozenset()}, "failed caller east", "node node-1 of Pod shop/client has no ready"),
+        (
+            {"ztunnel_nodes": frozenset({"node-1"})},
+            "failed pods west",
+            "node node-2 of reviews-0 has no ready",
+        ),
+        ({}, "unknown pods west", "not known whether a program listens on port 8080"),
+        (
+            {"listening": {Door("west", "shop", "reviews-0", 8080): False}},
+            "failed pods west",
+            "nothing listens",
+        ),
+        ({"listening": {Door("west", "shop", "reviews-0", 8080): True}}, "works", "west"),
+    ],
+)
+def test_facts_from_outside_peerd(facts, expected, words):
+    explanation = in_west(REVIEWS, server(node="node-2", ports={})).explain(NAME, **facts)
+    assert outcome(explanation) == expected
+    assert words in explanation.verdict
+
+
+def block(mesh, cluster, address):
+    probed = Probed((ProbedAddress(f"{address}:15008", Health.FAILING),))
+    mesh.clusters["east"].apply([ProbeChange(ObjectKey("istio-system", cluster), probed)])
+    mesh.links[cluster] = Link(f"istio-system/{cluster}", cluster, unreachable=True)
+
+
+def test_a_gateway_that_does_not_answer_fails_the_call_only_if_no_other_cluster_serves_the_name():
+    alone = in_west(REVIEWS, server(), east=[REVIEWS])
+    block(alone, "west", "198.51.100.1")
+    assert "gateway 198.51.100.1:15008 does not answer" in alone.explain(NAME).verdict
+    assert outcome(alone.explain(NAME, developer=True)) == "failed gateway east"
+    both = Mesh(east=[CLIENT, REVIEWS, server()], west=[REVIEWS, server()], north=[REVIEWS, server()])
+    block(both, "west", "198.51.100.1")
+    (hop,) = (each for each in both.explain(NAME).hops if each.destinations)
+    reasons = {each.cluster: each.reason for each in hop.destinations}
+    assert reasons == {"east": "serving", "north": "farther", "west": "unreachable"}
+
+
+def test_a_port_that_the_other_cluster_lacks_fails_at_its_gateway():
+    older = service("reviews", GLOBAL, ports=(80, 81), created="2020-01-01T00:00:00Z")
+    mesh = in_west(service("reviews", GLOBAL, created="2021-01-01T00:00:00Z"), server(), east=[older])
+    assert "Service in west has no port 81" in mesh.explain(f"{NAME}:81", contexts=False).verdict
+
+
+def test_a_link_that_is_down_explains_a_missing_name():
+    mesh = in_west()
+    mesh.clusters["west"] = in_west(REVIEWS, server()).clusters["west"]
+    mesh.links["west"] = Link("istio-system/west", "west", "refused", "wrong root")
+    assert "which exports it, is refused (wrong root)" in mesh.explain(NAME).verdict
+    assert "the link to west is down" in mesh.explain(NAME, contexts=False).verdict
+    mesh.links.clear()
+    assert "peerd multicluster link --from east --to west" in mesh.explain(NAME).verdict
+
+
+def test_a_developer_is_told_what_is_hidden():
+    mesh = Mesh(east=[CLIENT, REVIEWS, server(), policy(action="ALLOW", where="istio-system")])
+    assert outcome(mesh.explain("reviews")) == "failed policy east"
+    assert "policies for the whole mesh" in mesh.explain("reviews", developer=True).verdict
+    hidden = mesh.explain("reviews", developer=True, hidden=["AuthorizationPolicy"])
+    assert "AuthorizationPolicies of namespace shop" in hidden.verdict
+    assert outcome(mesh.explain("vault.bank.mesh.internal", developer=True)) == "unknown name east"
+
+
+def test_a_developer_does_not_know_the_trust_domain():
+    mesh = in_west(REVIEWS, server(), policy(source(principals=["east/ns/shop/sa/client"])), east=[REVIEWS])
+    assert "the caller's trust domain" in mesh.explain(NAME, developer=True).verdict
+
+
+def test_the_report_of_a_call_that_fails_in_one_of_two_clusters():
+    three = [server(f"reviews-{number}", f"10.1.0.{number}") for number in (1, 2, 3)]
+    mesh = Mesh(east=[CLIENT], west=[REVIEWS, *three], north=[REVIEWS, server(), policy()])
+    explanation = mesh.explain(NAME)
+    lines = list(report.text(explanation))
+    assert "OK       clusters  east   north gets 25%, west gets 75%" in lines
+    assert lines[-1].startswith("About 25% of the calls fail at the policy in north: no rule of")
+    tree = report.tree(explanation)
+    assert (tree["success"], tree["cause"]["hop"], tree["cause"]["share"]) == (False, "policy", 0.25)
