@@ -49,6 +49,10 @@ ENTRY_PORTS = Limit("entry_ports", 1_000_000, "ports",
     "Only the first endpoints of the ServiceEntry are served. A problem names the entry.",
     "For one ServiceEntry, the numbers of hosts, ports and endpoints are multiplied. At the limit, ztunnels"
     " receive 10 MB. Istio allows 2 GB.")
+POD_NAMES = Limit("pod_names", 256, "Pods",
+    "Further Pods of the headless Service get no name; a problem names the Service. A peer's service with"
+    " more is refused.",
+    "Each name needs a ServiceEntry in every cluster, and must fit into the summary of the service.")
 MACHINE_NETWORKS = Limit("machine_networks", 16, "networks",
     "Machines in further networks cannot resolve global names.",
     "Each global name has an address for each network in which there are machines outside Kubernetes.")
@@ -226,7 +230,7 @@ PEER_BYTES = Limit("peer_bytes", 64 * _MIB, "bytes",
 PEER_PARTS = Limit("peer_parts", 1_000_000, "parts",
     "Further services are refused.",
     "Measures how much peerd derives from a peer's services. Each locality of a service counts as 10 parts,"
-    " plus one part for each combination of port and host name.")
+    " plus one part for each combination of port and host name. The name of a Pod counts like a locality.")
 PEER_CAPACITY = Limit("peer_capacity", 1_000_000, "endpoints",
     "The resource is refused.",
     "Per service, network and locality. No cluster has more endpoints, and a false number would attract all"

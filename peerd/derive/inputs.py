@@ -18,10 +18,12 @@ from peerd.derive.local.mesh import (
 )
 from peerd.derive.local.pod_facts import (
     PodFacts,
+    PodName,
     PodShape,
     node_ips,
     node_locality,
     pod_facts,
+    pod_name,
     pod_shape,
     pod_uid,
 )
@@ -85,6 +87,7 @@ class Inputs:
         self.services: Input[str, Service] = engine.input("kubernetes services")
         self.slices: Input[str, EndpointSlice] = engine.input("endpoint slices")
         self.pods: Input[str, PodFacts] = engine.input("pods")
+        self.pod_names: Input[str, PodName] = engine.input("names of pods")
         self.problems: Input[str, tuple[Diagnostic, ...]] = engine.input("problems of incoming objects")
         self.service_entries: Input[str, ServiceEntry] = engine.input("all service entries")
         self.workload_entries: Input[str, WorkloadEntry] = engine.input("all workload entries")
@@ -150,8 +153,13 @@ class Inputs:
     def _pod(self, key: ObjectKey, pod: KubeObject | None) -> tuple[_Put, ...]:
         uid = pod_uid(self._settings.cluster_id, key.namespace, key.name)
         facts, problems = pod_facts(pod, self._shape) if isinstance(pod, Pod) else (None, ())
-        if problems or uid in self.problems.values:
-            return (self.pods, uid, facts), (self.problems, uid, problems or None)
+        name = pod_name(pod) if isinstance(pod, Pod) else None
+        if problems or name or uid in self.problems.values or uid in self.pod_names.values:
+            return (
+                (self.pods, uid, facts),
+                (self.problems, uid, problems or None),
+                (self.pod_names, uid, name),
+            )
         return ((self.pods, uid, facts),)
 
     def _object(self, kind: str, key: ObjectKey, obj: KubeObject | None) -> Iterator[_Put]:

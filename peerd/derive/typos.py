@@ -34,6 +34,7 @@ _VALUES = {
     "networking.istio.io/traffic-distribution": _Values(DISTRIBUTIONS),
     "peering.solo.io/data-plane-service-type": _SERVICE_TYPE,
     "peering.solo.io/preferred-data-plane-service-type": _SERVICE_TYPE,
+    "peering.peerd.io/cluster-names": _Values(("true", "false")),
     "peering.peerd.io/allow-takeover": _Values(("true", "false"), case_sensitive=True),
 }
 _ANNOTATIONS = tuple(field.encode_name for field in fields(Annotations))

@@ -26,7 +26,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
-from peerd.derive.generated.istiod_limits import PolicyTargets, SidecarCallers
+from peerd.derive.generated.istiod_limits import LostFields, PolicyTargets, SidecarCallers
 from peerd.derive.generated.placement import Placement
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.imports.peers import Peers
@@ -198,6 +198,8 @@ class World:
             imported_workloads=inputs.imported_workloads,
             allocations=inputs.allocations,
             recorded=inputs.takeovers,
+            waypoints=self._waypoints,
+            pod_names=inputs.pod_names,
         )
         self._report(*names.diagnostics)
         # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
@@ -385,7 +387,10 @@ class World:
         self._report(targets.diagnostics, *generation.diagnostics)
         if settings.generate.for_istiod:
             callers = SidecarCallers(engine, workloads=self.local_workloads, imports=names.imports)
-            self._report(callers.diagnostics)
+            lost = LostFields(
+                engine, generate=settings.generate, scoped=names.scoped, workloads=self.local_workloads
+            )
+            self._report(callers.diagnostics, lost.diagnostics)
 
     @property
     def transformations(self) -> int:

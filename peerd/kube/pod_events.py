@@ -103,9 +103,11 @@ def _pod(pod: pb.Pod) -> core.Pod:
 
 
 def _spec(spec: pb.PodSpec) -> core.PodSpec:
-    node = spec.nodeName
+    node, hostname = spec.nodeName, spec.hostname
     spec.ClearField("nodeName")
-    return core.PodSpec(node, *_shared_spec(_known_fields(spec)))
+    if hostname:
+        spec.ClearField("hostname")
+    return core.PodSpec(node, *_shared_spec(_known_fields(spec)), _text(hostname))
 
 
 def _status(status: pb.PodStatus) -> core.PodStatus:
@@ -124,10 +126,11 @@ def _known_fields(message: Message) -> bytes:
 
 
 @_recent
-def _shared_spec(encoded: bytes) -> tuple[str, bool, _Containers, _Containers]:
+def _shared_spec(encoded: bytes) -> tuple[str, bool, _Containers, _Containers, str]:
     spec = pb.PodSpec.FromString(encoded)
     containers = tuple(map(_container, spec.containers))
-    return spec.serviceAccountName, spec.hostNetwork, containers, tuple(map(_container, spec.initContainers))
+    init_containers = tuple(map(_container, spec.initContainers))
+    return spec.serviceAccountName, spec.hostNetwork, containers, init_containers, _text(spec.subdomain)
 
 
 def _container(container: pb.Container) -> core.Container:

@@ -148,6 +148,19 @@ class IPFamilies(IntEnum):
     IPV6_ONLY = 2
     DUAL = 3
 
+    @property
+    def single(self) -> "IPFamilies":
+        """The only family; AUTOMATIC if both may be used."""
+        return IPFamilies.AUTOMATIC if self is IPFamilies.DUAL else self
+
+    def choose(self, addresses: tuple[bytes, ...]) -> bytes:
+        """Return the first address of the only family, or else the first address."""
+        size = _ADDRESS_BYTES.get(self)
+        return next((each for each in addresses if len(each) == size), addresses[0])
+
+
+_ADDRESS_BYTES = {IPFamilies.IPV4_ONLY: 4, IPFamilies.IPV6_ONLY: 16}
+
 
 class Visibility(IntEnum):
     """Which clients can look up a service: all clients, or only those in the service's namespace."""
@@ -184,6 +197,15 @@ class Service(Record, frozen=True):
     def resource_name(self) -> str:
         """`<namespace>/<hostname>`, the name on the wire."""
         return f"{self.namespace}/{self.hostname}"
+
+    @property
+    def has_waypoint(self) -> bool:
+        return self.waypoint is not None or bool(self.weighted_waypoints)
+
+    @property
+    def publishes_unready(self) -> bool:
+        """Whether endpoints get calls before they are ready (`publishNotReadyAddresses`)."""
+        return self.load_balancing is not None and self.load_balancing.health_policy is HealthPolicy.ALLOW_ALL
 
 
 class TunnelProtocol(IntEnum):

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from enum import StrEnum
 
-from peerd.model.address import AppProtocol, GatewayAddress, Locality
+from peerd.model.address import AppProtocol, GatewayAddress, IPFamilies, Locality
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
@@ -48,6 +48,18 @@ def count_healthy(capacities: Iterable[Capacity]) -> int:
     return sum(capacity.healthy for capacity in capacities)
 
 
+class NamedPod(Record, frozen=True):
+    """A hostname of a headless service's Pods. Each hostname has a global name of its own."""
+
+    hostname: str
+    ready: bool = False  # the exporter accepts calls to the name
+    workloads: tuple[str, ...] = ()  # the Pods' names, unless the only Pod has the hostname as its name
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        return self.workloads or (self.hostname,)
+
+
 class FederatedService(Record, frozen=True):
     """The summary of one exported global service. The summary does not change when a Pod is replaced."""
 
@@ -71,6 +83,9 @@ class FederatedService(Record, frozen=True):
     affinity_seconds: int = 0  # how long a client stays with one endpoint; 0: no affinity
     # Peers that do not understand PeerInfo.draining are told only this percentage of `capacity` (D47).
     offered: int = 100
+    ip_family: IPFamilies = IPFamilies.AUTOMATIC  # the only family on which the endpoints listen, if any
+    cluster_name: bool = False  # the exporting cluster has a global name of its own for this service
+    pods: tuple[NamedPod, ...] = ()
 
     @property
     def resource_name(self) -> str:

@@ -59,6 +59,11 @@ class Generate(StrEnum):
         return self in {Generate.BESIDE, Generate.BOTH, Generate.SPLIT}
 
     @property
+    def istiods_callers(self) -> str:
+        """The callers that istiod serves, for messages."""
+        return "waypoints, ingress gateways and sidecars" if self is Generate.SPLIT else "callers"
+
+    @property
     def waypoints_know_names(self) -> bool:
         """Whether waypoints accept calls to a host name, not only to an address. Peers always call by name.
 

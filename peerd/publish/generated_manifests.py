@@ -95,8 +95,10 @@ def is_trusted(change: GeneratedChange, system_namespace: str) -> bool:
     aliases = str(annotations.get(ALIASES, "")).split(",")
     hosts = [str(host) for host in (tree.get("spec") or {}).get("hosts") or ()]
     names = [host.split(".") for host in hosts if host not in aliases]  # <service>.<namespace>.<domain>
-    return str(annotations.get(SERVICE, "")).startswith(f"{namespace}/") and all(
-        len(labels) < 3 or labels[1] == namespace for labels in names
+    service = str(annotations.get(SERVICE, ""))
+    at = 1 + service.count(".")  # the name of one cluster or Pod has several parts
+    return service.startswith(f"{namespace}/") and all(
+        len(labels) < 3 or labels[at : at + 1] == [namespace] for labels in names
     )
 
 

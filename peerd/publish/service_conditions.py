@@ -31,6 +31,7 @@ _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
     "spec.trafficDistribution": "TrafficDistributionConflict",
     "metadata.labels[solo.io/service-scope]": "LabelsConflict",
+    "spec.ipFamilies": "IPFamilyConflict",
     # Fields of ServiceExports:
     "spec.clusterIP": "TypeConflict",
     "spec.sessionAffinity": "SessionAffinityConfigConflict",

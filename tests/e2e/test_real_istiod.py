@@ -99,6 +99,17 @@ metadata:
 spec: {selector: {app: no-NAME}, ports: [{name: http, port: 80, targetPort: 8080}]}
 """
 
+HEADLESS = """
+apiVersion: v1
+kind: Service
+metadata:
+  name: db
+  namespace: data
+  labels: {solo.io/service-scope: global}
+  annotations: {peering.peerd.io/cluster-names: "true"}
+spec: {clusterIP: None, selector: {app: db}, ports: [{name: http, port: 80, targetPort: 8080}]}
+"""
+
 Call = Callable[[str], str]  # takes the name of a Service, calls it, and returns the answer
 
 
@@ -184,6 +195,7 @@ def _call(mode, meshes, installed):
         "helm upgrade peering manifests/charts/peering --namespace istio-system --reuse-values"
         " --set eastwest.sidecars=true"
     )
+    _check_narrow_names(mode, meshes, installed)
     in_the_west.serve("plain", **GLOBAL)
     in_the_west.serve("reviews", **BEHIND_WAYPOINT)
     apply(there, waypoint())
@@ -230,6 +242,30 @@ def _call(mode, meshes, installed):
             check(f"{caller}, with a waypoint before every Service,", call, dict.fromkeys(CALLEES, "works"))
         _check_policies(there, west, front)
         _check_tools(in_the_east, in_east)
+
+
+def _check_narrow_names(mode, meshes, installed):
+    """Check the calls of ztunnels in the table of docs/stateful-services.md."""
+    east, west = meshes
+    here = east.pod("data", "db", says="east", subdomain="db")
+    members = {says: west.pod("data", "db", says=says, subdomain="db") for says in ("first", "second")}
+    for _, shell in installed.values():
+        apply(shell, HEADLESS)
+
+    def check_answers(caller, name, expected):
+        call = partial(caller.get, f"http://{name}.db.data.mesh.internal/")
+        _until(lambda: call() in expected, f"{caller.name} reaches {name}")
+        assert {call() for _ in range(8)} <= expected, name
+
+    for says, pod in members.items():
+        check_answers(here, f"{pod.name}.west", {says})
+        check_answers(members["first"], f"{pod.name}.west", {says})
+    check_answers(here, "west", set(members))
+    check_answers(members["first"], "east", {"east"})
+    if mode == "split":
+        check_answers(members["first"], "west", set(members))
+    else:
+        assert members["first"].get("http://west.db.data.mesh.internal/") not in {"east", *members}
 
 
 def _until(look, what):

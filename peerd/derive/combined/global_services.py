@@ -4,17 +4,22 @@ Local endpoints list the global names of their Services, so this part of the gra
 workloads. Capacities are not computed here, but in summaries.py and remote_endpoints.py.
 """
 
+from collections.abc import Iterable
+
 import msgspec
 
 from peerd.derive.addresses import GLOBAL_POOL
 from peerd.derive.combined.alias_owners import AliasOwners
 from peerd.derive.combined.takeovers import Takeovers
 from peerd.derive.imports.imported_services import Import, Imports, definition_of, same_description
+from peerd.derive.imports.narrow_imports import NarrowImports
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
+from peerd.derive.local.pod_facts import PodName
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 from peerd.derive.local.services import SERVICE, ServiceInfo, Services
+from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.global_names import (
     Definition,
     GlobalName,
@@ -25,6 +30,7 @@ from peerd.derive.names.global_names import (
     shared_ports,
     with_service_policy,
 )
+from peerd.derive.names.narrow_names import NarrowNames, PodService
 from peerd.derive.names.scope import check_labels
 from peerd.derive.names.scoped_services import ScopedService, ScopedServices
 from peerd.derive.names.segments import Segments
@@ -75,6 +81,8 @@ class GlobalServices:
         imported_workloads: Input[tuple[str, str], Workload],
         allocations: Input[str, Allocation],
         recorded: Input[str, Takeover],
+        waypoints: Waypoints,
+        pod_names: Input[str, PodName],
     ) -> None:
         self._beside_istiod = settings.generate is Generate.BESIDE
         self._mesh = mesh
@@ -93,7 +101,18 @@ class GlobalServices:
             workload_entries=workload_entries,
             hostnames=hostnames,
         )
-        self.scoped = scoped.table  # by `<namespace>/<name>` of the service
+        self.narrow = NarrowNames(
+            engine,
+            settings=settings,
+            namespaces=namespaces,
+            waypoints=waypoints,
+            objects=objects,
+            entries=entries.admitted,
+            scoped=scoped.table,
+            pods=pod_names,
+        )
+        # By `<namespace>/<name>` of the service.
+        self.scoped = engine.union("scoped services and narrow names", scoped.table, self.narrow.scoped)
         # Finds the Service of a waypoint that is given by its IP address. ServiceEntries are left out,
         # because their authors can claim any address. A Service's address is allocated by Kubernetes.
         self.by_address = engine.index(
@@ -111,7 +130,9 @@ class GlobalServices:
             imports=imports,
             endpoints=imported_workloads,
         )
-        self.imports = accepted.table  # by the Gateway's key and the service's `<namespace>/<name>`
+        narrowed = NarrowImports(engine, imports=accepted.table, scoped=scoped.table)
+        # By the Gateway's key and the service's `<namespace>/<name>`.
+        self.imports = engine.union("imports and narrow imports", accepted.table, narrowed.table)
         # This view hides the most frequent changes of an import, for example when the number of endpoints
         # changes or the peer becomes stale.
         described = engine.view("descriptions of imports", self.imports, same_description)
@@ -145,7 +166,15 @@ class GlobalServices:
         # endpoints are not derived again when only the identities change.
         self.ports = engine.derive("ports of global services", self.wire, _ports)
         self.local_ports = engine.derive("ports of local services", self.local_wire, _ports)
-        self._memberships = engine.derive_many("global names of services", self.scoped, self._membership)
+        # Our services whose unready endpoints get calls. A waypoint would call only the ready ones.
+        self.publishing = engine.filter(
+            "services that publish unready endpoints",
+            (self.local_wire, self.wire),
+            lambda service: service.publishes_unready and not service.has_waypoint,
+        )
+        self._memberships = engine.derive_many(
+            "global names of services", self.scoped, self._membership, joined=(self.narrow.table,)
+        )
         # The key is the host, without the namespace.
         self.wanted = engine.derive_many(
             "global hosts that need addresses", self.names, self._wanted, joined=(hostnames.table,)
@@ -172,6 +201,8 @@ class GlobalServices:
             engine.derive_many("entries with shared names", hostnames.table, self._check_service_entry),
             self._takeovers.diagnostics,
             accepted.diagnostics,
+            self.narrow.diagnostics,
+            narrowed.diagnostics,
         )
 
     def own_service(self, ctx: Context, name: GlobalName) -> ServiceInfo | None:
@@ -213,8 +244,20 @@ class GlobalServices:
 
     def expand(self, ctx: Context, services: tuple[ServicePorts, ...]) -> tuple[ServicePorts, ...]:
         """Return the *services* of a local workload together with their global names, sorted."""
+        return self._with_names(ctx, services, services)
+
+    def with_pod_name(
+        self, ctx: Context, services: tuple[ServicePorts, ...], name: PodService
+    ) -> tuple[ServicePorts, ...]:
+        """Return the *services* of a local Pod together with the Pod's own global names, sorted."""
+        own = [ServicePorts(name.key, entry.ports) for entry in services if entry.service == name.local]
+        return self._with_names(ctx, services, own)
+
+    def _with_names(
+        self, ctx: Context, services: tuple[ServicePorts, ...], named: Iterable[ServicePorts]
+    ) -> tuple[ServicePorts, ...]:
         added: list[ServicePorts] = []
-        for entry in services:
+        for entry in named:
             for membership in ctx.get(self._memberships, entry.service) or ():
                 ports = tuple(port for port in entry.ports if port.service_port in membership.ports)
                 added.append(ServicePorts(membership.service, ports))
@@ -271,6 +314,7 @@ class GlobalServices:
             ports=shared_ports(service.ports, name.common_ports),
             subject_alt_names=tuple(sorted({*service.subject_alt_names, *name.identities})),
             load_balancing=balancing,
+            ip_families=service.ip_families.single or name.ip_family or service.ip_families,
         )
 
     def _of_other_namespace(self, ctx: Context, service: WireService) -> WireService | None:
@@ -282,7 +326,7 @@ class GlobalServices:
         if not service.canonical:
             return None
         host = service.hostname
-        by_name = host.split(".")[1:2]
+        by_name = host.split(".")[1:4]  # a narrow name has up to three parts before its namespace
         for namespace in (*by_name, self._aliases.owner(ctx, host).partition("/")[0]):
             shared = ctx.get(self.wire, f"{namespace}/{host}") if namespace != service.namespace else None
             if shared is not None:
@@ -313,7 +357,9 @@ class GlobalServices:
         if definition is None:
             return {}
         aliases = self.owned_aliases(ctx, f"{definition.namespace}/{definition.name}", scoped.aliases)
-        keys = (definition.key, *aliases)
+        narrowed = ctx.same(self.narrow.table)
+        of_cluster = None if narrowed is None else narrowed.services.get("")
+        keys = (definition.key, *aliases, *(() if of_cluster is None else (of_cluster.info.key,)))
         services = [service for key in keys if (service := ctx.get(self.wire, key)) is not None]
         if not services:
             return {}

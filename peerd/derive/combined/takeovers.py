@@ -14,6 +14,7 @@ from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname
 from peerd.derive.names import scope
 from peerd.derive.names.global_names import Definition, GlobalName
+from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, warning
 from peerd.model.diagnostic import Diagnostic
@@ -142,7 +143,7 @@ class Takeovers:
         """Report a takeover that fails because the peer has another cluster domain."""
         if not imported.origin.same_names or self._has_our_local_host(imported):
             return {}
-        if not self.policy(ctx, key[1]).requested:
+        if is_narrow(key[1]) or not self.policy(ctx, key[1]).requested:
             return {}
         service, cluster = imported.service, imported.origin.cluster
         problem = warning(

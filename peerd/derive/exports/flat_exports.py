@@ -5,8 +5,9 @@ import msgspec
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import Mesh
+from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.model.address import Port, ServicePorts, TunnelProtocol, Workload
+from peerd.model.address import Port, ServicePorts, TunnelProtocol, Workload, WorkloadStatus
 from peerd.model.federation import FederationScope
 from peerd.model.record import Record
 
@@ -16,6 +17,7 @@ class ExportedName(Record, frozen=True):
 
     scope: FederationScope
     local: str  # the resource name of the local Service behind it
+    publishes_unready: bool
 
 
 class FlatExports:
@@ -42,16 +44,24 @@ class FlatExports:
         self.everybody = engine.derive("flat exports for everybody", self.segment, self._without_segment)
 
     def _export(self, ctx: Context, _uid: str, workload: Workload) -> Workload | None:
-        services = tuple(
-            ServicePorts(entry.service, _own_ports(workload, entry, name))
+        served = [
+            (entry, name)
             for entry in workload.services
             if (name := ctx.get(self._names, entry.service)) is not None
-        )
-        if not services or workload.network != self._mesh.of(ctx).network:
+        ]
+        if not served or workload.network != self._mesh.of(ctx).network:
             return None
+        status = workload.status
+        if status is not WorkloadStatus.HEALTHY and any(name.publishes_unready for _, name in served):
+            # A Workload has one status for all its services. So it is sent as healthy, without the others.
+            served = [(entry, name) for entry, name in served if name.publishes_unready]
+            status = WorkloadStatus.HEALTHY
         return msgspec.structs.replace(
             workload,
-            services=services,
+            status=status,
+            services=tuple(
+                ServicePorts(entry.service, _own_ports(workload, entry, name)) for entry, name in served
+            ),
             authorization_policies=(),
             waypoint=None,
             network_gateway=None,
@@ -86,6 +96,6 @@ def _own_ports(workload: Workload, entry: ServicePorts, name: ExportedName) -> t
 
 def _exported_name(_ctx: Context, _key: str, scoped: ScopedService) -> dict[str, ExportedName]:
     service, definition = scoped.info.service, scoped.definition
-    if definition is None or service.waypoint is not None or service.weighted_waypoints:
+    if definition is None or service.has_waypoint or is_narrow(definition.name):
         return {}
-    return {definition.key: ExportedName(definition.scope, f"{service.namespace}/{service.hostname}")}
+    return {definition.key: ExportedName(definition.scope, service.resource_name, service.publishes_unready)}

@@ -13,12 +13,13 @@ from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
 from peerd.derive.local.services import ServiceInfo
+from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, warning
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Workload, WorkloadStatus
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Capacity, FederatedService
+from peerd.model.federation import Capacity, FederatedService, NamedPod
 from peerd.model.identity import SpiffeId
 from peerd.model.record import Record
 
@@ -28,6 +29,7 @@ _CapacityKey = tuple[str, str, Locality, bool]
 _AccountKey = tuple[str, str, str, bool]
 
 _NOWHERE = Locality()
+_NOT_NARROWED = Narrowed()
 _NAMED_ENDPOINTS = 3
 """The maximum number of unreachable endpoints that a message lists by name."""
 
@@ -40,11 +42,11 @@ class Account(Record, frozen=True):
 
 
 def _capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, int]]:
-    """Return the capacity that a healthy workload adds to its services (D27)."""
-    if workload.status is not WorkloadStatus.HEALTHY:
-        return ()
+    """Return the capacity that a workload adds to its services: 0 unless it is healthy (D27)."""
     locality = workload.locality or _NOWHERE
     amount = 1 if workload.capacity is None else workload.capacity
+    if workload.status is not WorkloadStatus.HEALTHY:
+        amount = 0
     ztunnel = has_ztunnel(workload)
     return [
         ((entry.service, workload.network, locality, ztunnel or takes_names(workload, entry)), amount)
@@ -75,7 +77,7 @@ def _unreachable_for(_uid: str, workload: Workload) -> Iterable[str]:
 
 
 class Summaries:
-    """FederatedService records under `<namespace>/<name>`."""
+    """FederatedService records under `<namespace>/<name>`. Peers do not get those of narrow names."""
 
     def __init__(
         self,
@@ -96,7 +98,7 @@ class Summaries:
             "workloads without a ztunnel", workloads, lambda workload: not has_ztunnel(workload)
         )
         capacity = engine.derive(
-            "capacity", engine.aggregate("capacity sums", workloads, _capacity_of), _capacity
+            "capacity", engine.aggregate("capacity sums", workloads, _capacity_of), self._usable
         )
         # Key: the local Service's resource name, and whether the endpoints accept calls from a gateway.
         self._capacity = engine.index("capacity of services", capacity, lambda key, _capacity: (key[::3],))
@@ -108,15 +110,23 @@ class Summaries:
         with_sidecar = engine.derive(
             "capacity with sidecars",
             engine.aggregate("sidecar sums", (self.without_ztunnel,), _sidecars_of),
-            _capacity,
+            self._usable,
         )
         self._with_sidecar = engine.index(
             "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
         )
         self._unreachable = engine.index("unreachable endpoints", self.without_ztunnel, _unreachable_for)
         scoped = global_services.scoped
-        self.table = engine.derive("summaries", scoped, self._summary)
+        self.table = engine.derive("summaries", scoped, self._summary, joined=(global_services.narrow.table,))
         self.diagnostics = engine.derive_many("summary diagnostics", scoped, self._check_endpoints)
+
+    def _usable(self, ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
+        """Endpoints that are not ready count only for a service that publishes them."""
+        service, network, locality, _ = key
+        amount = total.amount
+        if total.records > amount and ctx.get(self._global_services.publishing, service) is not None:
+            amount = total.records
+        return Capacity(network, locality, amount) if amount else None
 
     def _summary(self, ctx: Context, _key: str, scoped: ScopedService) -> FederatedService | None:
         definition = scoped.definition
@@ -124,11 +134,13 @@ class Summaries:
             return None
         mesh = self._mesh.of(ctx)
         sidecars = self.sidecars(ctx, scoped)
+        narrowed = ctx.same(self._global_services.narrow.table) or _NOT_NARROWED
+        local_host = self._global_services.local_host(definition.name, definition.namespace)
         return FederatedService(
             name=definition.name,
             namespace=definition.namespace,
             global_host=definition.host,
-            local_host=self._global_services.local_host(definition.name, definition.namespace),
+            local_host=definition.host if is_narrow(definition.name) else local_host,
             scope=definition.scope,
             takeover=scoped.reach.takeover,
             aliases=scoped.aliases,
@@ -142,7 +154,17 @@ class Summaries:
             created=definition.created,
             headless=definition.headless,
             affinity_seconds=definition.affinity_seconds,
+            ip_family=definition.ip_family,
+            cluster_name=narrowed.cluster,
+            pods=tuple(self._named_pods(ctx, narrowed)),
         )
+
+    def _named_pods(self, ctx: Context, narrowed: Narrowed) -> Iterable[NamedPod]:
+        """A name is ready only after it has its address: until then, our ztunnels refuse calls to it."""
+        for hostname, pods in narrowed.pods.items():
+            service, names = narrowed.services.get(hostname), tuple(pod.name for pod in pods)
+            ready = service is not None and bool(self.capacity(ctx, service))
+            yield NamedPod(hostname, ready, () if names == (hostname,) else names)
 
     def capacity(self, ctx: Context, scoped: ScopedService) -> tuple[Capacity, ...]:
         """Return the healthy endpoints that other clusters can reach, by network and locality.
@@ -216,7 +238,7 @@ class Summaries:
                 return tuple(service.key for service in ctx.find(self._global_services.by_address, address))
 
     def _check_endpoints(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        if scoped.definition is None:
+        if scoped.definition is None or is_narrow(key):
             return {}
         where = f"{scoped.info.source}/{key}"
         if _waypoints(scoped.info):
@@ -256,10 +278,6 @@ def _waypoints(info: ServiceInfo) -> tuple[GatewayAddress, ...]:
     service = info.service
     weighted = tuple(entry.destination for entry in service.weighted_waypoints)
     return weighted or (() if service.waypoint is None else (service.waypoint,))
-
-
-def _capacity(_ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
-    return Capacity(key[1], key[2], total.amount) if total.amount else None
 
 
 def _account(_ctx: Context, key: _AccountKey, total: Total) -> Account | None:

@@ -23,6 +23,7 @@ from peerd.derive.problems import error, keyed, name_of
 from peerd.derive.workloads.endpoints import takes_names
 from peerd.model.address import (
     GatewayAddress,
+    IPFamilies,
     Mode,
     NamespacedHostname,
     Port,
@@ -170,7 +171,11 @@ class GatewayConfig:
             "gateway clusters", exports, self._clusters, joined=(self._endpoint_names,)
         )
         self.sidecars = SidecarEndpoints(
-            engine, exports=exports, without_ztunnel=without_ztunnel, aliases=self._owned_aliases
+            engine,
+            exports=exports,
+            without_ztunnel=without_ztunnel,
+            publishing=global_services.publishing,
+            aliases=self._owned_aliases,
         )
         self.diagnostics = engine.derive_many("gateway port diagnostics", own, _check_ports)
 
@@ -198,7 +203,7 @@ class GatewayConfig:
         if waypoints is None:
             prefers = preference(service.distribution)
             name = f"{service.namespace}/{service.global_host}"
-            groups = _group_ports(numbers, self._healthy(ctx, name, scoped.info.key))
+            groups = _group_ports(numbers, self._healthy(ctx, name, scoped.info.key, service.ip_family))
         else:
             prefers = ()
             groups = [(numbers, waypoints)] if numbers else []
@@ -211,17 +216,20 @@ class GatewayConfig:
             endpoints.append(GatewayEndpoints(name, places(members, prefers), prefers, hosts, tuple(ports)))
         return PortEndpoints(tuple((number, names[number]) for number in numbers), tuple(endpoints))
 
-    def _healthy(self, ctx: Context, service: str, local: str = "") -> list[tuple[tuple[Port, ...], Member]]:
+    def _healthy(
+        self, ctx: Context, service: str, local: str = "", family: IPFamilies = IPFamilies.AUTOMATIC
+    ) -> list[tuple[tuple[Port, ...], Member]]:
         """Return a service's healthy endpoints on our own network. Only these count as capacity (D27).
 
         Each endpoint is returned with its ports. The ports of the *local* name are preferred, because peers
         influence the ports of a global name.
         """
         network = self._mesh.of(ctx).network
+        publishes = ctx.get(self._global_services.publishing, local or service) is not None
         return [
-            (_service_ports(workload, local, service), Member.of(workload))
+            (_service_ports(workload, local, service), Member.of(workload, family))
             for workload in ctx.find(self._members, service)
-            if workload.status is WorkloadStatus.HEALTHY
+            if (publishes or workload.status is WorkloadStatus.HEALTHY)
             and workload.network == network
             and workload.capacity != 0
             and any(entry.service == service for entry in workload.services)

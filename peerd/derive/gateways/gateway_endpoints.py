@@ -6,7 +6,7 @@ from math import gcd
 import msgspec
 
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.model.address import Locality, Scope, Workload
+from peerd.model.address import IPFamilies, Locality, Scope, Workload
 from peerd.model.gateway_config import GatewayEndpoint, GatewayEndpoints, GatewayLocation, GatewayPlace
 from peerd.model.record import Record, shared
 
@@ -23,10 +23,10 @@ class Member(Record, frozen=True):
     node: str = ""
 
     @classmethod
-    def of(cls, workload: Workload) -> "Member":
+    def of(cls, workload: Workload, family: IPFamilies, port: int = HBONE_PORT) -> "Member":
         capacity = 1 if workload.capacity is None else workload.capacity
         locality = workload.locality or shared(Locality())
-        return cls(workload.addresses[0], HBONE_PORT, capacity, locality, workload.node)
+        return cls(family.choose(workload.addresses), port, capacity, locality, workload.node)
 
     def times(self, factor: int) -> "Member":
         return msgspec.structs.replace(self, weight=self.weight * factor)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from peerd.derive.gateways.gateway_endpoints import Member, places
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.workloads.endpoints import takes_names
-from peerd.model.address import Locality, Workload, WorkloadStatus
+from peerd.model.address import Service, Workload, WorkloadStatus
 from peerd.model.federation import FederatedService
 from peerd.model.gateway_config import SIDECAR_CLUSTERS, GatewayCluster, GatewayEndpoints
 
@@ -33,8 +33,10 @@ class SidecarEndpoints:
         *,
         exports: Collection[str, FederatedService],
         without_ztunnel: Collection[str, Workload],
+        publishing: Collection[str, Service],
         aliases: Callable[[Context, FederatedService], tuple[str, ...]],
     ) -> None:
+        self._publishing = publishing
         self._aliases = aliases
         self._members = engine.index("endpoints with a sidecar", without_ztunnel, _services_of)
         self.clusters = engine.derive_many("gateway clusters for sidecars", exports, self._clusters)
@@ -59,11 +61,16 @@ class SidecarEndpoints:
             return {}
         key = f"{service.namespace}/{service.global_host}"
         members: dict[int, list[Member]] = {port.number: [] for port in service.ports}
+        publishes = ctx.get(self._publishing, key) is not None
         for workload in ctx.find(self._members, key):
+            if not publishes and workload.status is not WorkloadStatus.HEALTHY:
+                continue
             ports = next(entry.ports for entry in workload.services if entry.service == key)
             for port in ports:
                 if port.service_port in members:
-                    members[port.service_port].append(_member(workload, port.target_port))
+                    members[port.service_port].append(
+                        Member.of(workload, service.ip_family, port.target_port)
+                    )
         hosts = self._hosts(ctx, service)
         return {
             _name(service, port): GatewayEndpoints(
@@ -76,12 +83,7 @@ class SidecarEndpoints:
 def _services_of(_uid: str, workload: Workload) -> Iterable[str]:
     if not (has_only_sidecar(workload) and workload.addresses):
         return ()
-    return [entry.service for entry in workload.services if workload.status is WorkloadStatus.HEALTHY]
-
-
-def _member(workload: Workload, port: int) -> Member:
-    capacity = 1 if workload.capacity is None else workload.capacity
-    return Member(workload.addresses[0], port, capacity, workload.locality or Locality(), workload.node)
+    return [entry.service for entry in workload.services]
 
 
 def _name(service: FederatedService, port: int) -> str:

@@ -6,8 +6,10 @@ from peerd.derive.generated.istiod_flags import MULTI_NETWORK, SELECT
 from peerd.derive.generated.names import service_entry_name
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
+from peerd.derive.labels import USE_WAYPOINT
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
+from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scope import TAKEOVER
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, name_of, warning
@@ -35,6 +37,47 @@ def check_takeover(_ctx: Context, key: str, scoped: ScopedService) -> dict[str, 
     text = "beside istiod, the name of a Service is not taken over: istiod gives a Service no identities"
     fix = "call its global name, or delete the Service if all endpoints are in other clusters"
     return keyed((warning(f"Service/{key}", f"metadata.labels[{TAKEOVER}]", text, fix),), "beside")
+
+
+class LostFields:
+    """Reports the fields of a global Service that its ServiceEntry cannot express."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        generate: Generate,
+        scoped: Collection[str, ScopedService],
+        workloads: tuple[Collection[str, Workload], ...],
+    ) -> None:
+        self._generate = generate
+        sums = engine.aggregate("dual-stack endpoints", workloads, _services_of_dual_stack)
+        self._dual_stack = engine.view("services with dual-stack endpoints", sums, lambda _old, _new: True)
+        self.diagnostics = engine.derive_many("fields that istiod loses", scoped, self._check)
+
+    def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        if scoped.definition is None or is_narrow(key):
+            return {}
+        service, host = scoped.info.service, scoped.definition.host
+        where, callers = f"Service/{key}", self._generate.istiods_callers
+        problems = []
+        if service.publishes_unready:
+            text = f"{callers} in this cluster reach only its ready Pods by {host}"
+            fix = "let them call the ordinary name; other clusters reach all Pods"
+            if service.has_waypoint:
+                text = f"its waypoint passes calls to {host} only to ready Pods"
+                fix = f"label the Service {USE_WAYPOINT}=none, if unready Pods need calls"
+            problems.append(warning(where, "spec.publishNotReadyAddresses", text, fix))
+        if service.ip_families.single and ctx.get(self._dual_stack, service.resource_name) is not None:
+            text = f"{callers} that call {host} in this network may reach its Pods on the other IP family"
+            problems.append(
+                warning(where, "spec.ipFamilies", text, "let the program listen on both families")
+            )
+        return keyed(problems, "istiod")
+
+
+def _services_of_dual_stack(_uid: str, workload: Workload) -> Iterable[tuple[str, int]]:
+    return [(entry.service, 1) for entry in workload.services] if len(workload.addresses) > 1 else ()
 
 
 class PolicyTargets:

@@ -20,6 +20,7 @@ from peerd.derive.labels import SelectorIndex
 from peerd.derive.local.mesh import ONLY, Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
+from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import oldest_first
@@ -111,6 +112,8 @@ class Placement:
                 facts is not None and not facts.terminating and ctx.ask(self._mesh.discovered, namespace)
             )
             return Place(namespace if is_usable else system)
+        if is_narrow(service) and (scoped := ctx.get(self._global_services.scoped, service)) is not None:
+            return Place(namespace, scoped.info.selector, has_workload_entries=False)
         selection = ctx.get(self._selections, service)
         if selection is None:
             return self._without_selection(ctx, service, namespace)
@@ -160,6 +163,6 @@ class Placement:
 
 def _selection(_ctx: Context, key: str, scoped: ScopedService) -> _Selection | None:
     info = scoped.info
-    if scoped.definition is None or info.source != SERVICE or not info.selector:
+    if scoped.definition is None or info.source != SERVICE or not info.selector or is_narrow(key):
         return None
     return _Selection(key, info.service.namespace, info.selector, info.created, scoped.definition.key)

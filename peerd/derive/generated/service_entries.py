@@ -22,6 +22,7 @@ from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
 from peerd.derive.names.global_names import GlobalName, target_port
+from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed, warning
 from peerd.model.address import AppProtocol
@@ -157,7 +158,7 @@ class GeneratedServices:
                 targets += [(each.name.key, target) for each in served]
         info = None if main is None else self._global_services.own_service(ctx, main.name)
         place = self._placement.of(ctx, service, own=info is not None)
-        source = "" if info is None else info.source
+        source = "" if info is None or is_narrow(service) else info.source
         return _Group(tuple(entries), tuple(targets), place, source, tuple(separate))
 
     def _are_equal(self, ctx: Context, main: _Host, other: _Host) -> bool:
@@ -180,7 +181,7 @@ class GeneratedServices:
         name = host.name
         object_name = service_entry_name(name.namespace, name.name, host.role)
         private_label = LOCAL_ENTRY_LABEL if host.role == LOCAL else ENTRY_LABEL
-        if name.is_alias:
+        if name.is_alias or is_narrow(name.name):
             private_label = alias_label(name.host)
         waypoint_labels, annotations = self._waypoint(ctx, own, place)
         return GeneratedServiceEntry(

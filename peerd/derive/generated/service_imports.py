@@ -6,7 +6,8 @@ from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.services import LOCAL_NODE
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.global_names import GlobalName
-from peerd.model.address import ip_text
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.model.address import IPFamilies, ip_text
 from peerd.model.generated import GeneratedServiceImport
 from peerd.model.kube.core import Service
 
@@ -35,12 +36,12 @@ class ServiceImports:
         )
 
     def _import(self, ctx: Context, key: str, name: GlobalName) -> dict[str, GeneratedServiceImport]:
-        if name.host != clusterset_host(name.name, name.namespace):
+        if name.host != clusterset_host(name.name, name.namespace) or is_narrow(name.name):
             return {}
         facts = ctx.get(self._namespaces, name.namespace)
         if facts is None or facts.terminating or not ctx.ask(self._mesh.discovered, name.namespace):
             return {}
-        addresses = () if name.headless else self._addresses(ctx)
+        addresses = () if name.headless else self._addresses(ctx, name)
         if not addresses and not name.headless:
             return {}  # the name has no address yet, or a local object already defines this host
         own = self._global_services.own_service(ctx, name)
@@ -59,12 +60,15 @@ class ServiceImports:
         )
         return {f"ServiceImport/{name.namespace}/{name.name}": service_import}
 
-    def _addresses(self, ctx: Context) -> tuple[str, ...]:
-        """Return the address of the global name, but only in the IP family that all Pods have.
+    def _addresses(self, ctx: Context, name: GlobalName) -> tuple[str, ...]:
+        """Return the name's address in its only IP family, or else in the family that all Pods have.
 
         A gateway spreads requests over all addresses, and requests to an unsupported family would fail.
         """
         service, api_server = ctx.same(self._global_services.wire), ctx.get(self._objects, _API_SERVER)
-        size = 16 if api_server is not None and ":" in api_server.spec.cluster_ip else 4
+        is_ipv6 = api_server is not None and ":" in api_server.spec.cluster_ip
+        if name.ip_family:
+            is_ipv6 = name.ip_family is IPFamilies.IPV6_ONLY
+        size = 16 if is_ipv6 else 4
         addresses = () if service is None else service.addresses
         return tuple(ip_text(each.address) for each in addresses if len(each.address) == size)

@@ -10,7 +10,7 @@ from peerd.derive.generated.names import workload_entry_name
 from peerd.derive.generated.service_entries import GeneratedServices, Target
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.model.address import Locality, NamespacedHostname, Workload, WorkloadStatus, ip_text
+from peerd.model.address import IPFamilies, Locality, NamespacedHostname, Workload, WorkloadStatus, ip_text
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.record import Record
@@ -29,6 +29,7 @@ class _Origin(Record, frozen=True):
     gateway: str
     # The service account that all endpoints share, if it is in the service's own namespace. Otherwise empty.
     account: str
+    ip_family: IPFamilies
 
 
 class GeneratedWorkloads:
@@ -82,7 +83,7 @@ class GeneratedWorkloads:
             gateway="" if origin is None else origin.gateway,
             network=workload.network,
             labels=labels.freeze(entry_labels),
-            address=_address(workload),
+            address=_address(workload, IPFamilies.AUTOMATIC if origin is None else origin.ip_family),
             weight=1 if workload.capacity is None else workload.capacity,
             locality=_locality(workload.locality),
             # In another namespace, the account's name would mean another account.
@@ -105,12 +106,12 @@ def _origin(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Origin:
     identities = [parse_spiffe_id(identity) for identity in imported.service.identities]
     has_own_account = len(identities) == 1 and identities[0].namespace == imported.service.namespace
     account = identities[0].service_account if has_own_account else ""
-    return _Origin(imported.origin.cluster, imported.key, imported.origin.peer, account)
+    return _Origin(imported.origin.cluster, imported.key, imported.origin.peer, account, imported.ip_family)
 
 
-def _address(workload: Workload) -> str:
+def _address(workload: Workload, family: IPFamilies) -> str:
     if workload.addresses:
-        return ip_text(workload.addresses[0])
+        return ip_text(family.choose(workload.addresses))
     gateway = workload.network_gateway
     return _UNUSABLE_ADDRESS if gateway and isinstance(gateway.destination, NamespacedHostname) else ""
 

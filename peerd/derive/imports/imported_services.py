@@ -19,7 +19,7 @@ from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed, warning
-from peerd.model.address import Locality, ServicePorts, Workload
+from peerd.model.address import IPFamilies, Locality, ServicePorts, Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, FederationScope, Freshness, PeerView, Segment
 from peerd.model.identity import parse_spiffe_id
@@ -123,6 +123,11 @@ class Import(Record, frozen=True):
     def is_direct(self) -> bool:
         """Whether calls go straight to the peer's Pods. Calls to a waypoint need the gateway (D31)."""
         return self.origin.flat and not self.service.waypoint
+
+    @property
+    def ip_family(self) -> IPFamilies:
+        """The only family that our callers may use. A gateway chooses the Pod's address itself."""
+        return self.service.ip_family if self.is_direct else IPFamilies.AUTOMATIC
 
     @property
     def health(self) -> Health:
@@ -299,7 +304,9 @@ def same_description(old: Import, new: Import) -> bool:
         _weighed_like(new.origin, old.origin), network=new.origin.network, flat=new.origin.flat
     )
     service = msgspec.structs.replace(old.service, capacity=new.service.capacity)
-    return new == msgspec.structs.replace(old, origin=origin, service=service)
+    return (
+        new == msgspec.structs.replace(old, origin=origin, service=service) and old.ip_family is new.ip_family
+    )
 
 
 def definition_of(imported: Import) -> Definition:
@@ -318,6 +325,7 @@ def definition_of(imported: Import) -> Definition:
         created=service.created,
         headless=service.headless,
         affinity_seconds=service.affinity_seconds,
+        ip_family=imported.ip_family,
     )
 
 

@@ -31,6 +31,7 @@ class NamespaceFacts(Record, frozen=True):
     # Annotations that Services inherit.
     traffic_distribution: str = ""
     canary_weight: str = ""
+    cluster_names: str = ""
     # The Namespace is being deleted and accepts no new objects.
     terminating: bool = False
 
@@ -42,6 +43,7 @@ def namespace_facts(namespace: Namespace) -> NamespaceFacts:
         labels=meta.labels,
         traffic_distribution=meta.annotations.traffic_distribution,
         canary_weight=meta.annotations.waypoint_canary_weight,
+        cluster_names=meta.annotations.cluster_names,
         terminating=bool(meta.deletion_timestamp),
     )
 

@@ -63,6 +63,24 @@ class PodFacts(Record, frozen=True):
     terminating: bool
 
 
+class PodName(Record, frozen=True):
+    """A Pod that asks for the DNS name `<hostname>.<subdomain>`, as the Pods of a StatefulSet do."""
+
+    name: str
+    namespace: str
+    hostname: str
+    subdomain: str
+    labels: dict[str, str]
+
+
+def pod_name(pod: Pod) -> PodName | None:
+    """A Pod has its name before it has an address, so that the name stays while the Pod is replaced."""
+    meta, spec = pod.metadata, pod.spec
+    if not spec.hostname or not spec.subdomain or pod.status.phase in {"Succeeded", "Failed"}:
+        return None
+    return PodName(meta.name, meta.namespace, spec.hostname, spec.subdomain, meta.labels)
+
+
 def pod_uid(cluster: str, namespace: str, name: str) -> str:
     """Return `<cluster>//Pod/<namespace>/<name>`; the empty API group causes the double slash."""
     return f"{cluster}//Pod/{namespace}/{name}"

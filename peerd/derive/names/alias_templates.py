@@ -17,7 +17,7 @@ _PLACEHOLDER = re.compile(r"\{(?:(service|namespace)|(labels|annotations)\['([^'
 _LABEL = "[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?"
 _HOST = re.compile(rf"{_LABEL}(?:\.{_LABEL})*")
 _ANY_VALUE = r"[-.a-z0-9]+"
-_LONGEST_HOST = 253
+LONGEST_HOST = 253
 
 
 class AliasTemplate(Record, frozen=True):
@@ -50,6 +50,11 @@ def check_template(pattern: str) -> str:
 def is_host(text: str) -> bool:
     """Return whether *text* is a host name for DNS and ztunnel: lower case, no dot at the end."""
     return _HOST.fullmatch(text) is not None
+
+
+def is_label(text: str) -> bool:
+    """Return whether *text* can be one part of a host name."""
+    return "." not in text and is_host(text)
 
 
 def valid_templates(segment: Segment) -> tuple[AliasTemplate, ...]:
@@ -123,7 +128,7 @@ def _expression(pattern: str, service: TemplateValues) -> str:
 
 def _is_allowed(host: str, reserved: tuple[str, ...]) -> bool:
     return (
-        len(host) <= _LONGEST_HOST
+        len(host) <= LONGEST_HOST
         and is_host(host)
         and not any(f".{host}".endswith(f".{domain}") for domain in reserved)
     )

@@ -11,7 +11,16 @@ import msgspec
 from peerd.derive.local.services import SAME_NODE, SAME_ZONE, SERVICE, ServiceInfo
 from peerd.derive.names.clusterset import DOMAIN, all_ports
 from peerd.derive.problems import warning
-from peerd.model.address import HealthPolicy, LoadBalancing, Mode, NetworkAddress, Port, Scope, Service
+from peerd.model.address import (
+    HealthPolicy,
+    IPFamilies,
+    LoadBalancing,
+    Mode,
+    NetworkAddress,
+    Port,
+    Scope,
+    Service,
+)
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedPort, FederationScope
 from peerd.model.kube.meta import oldest_first
@@ -36,6 +45,7 @@ _CLUSTERS_IN_CONFLICT = 5
 
 # These getters must be fast: when one definition changes, they are called for thousands of definitions.
 _PORTS, _IDENTITIES = attrgetter("ports"), attrgetter("identities")
+_FAMILY = attrgetter("ip_family")
 _AGE = attrgetter("created", "cluster", "peer")
 _CLUSTERSET = f".{DOMAIN}"
 
@@ -83,6 +93,7 @@ class Definition(Record, frozen=True):
     # Only for a Service with a ServiceExport:
     headless: bool = False
     affinity_seconds: int = 0
+    ip_family: IPFamilies = IPFamilies.AUTOMATIC  # set only if ztunnels dial the endpoints themselves
 
 
 class GlobalName(Record, frozen=True):
@@ -100,6 +111,7 @@ class GlobalName(Record, frozen=True):
     is_alias: bool = False
     headless: bool = False  # of the oldest definition
     affinity_seconds: int = 0  # of the oldest definition
+    ip_family: IPFamilies = IPFamilies.AUTOMATIC  # ours, or else of the oldest definition that has one
     diagnostics: tuple[Diagnostic, ...] = ()
 
     @property
@@ -137,6 +149,7 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
         is_alias=oldest.is_alias,
         headless=oldest.headless,
         affinity_seconds=oldest.affinity_seconds,
+        ip_family=_family(own, definitions),
         diagnostics=() if own is None else tuple(_conflicts(own, oldest, definitions)),
     )
 
@@ -151,6 +164,14 @@ def conflicts_of(definitions: tuple[Definition, ...]) -> tuple[Diagnostic, ...]:
 
 def _oldest(definitions: tuple[Definition, ...]) -> Definition:
     return min([each for each in definitions if each.created] or definitions, key=_AGE)
+
+
+def _family(own: Definition | None, definitions: tuple[Definition, ...]) -> IPFamilies:
+    """A single family also suits the clusters whose endpoints listen on both."""
+    if own is not None and own.ip_family:
+        return own.ip_family
+    single = tuple(filter(_FAMILY, definitions))
+    return _oldest(single).ip_family if single else IPFamilies.AUTOMATIC
 
 
 def _without_repeats(definitions: Iterable[Definition], value: Callable[[Definition], object]) -> list[Any]:
@@ -180,6 +201,18 @@ def _conflicts(
                 f" but {differing}",
                 "use the same value in all clusters; the oldest one wins",
             )
+    other = own.ip_family and min(
+        (each.cluster for each in filter(_FAMILY, definitions) if each.ip_family is not own.ip_family),
+        default="",
+    )
+    if other:
+        yield warning(
+            f"{own.source}/{own.namespace}/{own.name}",
+            "spec.ipFamilies",
+            f"Conflict: {own.host} has another IP family in cluster {other}, which is on this network;"
+            " its Pods are called on the family of this Service",
+            "use the same family in both clusters, or both families in one of them",
+        )
 
 
 def _differing(
@@ -279,6 +312,7 @@ def global_service(
         subject_alt_names=name.identities,
         waypoint=None if service is None else service.waypoint,
         load_balancing=balancing,
+        ip_families=name.ip_family,
         canonical=True,
         ingress_use_waypoint=service is not None and service.ingress_use_waypoint,
         weighted_waypoints=() if service is None else service.weighted_waypoints,

@@ -149,6 +149,7 @@ class ScopedServices:
             definition = self._definition(
                 ctx, meta, reach.scope, ports=ports, distribution=distribution, source=SERVICE
             )
+            definition = msgspec.structs.replace(definition, ip_family=info.service.ip_families.single)
             templates = self._segments.templates(ctx)
             if exported:
                 definition = _as_exported(definition, service)

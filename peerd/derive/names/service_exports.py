@@ -74,7 +74,7 @@ def _without_effect(where: str, export: ServiceExport, service: Service) -> Iter
         text = (
             "the Service is headless, but its global name resolves to one address, not to the Pods' addresses"
         )
-        fix = "a call to the global name reaches any Pod; to reach a specific Pod, give it its own Service"
+        fix = "a call to the global name reaches any Pod; call one Pod as <hostname>.<cluster>.<global name>"
         yield warning(where, "metadata.name", text, fix)
     if service.spec.session_affinity == "ClientIP":
         text = "the mesh does not always send a client to the same endpoint"

@@ -40,7 +40,7 @@ class Detours:
         with_waypoint = engine.filter(
             "services with a waypoint",
             (global_services.local_wire, global_services.wire),
-            lambda service: service.waypoint is not None or bool(service.weighted_waypoints),
+            lambda service: service.has_waypoint,
         )
         self.down = engine.derive("names whose waypoint is down", with_waypoint, self._down)
         self.services = engine.derive_many("detours", self.down, self._services)

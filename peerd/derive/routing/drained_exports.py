@@ -10,6 +10,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
+from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.problems import keyed, warning
 from peerd.derive.routing.decision import DRAINED, Routing
 from peerd.model.diagnostic import Diagnostic
@@ -38,11 +39,13 @@ class DrainedExports:
         self.offers = engine.derive("offers", exports, self._offer)
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 
-    def _offer(self, ctx: Context, _key: str, service: FederatedService) -> FederatedService:
+    def _offer(self, ctx: Context, key: str, service: FederatedService) -> FederatedService | None:
         """Set the share that an export offers to peers that do not support draining.
 
         If no other cluster serves the name, these peers keep sending their traffic to this cluster.
         """
+        if is_narrow(key):
+            return None  # peers build it from the whole service
         share = 100 - (ctx.get(self._own_draining, ONLY) or 0)
         if not share:
             share = 0 if self._a_peer_serves(ctx, f"{service.namespace}/{service.global_host}") else 100

@@ -15,6 +15,7 @@ import xxhash
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import, import_key
+from peerd.derive.imports.narrow_imports import narrow_keys
 from peerd.derive.imports.network_gateways import NetworkGateways, gateway_workload
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
@@ -41,6 +42,7 @@ class _FlatService(Record, frozen=True):
     names: tuple[ServicePorts, ...]  # the local Services whose calls go to the endpoints now
     route: Route
     locality: Locality  # of the Gateway
+    narrow: dict[str, tuple[str, str]] | None  # the keys of its narrow names, as `narrow_keys` returns them
 
 
 class FlatEndpoints:
@@ -123,6 +125,7 @@ class FlatEndpoints:
             names=tuple(names),
             route=shared(route),
             locality=origin.locality,
+            narrow=narrow_keys(imported) or None,
         )
 
     def _candidate(self, ctx: Context, key: tuple[str, str], workload: Workload) -> Candidate | None:
@@ -133,6 +136,11 @@ class FlatEndpoints:
         ]
         if not served:
             return None
+        served += [
+            (narrow, entry)
+            for service, entry in served
+            for narrow in self._narrow(ctx, service, workload.name)
+        ]
         # An endpoint that gets no calls stays, but serves no Service (see `remote_workloads`).
         used = [(each, entry) for each, entry in served if each.names and _is_used(workload, each.route)]
         services = [_with_targets(name, entry) for service, entry in used for name in service.names]
@@ -158,6 +166,12 @@ class FlatEndpoints:
     def _find(self, ctx: Context, peer: str, entry: ServicePorts) -> _FlatService | None:
         service = ctx.get(self._services, import_key(peer, entry))
         return service if service is not None and service.key == entry.service else None
+
+    def _narrow(self, ctx: Context, whole: _FlatService, pod: str) -> list[_FlatService]:
+        """Return the names of the cluster and of the Pod, if an endpoint of *whole* has them."""
+        keys = whole.narrow or {}
+        found = (ctx.get(self._services, keys[name]) for name in ("", pod) if name in keys)
+        return [service for service in found if service is not None]
 
     def _workload(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> Workload | None:
         return own.workload if self._owns(ctx, own.claimant, own.workload) else None

@@ -41,7 +41,8 @@ class Pods:
         self._reused = ReusedAddresses(
             engine, own, lambda pod: pod_uid(cluster, pod.shape.namespace, pod.name)
         )
-        joined = (slices.of_pod, self._reused.lost)
+        self._names = endpoints.global_services.narrow.of_pod
+        joined = (slices.of_pod, self._reused.lost, self._names)
         self.wire = engine.derive("pod workloads", pods, self._workload, joined=joined)
 
     def _workload(self, ctx: Context, uid: str, pod: PodFacts) -> Workload | None:
@@ -51,6 +52,8 @@ class Pods:
         services = context.services
         if ctx.same(self._slices.of_pod) is not None:
             services = self._with_slices(ctx, pod, services)
+        if (name := ctx.same(self._names)) is not None:
+            services = self._endpoints.global_services.with_pod_name(ctx, services, name)
         hbone = pod.captured or context.speaks_hbone
         return Workload(
             uid,

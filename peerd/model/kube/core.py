@@ -74,13 +74,15 @@ class Container(KubeRecord, frozen=True):
 
 
 class PodSpec(KubeRecord, frozen=True):
-    """Node, service account and containers of a Pod."""
+    """Node, service account, containers and DNS name of a Pod."""
 
     node_name: str = ""
     service_account_name: str = ""
     host_network: bool = False
     containers: tuple[Container, ...] = ()
     init_containers: tuple[Container, ...] = ()
+    subdomain: str = ""  # the headless Service under which the Pod has its `hostname`
+    hostname: str = ""
 
 
 class PodIP(KubeRecord, frozen=True):

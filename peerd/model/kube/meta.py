@@ -29,6 +29,7 @@ class Annotations(Record, frozen=True):
     )
     draining_weight: str = msgspec.field(name="solo.io/draining-weight", default="")
     data_plane: str = msgspec.field(name="peering.solo.io/data-plane-service-type", default="")
+    cluster_names: str = msgspec.field(name="peering.peerd.io/cluster-names", default="")
     # peerd's own annotations, on istio-remote Gateways (docs/peering.md).
     peer_service_account: str = msgspec.field(name="peering.peerd.io/service-account", default="")
     peer_namespace: str = msgspec.field(name="peering.peerd.io/system-namespace", default="")

@@ -205,12 +205,16 @@ def withdrawals(peer: ObjectKey, names: Iterable[tuple[str, str]]) -> list[Chang
 def _parts(record: ImportedRecord | None) -> int:
     """Estimate how many parts derivation will make for a service.
 
-    Each entry in `capacity` becomes an endpoint, which lists every port under every name of the service.
+    Each entry in `capacity` becomes an endpoint, which lists every port under every name of the service. The
+    name of the cluster needs these endpoints again, and the name of a Pod needs one.
     """
     if not isinstance(record, FederatedService):
         return 0
     names = 2 + len(record.aliases)
-    return min(len(record.capacity), PLACES.value) * (10 + names * len(record.ports))
+    places = min(len(record.capacity), PLACES.value)
+    return (places + (record.cluster_name and max(1, places)) + len(record.pods)) * (
+        10 + names * len(record.ports)
+    )
 
 
 def _short(name: str) -> str:

@@ -8,7 +8,7 @@ from google.protobuf.message import DecodeError as ProtobufDecodeError
 
 from peerd.api.peering.v1 import peering_pb2 as pb
 from peerd.limits import PEER_METADATA_CHARACTERS, TOLD_ROOTS, VIEW_CHARACTERS, VIEW_NEIGHBOURS
-from peerd.model.address import AppProtocol, Locality
+from peerd.model.address import AppProtocol, IPFamilies, Locality
 from peerd.model.federation import (
     Capacity,
     DataPlaneAddress,
@@ -16,6 +16,7 @@ from peerd.model.federation import (
     FederatedService,
     FederationScope,
     Member,
+    NamedPod,
     Neighbour,
     PeerInfo,
     Root,
@@ -39,6 +40,8 @@ PEER_INFO_NAME = "self"
 
 _SCOPES = {FederationScope.GLOBAL: pb.GLOBAL, FederationScope.SEGMENT: pb.SEGMENT}
 _SCOPES_BY_VALUE = {wire: scope for scope, wire in _SCOPES.items()}
+_FAMILIES = {IPFamilies.IPV4_ONLY: "IPv4", IPFamilies.IPV6_ONLY: "IPv6"}
+_FAMILIES_BY_VALUE = {wire: family for family, wire in _FAMILIES.items()}
 _APP_PROTOCOLS = frozenset(AppProtocol)
 _SUMMARY_TAG = pb.FederatedService.SUMMARY_FIELD_NUMBER << 3 | 2
 _SHARED_BYTES = 512
@@ -76,6 +79,11 @@ def service_payload(service: FederatedService) -> bytes:
             created=service.created,
             headless=service.headless,
             affinity_seconds=service.affinity_seconds,
+            ip_family=_FAMILIES.get(service.ip_family, ""),
+            cluster_name=service.cluster_name,
+            pods=[
+                pb.NamedPod(hostname=p.hostname, ready=p.ready, workloads=p.workloads) for p in service.pods
+            ],
         ),
         capacity=[_encode_capacity(c, service.offered) for c in service.capacity if c.healthy],
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
@@ -111,6 +119,9 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         created=share(summary.created),
         headless=summary.headless,
         affinity_seconds=summary.affinity_seconds,
+        ip_family=_FAMILIES_BY_VALUE.get(summary.ip_family, IPFamilies.AUTOMATIC),
+        cluster_name=summary.cluster_name,
+        pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
     )
 
 

@@ -13,6 +13,7 @@ from peerd.limits import (
     PEER_CAPACITY,
     PEER_NAME_CHARACTERS,
     PEER_UID_CHARACTERS,
+    POD_NAMES,
     hit,
 )
 from peerd.model.address import ServicePorts, TunnelProtocol, Workload
@@ -216,6 +217,7 @@ def service_error(name: str, service: FederatedService, info: PeerInfo, local: L
     return (
         _service_name_error(name, service, info, local)
         or _identity_error(service, info)
+        or _pod_error(service)
         or _number_error(service)
     )
 
@@ -254,6 +256,17 @@ def _identity_error(service: FederatedService, info: PeerInfo) -> str:
             return f"identity {uri[:120]!r} is not a SPIFFE id of a service account"
         if identity.trust_domain != info.trust_domain:
             return f"identity {uri[:120]!r} is outside the peer's trust domain {info.trust_domain}"
+    return ""
+
+
+def _pod_error(service: FederatedService) -> str:
+    count = sum(len(pod.names) for pod in service.pods)
+    if count > POD_NAMES.value:
+        hit(POD_NAMES)
+        return f"it has {count} named Pods, at most {POD_NAMES.value} are allowed"
+    for pod in service.pods:
+        if not _LABEL.fullmatch(pod.hostname):
+            return f"hostname {pod.hostname[:80]!r} is not a DNS label (lower case, no dots)"
     return ""
 
 

@@ -52,6 +52,22 @@ EXCEPTIONS: dict[str, Differs] = {
         "two ServiceEntries have the host, and istiod's canonical one is the oldest: the user's",
         *(f"{_GLOBAL}: {field}" for field in ("endpoints", "identities", "ports", "prefers")),
     ),
+    "names-of-one-cluster": _differs(
+        "no selector tells this cluster's Pods from the WorkloadEntries of peers",
+        f"east.{_GLOBAL}: endpoints",
+        f"west.{_GLOBAL}: endpoints",
+        asks=(f"east calls east.{_GLOBAL}",),
+    ),
+    "names-of-pods": _differs(
+        "a ServiceEntry cannot say that unready endpoints count",
+        *(
+            f"{name}.data.{domain}: {field}"
+            for domain in ("mesh.internal", "svc.clusterset.local")
+            for name in ("db", "db-0.west.db", "db-1.west.db")
+            for field in ("prefers", *(() if name == "db-0.west.db" else ("endpoints",)))
+        ),
+        asks=("west calls db-1.west.db.data.mesh.internal",),
+    ),
     "network-flat": _differs(
         "a WorkloadEntry cannot say that its endpoint is not ready, so it is not written",
         f"{_GLOBAL}: endpoints",

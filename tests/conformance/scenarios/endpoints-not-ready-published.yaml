@@ -1,4 +1,4 @@
-proves: A Service that publishes unready Pods does so under its global name and a taken-over one, and ranks as it did.
+proves: A Service that publishes unready Pods does so under all its names and for all clusters, and ranks as it did.
 covers: [global services, routing, D26]
 clusters:
   west:
@@ -14,9 +14,14 @@ ask:
   # Its owner wants unready Pods to be found; those of its own network come first.
   east calls reviews.shop.mesh.internal: east
   east calls reviews.shop.svc.cluster.local: east
-  # Other clusters send no calls to these Pods.
   west calls reviews.shop.mesh.internal: west
 then:
+  - step: west's Pods are not ready, and its Service does not publish them
+    change: {west: [Pods shop/reviews: {count: 2, ready: 0}]}
+    ask:
+      west calls reviews.shop.mesh.internal: east
+  - step: they are ready again
+    change: {west: [Pods shop/reviews: 2]}
   - step: east's Pods are gone
     change: {east: [Pods shop/reviews: 0]}
     ask:

@@ -57,6 +57,7 @@ class Seen(Cluster):
     def __init__(self, cluster, served):
         self.info = cluster.info
         self.network = cluster.network
+        self.of_peerd = cluster  # peerd configures the gateway in every mode
         # Istiod assigns each WorkloadEntry to the local cluster, but the oracle needs the cluster that the
         # entry stands for.
         owners = {

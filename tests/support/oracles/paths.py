@@ -78,7 +78,8 @@ def _behind_gateway(name, far, host, port, target):
     if service is None or all(entry.service_port != port for entry in service.ports):
         return {f"error: the gateway of {name} does not know {host}:{port}": Fraction(1)}
     by = ""
-    members = _local(far, service, port)
+    own = getattr(far, "of_peerd", far)
+    members = _local(own, own.addresses.get(service.resource_name, service), port)
     if service.waypoint is not None:
         waypoint = known.gateway(inside, service.waypoint)
         members = _local(far, waypoint, 0) if isinstance(waypoint, Service) else []
@@ -96,7 +97,7 @@ def _behind_gateway(name, far, host, port, target):
 
 
 def _local(far, service, port):
-    """Return the healthy endpoints in the gateway's network that accept HBONE. *port* 0 means any."""
+    """Return the usable endpoints in the gateway's network that accept HBONE. *port* 0 means any."""
     members = []
     for member in far.workloads_of(service.resource_name):
         (entry,) = [entry for entry in member.services if entry.service == service.resource_name]
@@ -104,7 +105,7 @@ def _local(far, service, port):
             member.network == far.network
             and (member.tunnel_protocol is TunnelProtocol.HBONE or _listens_itself(entry))
             and not member.sidecar
-            and member.status is WorkloadStatus.HEALTHY
+            and (member.status is WorkloadStatus.HEALTHY or service.publishes_unready)
             and (not port or any(each.service_port == port for each in entry.ports))
         ):
             members.append(member)

@@ -19,7 +19,8 @@ An object is `<Kind> <namespace>/<name>: {labels, annotations, created, status, 
 its `spec`. There are these shorthands:
 
   Pods <ns>/<app> [in <region>/<zone>]: a number, or a mapping with these optional keys:
-        count, ready, outside, account, node, labels, ports, ips
+        count, ready, outside, account, node, labels, ports, ips,
+        subdomain (each Pod then has its name as its hostname, as in a StatefulSet)
   Waypoint <ns>/<name>: a number of Pods; the Gateway and the Service are made too
   Segment <name>
   Gone <Kind> <ns>/<name>
@@ -283,6 +284,10 @@ class Scenario:
                     "conditions": [{"type": "Ready", "status": str(number < ready)}],
                 },
             }
+            if "subdomain" in body:
+                name = tree["metadata"]["name"]
+                tree["spec"] |= {"hostname": name, "subdomain": body["subdomain"]}
+                tree["metadata"]["labels"]["statefulset.kubernetes.io/pod-name"] = name
             puts.append(put("Pod", tree))
         return puts + [gone("Pod", namespace, f"{app}{suffix}-{number}") for number in range(count, before)]
 

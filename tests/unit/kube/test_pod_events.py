@@ -31,18 +31,21 @@ def test_ports_and_conditions_that_are_not_utf_8_are_read_as_from_json():
     assert (pod.spec.containers[0].ports[0].name, pod.status.conditions[0].type) == ("a\ufffd", "b\ufffd")
 
 
-def test_pods_that_differ_only_in_node_address_and_unread_fields_share_their_containers_and_conditions():
+def test_pods_that_differ_only_in_node_names_and_unread_fields_share_their_containers_and_conditions():
     def replica(number):
         unread = b"\xfa\x07\x01%c" % number  # like the random name of the token's volume, or a timestamp
         container, condition = pb.Container.FromString(unread), pb.PodCondition.FromString(unread)
         return pb.Pod(
             metadata=pb.ObjectMeta(name=f"web-{number}", namespace="shop"),
-            spec=pb.PodSpec(nodeName=f"node-{number}", containers=[container]),
+            spec=pb.PodSpec(
+                nodeName=f"node-{number}", hostname=f"web-{number}", subdomain="web", containers=[container]
+            ),
             status=pb.PodStatus(podIP=f"10.0.0.{number}", conditions=[condition]),
         )
 
     first, second = read(replica(1)), read(replica(2))
     assert (second.spec.node_name, second.status.pod_ip) == ("node-2", "10.0.0.2")
+    assert (second.spec.hostname, second.spec.subdomain) == ("web-2", "web")
     assert first.spec.containers is second.spec.containers
     assert first.status.conditions is second.status.conditions
 

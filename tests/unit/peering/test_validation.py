@@ -3,9 +3,18 @@
 import msgspec
 import pytest
 
-from peerd.limits import PEER_ALIASES, PEER_CAPACITY, PEER_NAME_CHARACTERS, PEER_UID_CHARACTERS, hits
+from peerd.limits import (
+    PEER_ALIASES,
+    PEER_CAPACITY,
+    PEER_NAME_CHARACTERS,
+    PEER_RESOURCE_BYTES,
+    PEER_UID_CHARACTERS,
+    POD_NAMES,
+    hits,
+)
 from peerd.model.address import (
     GatewayAddress,
+    IPFamilies,
     Locality,
     NamespacedHostname,
     Port,
@@ -13,12 +22,12 @@ from peerd.model.address import (
     TunnelProtocol,
     Workload,
 )
-from peerd.model.federation import Capacity, FederatedPort, FederatedService, PeerInfo, RemotePeer
+from peerd.model.federation import Capacity, FederatedPort, FederatedService, NamedPod, PeerInfo, RemotePeer
 from peerd.model.identity import PeerRefusedError
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import FEDERATED_SERVICE
 from peerd.peering.core.imports import ImportedResource
-from peerd.peering.core.resources import encode_federated_service
+from peerd.peering.core.resources import encode_federated_service, service_payload
 from peerd.peering.core.validation import (
     CheckedResource,
     LocalCluster,
@@ -66,6 +75,15 @@ def test_a_service_as_peers_export_it_has_no_fault():
     assert service_error("shop/reviews", GOOD, INFO, LOCAL) == ""
 
 
+def test_the_most_named_pods_arrive_unchanged():
+    pods = tuple(NamedPod(f"{n:063}", bool(n % 2), (f"{n:069}",)) for n in range(POD_NAMES.value))
+    service = with_(GOOD, ip_family=IPFamilies.IPV6_ONLY, cluster_name=True, pods=pods)
+    payload = service_payload(service)
+    assert len(payload) < PEER_RESOURCE_BYTES.value
+    checked = check_resource(FEDERATED_SERVICE, "shop/reviews", payload, INFO, LOCAL)
+    assert (checked.record, checked.error) == (service, "")
+
+
 def test_a_peer_may_have_another_cluster_domain():
     assert (
         service_error("shop/reviews", with_(GOOD, local_host="reviews.shop.svc.corp.example"), INFO, LOCAL)
@@ -90,6 +108,9 @@ def test_a_peer_may_have_another_cluster_domain():
         ({"identities": ("spiffe://cluster.local/ns/shop/sa/reviews",)}, "outside the peer's trust domain"),
         ({"identities": ("spiffe://west.local.evil/ns/shop/sa/reviews",)}, "outside the peer's trust domain"),
         ({"identities": ("reviews",)}, "is not a SPIFFE id"),
+        ({"pods": (NamedPod("db-0.north"),)}, "hostname 'db-0.north' is not a DNS label"),
+        ({"pods": (NamedPod(""),)}, "is not a DNS label"),
+        ({"pods": (NamedPod("db", workloads=("x",) * (POD_NAMES.value + 1)),)}, "it has 257 named Pods"),
         ({"ports": (FederatedPort(80), FederatedPort(80))}, "a port is named twice"),
         ({"capacity": (Capacity("n", Locality(), 4_000_000),)}, "is over the limit"),
     ],

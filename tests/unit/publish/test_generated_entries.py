@@ -160,23 +160,25 @@ async def test_the_record_of_a_deleted_entry_is_deleted_too():
 
 
 @pytest.mark.parametrize(
-    ("namespace", "service", "believed"),
+    ("namespace", "service", "host", "believed"),
     [
-        ("shop", "shop/reviews", True),
-        ("istio-system", "shop/reviews", True),
-        ("tenant", "shop/reviews", False),
-        ("tenant", "tenant/reviews", False),
+        ("shop", "shop/reviews", HOST, True),
+        ("istio-system", "shop/reviews", HOST, True),
+        ("tenant", "shop/reviews", HOST, False),
+        ("tenant", "tenant/reviews", HOST, False),
+        ("shop", "shop/db-0.west.reviews", f"db-0.west.{HOST}", True),
+        ("tenant", "tenant/db-0.west.reviews", f"db-0.west.{HOST}", False),
     ],
 )
 async def test_a_copy_of_our_object_cannot_record_addresses_or_takeovers_of_others(
-    namespace, service, believed
+    namespace, service, host, believed
 ):
     rig = Rig(leads=False)
     annotations = {"peering.peerd.io/service": service, "peering.peerd.io/takeover": "label"}
     tree = {
         "metadata": {"namespace": namespace, "name": "autogen.shop.reviews", "annotations": annotations},
-        "spec": {"hosts": [HOST]},
-        "status": {"addresses": [{"host": HOST, "value": "10.96.0.1"}]},
+        "spec": {"hosts": [host]},
+        "status": {"addresses": [{"host": host, "value": "10.96.0.1"}]},
     }
     rig.entries.apply_generated(
         [GeneratedChange("ServiceEntry", ObjectKey(namespace, "autogen.shop.reviews"), tree)]

@@ -24,45 +24,47 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18peering/v1/peering.proto\x12\x10peerd.peering.v1\"\x9a\x01\n\x10\x46\x65\x64\x65ratedService\x12*\n\x07summary\x18\x01 \x01(\x0b\x32\x19.peerd.peering.v1.Summary\x12,\n\x08\x63\x61pacity\x18\x02 \x03(\x0b\x32\x1a.peerd.peering.v1.Capacity\x12,\n\x08sidecars\x18\x03 \x03(\x0b\x32\x1a.peerd.peering.v1.Capacity\"\xbe\x02\n\x07Summary\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\x12\x13\n\x0bglobal_host\x18\x03 \x01(\t\x12\x12\n\nlocal_host\x18\x04 \x01(\t\x12&\n\x05scope\x18\x05 \x01(\x0e\x32\x17.peerd.peering.v1.Scope\x12\x10\n\x08takeover\x18\x06 \x01(\x08\x12\x0f\n\x07\x61liases\x18\x07 \x03(\t\x12%\n\x05ports\x18\x08 \x03(\x0b\x32\x16.peerd.peering.v1.Port\x12\x12\n\nidentities\x18\t \x03(\t\x12\x14\n\x0c\x64istribution\x18\n \x01(\t\x12\x10\n\x08waypoint\x18\x0b \x01(\t\x12\x0f\n\x07\x63reated\x18\x0c \x01(\t\x12\x10\n\x08headless\x18\r \x01(\x08\x12\x18\n\x10\x61\x66\x66inity_seconds\x18\x0e \x01(\r\"\\\n\x04Port\x12\x0e\n\x06number\x18\x01 \x01(\r\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x10\n\x08protocol\x18\x03 \x01(\t\x12\x14\n\x0c\x61pp_protocol\x18\x04 \x01(\r\x12\x0e\n\x06target\x18\x05 \x01(\r\"9\n\x08Locality\x12\x0e\n\x06region\x18\x01 \x01(\t\x12\x0c\n\x04zone\x18\x02 \x01(\t\x12\x0f\n\x07subzone\x18\x03 \x01(\t\"m\n\x08\x43\x61pacity\x12\x0f\n\x07network\x18\x01 \x01(\t\x12,\n\x08locality\x18\x02 \x01(\x0b\x32\x1a.peerd.peering.v1.Locality\x12\x0f\n\x07healthy\x18\x03 \x01(\r\x12\x11\n\tundrained\x18\x04 \x01(\r\"\'\n\x07Segment\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\"\xe6\x02\n\x08PeerInfo\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x0f\n\x07network\x18\x02 \x01(\t\x12\x14\n\x0ctrust_domain\x18\x03 \x01(\t\x12\x0f\n\x07lineage\x18\x04 \x01(\t\x12\x0f\n\x07segment\x18\x05 \x01(\t\x12\x16\n\x0esegment_domain\x18\x06 \x01(\t\x12\x35\n\taddresses\x18\x07 \x03(\x0b\x32\".peerd.peering.v1.DataPlaneAddress\x12\x1f\n\x17gateway_service_account\x18\x08 \x01(\t\x12\x19\n\x11gateway_namespace\x18\t \x01(\t\x12\x14\n\x0c\x63\x61pabilities\x18\n \x03(\t\x12\x0f\n\x07version\x18\x0b \x01(\t\x12\x10\n\x08\x64raining\x18\x0c \x01(\r\x12\x14\n\x0csidecar_port\x18\r \x01(\r\x12&\n\x05trust\x18\x0e \x01(\x0b\x32\x17.peerd.peering.v1.Trust\"v\n\x05Trust\x12%\n\x05roots\x18\x01 \x03(\x0b\x32\x16.peerd.peering.v1.Root\x12\x0e\n\x06issuer\x18\x02 \x01(\t\x12\x14\n\x0cissuer_since\x18\x03 \x01(\x04\x12\x10\n\x08lifetime\x18\x04 \x01(\r\x12\x0e\n\x06\x62\x65hind\x18\x05 \x01(\x08\"`\n\x04Root\x12\x12\n\nkey_sha256\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tnot_after\x18\x03 \x01(\x04\x12\x14\n\x0ctrust_domain\x18\x04 \x01(\t\x12\r\n\x05since\x18\x05 \x01(\x04\"S\n\x10\x44\x61taPlaneAddress\x12\x0c\n\x04type\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t\x12\x0c\n\x04port\x18\x03 \x01(\r\x12\x14\n\x0c\x63ontrol_port\x18\x04 \x01(\r\"\xef\x01\n\x06Member\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x0f\n\x07network\x18\x02 \x01(\t\x12\x14\n\x0ctrust_domain\x18\x03 \x01(\t\x12\x11\n\tnamespace\x18\x04 \x01(\t\x12\x17\n\x0fservice_account\x18\x05 \x01(\t\x12\x0e\n\x06issuer\x18\x06 \x01(\t\x12\x35\n\taddresses\x18\x07 \x03(\x0b\x32\".peerd.peering.v1.DataPlaneAddress\x12\x19\n\x11gateway_namespace\x18\x08 \x01(\t\x12\x1f\n\x17gateway_service_account\x18\t \x01(\t\"f\n\x04View\x12\r\n\x05names\x18\x01 \x01(\r\x12\x10\n\x08problems\x18\x02 \x01(\r\x12/\n\nneighbours\x18\x03 \x03(\x0b\x32\x1b.peerd.peering.v1.Neighbour\x12\x0c\n\x04more\x18\x04 \x01(\r\"J\n\tNeighbour\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\r\n\x05since\x18\x03 \x01(\x04\x12\x0e\n\x06reason\x18\x04 \x01(\t\"\x86\x01\n\x04Sync\x12+\n\x05state\x18\x01 \x01(\x0e\x32\x1c.peerd.peering.v1.Sync.State\x12\x0e\n\x06\x64igest\x18\x02 \x01(\t\"A\n\x05State\x12\x15\n\x11STATE_UNSPECIFIED\x10\x00\x12\x0c\n\x08\x43OMPLETE\x10\x01\x12\x13\n\x0fVERSIONS_WANTED\x10\x02\"\x1d\n\tHeartbeat\x12\x10\n\x08sequence\x18\x01 \x01(\x04*7\n\x05Scope\x12\x15\n\x11SCOPE_UNSPECIFIED\x10\x00\x12\n\n\x06GLOBAL\x10\x01\x12\x0b\n\x07SEGMENT\x10\x02\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18peering/v1/peering.proto\x12\x10peerd.peering.v1\"\x9a\x01\n\x10\x46\x65\x64\x65ratedService\x12*\n\x07summary\x18\x01 \x01(\x0b\x32\x19.peerd.peering.v1.Summary\x12,\n\x08\x63\x61pacity\x18\x02 \x03(\x0b\x32\x1a.peerd.peering.v1.Capacity\x12,\n\x08sidecars\x18\x03 \x03(\x0b\x32\x1a.peerd.peering.v1.Capacity\"\x91\x03\n\x07Summary\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\x12\x13\n\x0bglobal_host\x18\x03 \x01(\t\x12\x12\n\nlocal_host\x18\x04 \x01(\t\x12&\n\x05scope\x18\x05 \x01(\x0e\x32\x17.peerd.peering.v1.Scope\x12\x10\n\x08takeover\x18\x06 \x01(\x08\x12\x0f\n\x07\x61liases\x18\x07 \x03(\t\x12%\n\x05ports\x18\x08 \x03(\x0b\x32\x16.peerd.peering.v1.Port\x12\x12\n\nidentities\x18\t \x03(\t\x12\x14\n\x0c\x64istribution\x18\n \x01(\t\x12\x10\n\x08waypoint\x18\x0b \x01(\t\x12\x0f\n\x07\x63reated\x18\x0c \x01(\t\x12\x10\n\x08headless\x18\r \x01(\x08\x12\x18\n\x10\x61\x66\x66inity_seconds\x18\x0e \x01(\r\x12\x11\n\tip_family\x18\x37 \x01(\t\x12\x14\n\x0c\x63luster_name\x18\x38 \x01(\x08\x12(\n\x04pods\x18\x39 \x03(\x0b\x32\x1a.peerd.peering.v1.NamedPod\">\n\x08NamedPod\x12\x10\n\x08hostname\x18\x01 \x01(\t\x12\r\n\x05ready\x18\x02 \x01(\x08\x12\x11\n\tworkloads\x18\x03 \x03(\t\"\\\n\x04Port\x12\x0e\n\x06number\x18\x01 \x01(\r\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x10\n\x08protocol\x18\x03 \x01(\t\x12\x14\n\x0c\x61pp_protocol\x18\x04 \x01(\r\x12\x0e\n\x06target\x18\x05 \x01(\r\"9\n\x08Locality\x12\x0e\n\x06region\x18\x01 \x01(\t\x12\x0c\n\x04zone\x18\x02 \x01(\t\x12\x0f\n\x07subzone\x18\x03 \x01(\t\"m\n\x08\x43\x61pacity\x12\x0f\n\x07network\x18\x01 \x01(\t\x12,\n\x08locality\x18\x02 \x01(\x0b\x32\x1a.peerd.peering.v1.Locality\x12\x0f\n\x07healthy\x18\x03 \x01(\r\x12\x11\n\tundrained\x18\x04 \x01(\r\"\'\n\x07Segment\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\"\xe6\x02\n\x08PeerInfo\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x0f\n\x07network\x18\x02 \x01(\t\x12\x14\n\x0ctrust_domain\x18\x03 \x01(\t\x12\x0f\n\x07lineage\x18\x04 \x01(\t\x12\x0f\n\x07segment\x18\x05 \x01(\t\x12\x16\n\x0esegment_domain\x18\x06 \x01(\t\x12\x35\n\taddresses\x18\x07 \x03(\x0b\x32\".peerd.peering.v1.DataPlaneAddress\x12\x1f\n\x17gateway_service_account\x18\x08 \x01(\t\x12\x19\n\x11gateway_namespace\x18\t \x01(\t\x12\x14\n\x0c\x63\x61pabilities\x18\n \x03(\t\x12\x0f\n\x07version\x18\x0b \x01(\t\x12\x10\n\x08\x64raining\x18\x0c \x01(\r\x12\x14\n\x0csidecar_port\x18\r \x01(\r\x12&\n\x05trust\x18\x0e \x01(\x0b\x32\x17.peerd.peering.v1.Trust\"v\n\x05Trust\x12%\n\x05roots\x18\x01 \x03(\x0b\x32\x16.peerd.peering.v1.Root\x12\x0e\n\x06issuer\x18\x02 \x01(\t\x12\x14\n\x0cissuer_since\x18\x03 \x01(\x04\x12\x10\n\x08lifetime\x18\x04 \x01(\r\x12\x0e\n\x06\x62\x65hind\x18\x05 \x01(\x08\"`\n\x04Root\x12\x12\n\nkey_sha256\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tnot_after\x18\x03 \x01(\x04\x12\x14\n\x0ctrust_domain\x18\x04 \x01(\t\x12\r\n\x05since\x18\x05 \x01(\x04\"S\n\x10\x44\x61taPlaneAddress\x12\x0c\n\x04type\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t\x12\x0c\n\x04port\x18\x03 \x01(\r\x12\x14\n\x0c\x63ontrol_port\x18\x04 \x01(\r\"\xef\x01\n\x06Member\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\x0f\n\x07network\x18\x02 \x01(\t\x12\x14\n\x0ctrust_domain\x18\x03 \x01(\t\x12\x11\n\tnamespace\x18\x04 \x01(\t\x12\x17\n\x0fservice_account\x18\x05 \x01(\t\x12\x0e\n\x06issuer\x18\x06 \x01(\t\x12\x35\n\taddresses\x18\x07 \x03(\x0b\x32\".peerd.peering.v1.DataPlaneAddress\x12\x19\n\x11gateway_namespace\x18\x08 \x01(\t\x12\x1f\n\x17gateway_service_account\x18\t \x01(\t\"f\n\x04View\x12\r\n\x05names\x18\x01 \x01(\r\x12\x10\n\x08problems\x18\x02 \x01(\r\x12/\n\nneighbours\x18\x03 \x03(\x0b\x32\x1b.peerd.peering.v1.Neighbour\x12\x0c\n\x04more\x18\x04 \x01(\r\"J\n\tNeighbour\x12\x0f\n\x07\x63luster\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\r\n\x05since\x18\x03 \x01(\x04\x12\x0e\n\x06reason\x18\x04 \x01(\t\"\x86\x01\n\x04Sync\x12+\n\x05state\x18\x01 \x01(\x0e\x32\x1c.peerd.peering.v1.Sync.State\x12\x0e\n\x06\x64igest\x18\x02 \x01(\t\"A\n\x05State\x12\x15\n\x11STATE_UNSPECIFIED\x10\x00\x12\x0c\n\x08\x43OMPLETE\x10\x01\x12\x13\n\x0fVERSIONS_WANTED\x10\x02\"\x1d\n\tHeartbeat\x12\x10\n\x08sequence\x18\x01 \x01(\x04*7\n\x05Scope\x12\x15\n\x11SCOPE_UNSPECIFIED\x10\x00\x12\n\n\x06GLOBAL\x10\x01\x12\x0b\n\x07SEGMENT\x10\x02\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'peering.v1.peering_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_SCOPE']._serialized_start=2083
-  _globals['_SCOPE']._serialized_end=2138
+  _globals['_SCOPE']._serialized_start=2230
+  _globals['_SCOPE']._serialized_end=2285
   _globals['_FEDERATEDSERVICE']._serialized_start=47
   _globals['_FEDERATEDSERVICE']._serialized_end=201
   _globals['_SUMMARY']._serialized_start=204
-  _globals['_SUMMARY']._serialized_end=522
-  _globals['_PORT']._serialized_start=524
-  _globals['_PORT']._serialized_end=616
-  _globals['_LOCALITY']._serialized_start=618
-  _globals['_LOCALITY']._serialized_end=675
-  _globals['_CAPACITY']._serialized_start=677
-  _globals['_CAPACITY']._serialized_end=786
-  _globals['_SEGMENT']._serialized_start=788
-  _globals['_SEGMENT']._serialized_end=827
-  _globals['_PEERINFO']._serialized_start=830
-  _globals['_PEERINFO']._serialized_end=1188
-  _globals['_TRUST']._serialized_start=1190
-  _globals['_TRUST']._serialized_end=1308
-  _globals['_ROOT']._serialized_start=1310
-  _globals['_ROOT']._serialized_end=1406
-  _globals['_DATAPLANEADDRESS']._serialized_start=1408
-  _globals['_DATAPLANEADDRESS']._serialized_end=1491
-  _globals['_MEMBER']._serialized_start=1494
-  _globals['_MEMBER']._serialized_end=1733
-  _globals['_VIEW']._serialized_start=1735
-  _globals['_VIEW']._serialized_end=1837
-  _globals['_NEIGHBOUR']._serialized_start=1839
-  _globals['_NEIGHBOUR']._serialized_end=1913
-  _globals['_SYNC']._serialized_start=1916
-  _globals['_SYNC']._serialized_end=2050
-  _globals['_SYNC_STATE']._serialized_start=1985
-  _globals['_SYNC_STATE']._serialized_end=2050
-  _globals['_HEARTBEAT']._serialized_start=2052
-  _globals['_HEARTBEAT']._serialized_end=2081
+  _globals['_SUMMARY']._serialized_end=605
+  _globals['_NAMEDPOD']._serialized_start=607
+  _globals['_NAMEDPOD']._serialized_end=669
+  _globals['_PORT']._serialized_start=671
+  _globals['_PORT']._serialized_end=763
+  _globals['_LOCALITY']._serialized_start=765
+  _globals['_LOCALITY']._serialized_end=822
+  _globals['_CAPACITY']._serialized_start=824
+  _globals['_CAPACITY']._serialized_end=933
+  _globals['_SEGMENT']._serialized_start=935
+  _globals['_SEGMENT']._serialized_end=974
+  _globals['_PEERINFO']._serialized_start=977
+  _globals['_PEERINFO']._serialized_end=1335
+  _globals['_TRUST']._serialized_start=1337
+  _globals['_TRUST']._serialized_end=1455
+  _globals['_ROOT']._serialized_start=1457
+  _globals['_ROOT']._serialized_end=1553
+  _globals['_DATAPLANEADDRESS']._serialized_start=1555
+  _globals['_DATAPLANEADDRESS']._serialized_end=1638
+  _globals['_MEMBER']._serialized_start=1641
+  _globals['_MEMBER']._serialized_end=1880
+  _globals['_VIEW']._serialized_start=1882
+  _globals['_VIEW']._serialized_end=1984
+  _globals['_NEIGHBOUR']._serialized_start=1986
+  _globals['_NEIGHBOUR']._serialized_end=2060
+  _globals['_SYNC']._serialized_start=2063
+  _globals['_SYNC']._serialized_end=2197
+  _globals['_SYNC_STATE']._serialized_start=2132
+  _globals['_SYNC_STATE']._serialized_end=2197
+  _globals['_HEARTBEAT']._serialized_start=2199
+  _globals['_HEARTBEAT']._serialized_end=2228
 # @@protoc_insertion_point(module_scope)

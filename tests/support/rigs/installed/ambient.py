@@ -203,8 +203,13 @@ class Ambient:
 
     # -- Pods --------------------------------------------------------------------------------------------
 
-    def pod(self, namespace: str, account: str, *, says: str = "", **labels: str) -> AmbientPod:
-        """Start a ready Pod with the ServiceAccount *account*, and wait until ztunnel has added the Pod."""
+    def pod(
+        self, namespace: str, account: str, *, says: str = "", subdomain: str = "", **labels: str
+    ) -> AmbientPod:
+        """Start a ready Pod with the ServiceAccount *account*, and wait until ztunnel has added the Pod.
+
+        With a *subdomain*, the Pod is named like one of a StatefulSet.
+        """
         admin = self.cluster.api.admin
         space = kube_object("Namespace", namespace)
         if admin.get(space) is None:
@@ -215,6 +220,9 @@ class Ambient:
         self._start(network, [sys.executable, "-c", APPLICATION, text], {}, self._files / f"{pod.name}.log")
         tree = kube_objects.pod(pod.name, account, address, namespace=namespace)
         tree["metadata"]["labels"] |= labels
+        if subdomain:
+            tree["spec"] |= {"hostname": pod.name, "subdomain": subdomain}
+            tree["metadata"]["labels"]["statefulset.kubernetes.io/pod-name"] = pod.name
         pod.uid = admin.create(tree)["metadata"]["uid"]
         self._redirect(pod)
         return pod

@@ -1,0 +1,105 @@
+"""The narrow names of imported services (names/narrow_names.py).
+
+A peer says only that its cluster wants a name, and which hostnames its Pods have. The names are built here,
+from the cluster id of the link. So a peer cannot make a name of another cluster.
+"""
+
+from collections.abc import Iterator
+
+import msgspec
+
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.labels import USE_WAYPOINT
+from peerd.derive.names.alias_templates import is_label
+from peerd.derive.names.narrow_names import NO_LABEL, narrow_hosts, narrow_name
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import keyed, warning
+from peerd.model.address import Locality
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import Capacity, FederatedService, NamedPod
+from peerd.model.routing import WHOLE
+
+_Key = tuple[str, str]  # the Gateway's key and the service's `<namespace>/<name>`
+
+
+def narrow_keys(imported: Import) -> dict[str, _Key]:
+    """Return the keys of an import's narrow imports by Pod name. The cluster's key has the empty name."""
+    service, origin = imported.service, imported.origin
+    hostnames = {pod: each.hostname for each in service.pods for pod in each.names}
+    return {
+        pod: (origin.peer, f"{service.namespace}/{narrow_name(service.name, origin.cluster, hostname)}")
+        for pod, hostname in (hostnames | ({"": ""} if service.cluster_name else {})).items()
+    }
+
+
+class NarrowImports:
+    """One more import for each narrow name of *imports*. *scoped* has our own services."""
+
+    def __init__(
+        self, engine: Engine, *, imports: Collection[_Key, Import], scoped: Collection[str, ScopedService]
+    ) -> None:
+        self._scoped = scoped
+        with_names = engine.filter("imports with narrow names", (imports,), _has_names)
+        self.table = engine.derive_many("narrow imports", with_names, self._narrow)
+        self.diagnostics = engine.derive_many("narrow import diagnostics", with_names, self._check)
+
+    def _narrow(self, ctx: Context, key: _Key, imported: Import) -> dict[_Key, Import]:
+        if self._check(ctx, key, imported):
+            return {}
+        # Draining sends calls to other clusters, and these names have none.
+        origin = msgspec.structs.replace(imported.origin, share=WHOLE)
+        return {
+            (origin.peer, each.resource_name): Import(
+                origin, f"{each.namespace}/{each.global_host}", each, each.aliases
+            )
+            for each in _services(imported)
+        }
+
+    def _check(self, ctx: Context, key: _Key, imported: Import) -> dict[str, Diagnostic]:
+        cluster = imported.origin.cluster
+        if not is_label(cluster):
+            text = (
+                f"the cluster id {cluster!r} {NO_LABEL}, so there are no names for that cluster or its Pods"
+            )
+            fix = "give that cluster such an id, and link it again"
+            field = "metadata.labels[topology.istio.io/cluster]"
+            return keyed((warning(f"Gateway/{key[0]}", field, text, fix),), "narrow")
+        own = ctx.get(self._scoped, key[1])
+        if own is not None and own.definition is not None and own.info.service.has_waypoint:
+            text = "the names of single clusters and Pods do not work here: calls would bypass its waypoint"
+            fix = f"if you need these names, remove the waypoint with the label {USE_WAYPOINT}=none"
+            field = f"metadata.labels[{USE_WAYPOINT}]"
+            return keyed((warning(f"{own.info.source}/{key[1]}", field, text, fix),), "narrow import")
+        return {}
+
+
+def _has_names(imported: Import) -> bool:
+    service = imported.service
+    return (service.cluster_name or bool(service.pods)) and not service.waypoint
+
+
+def _services(imported: Import) -> Iterator[FederatedService]:
+    whole = imported.service
+    parts = [("", whole.capacity, whole.sidecars)] if whole.cluster_name else []
+    parts += [(pod.hostname, _capacity(whole, pod), ()) for pod in whole.pods]
+    for hostname, capacity, sidecars in parts:
+        name = narrow_name(whole.name, imported.origin.cluster, hostname)
+        if hosts := narrow_hosts(name, whole.namespace, whole.global_host, imported.aliases):
+            yield msgspec.structs.replace(
+                whole,
+                name=name,
+                global_host=hosts[0],
+                local_host=hosts[0],
+                aliases=hosts[1:],
+                takeover=False,
+                capacity=capacity,
+                sidecars=sidecars,
+                cluster_name=False,
+                pods=(),
+            )
+
+
+def _capacity(whole: FederatedService, pod: NamedPod) -> tuple[Capacity, ...]:
+    """A single Pod needs no locality, because there is nothing nearer to prefer."""
+    return (Capacity(whole.capacity[0].network, Locality(), 1),) if pod.ready and whole.capacity else ()

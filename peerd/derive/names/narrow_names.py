@@ -1,0 +1,275 @@
+"""Narrow names: the names of one cluster or one Pod of a global service (docs/stateful-services.md).
+
+ztunnel resolves only Services, and crosses networks only by a Service's name. So each narrow name is a global
+service of its own, which one cluster serves. Its name is `<cluster>.<service>` or
+`<hostname>.<cluster>.<service>`, and all later steps treat it like any other service. Peers do not receive it
+as a service: they build it from the summary of the whole service (imports/narrow_imports.py).
+"""
+
+from enum import Enum
+
+import msgspec
+
+from peerd.derive import labels
+from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.local.mesh import NamespaceFacts
+from peerd.derive.local.pod_facts import PodName, pod_uid
+from peerd.derive.local.services import SERVICE
+from peerd.derive.local.waypoints import Waypoints
+from peerd.derive.names.alias_templates import LONGEST_HOST, is_label
+from peerd.derive.names.clusterset import clusterset_host
+from peerd.derive.names.global_names import Definition
+from peerd.derive.names.scope import Reach
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import keyed, warning
+from peerd.limits import POD_NAMES, hit
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.generated import Generate
+from peerd.model.kube.core import Service
+from peerd.model.kube.istio import ServiceEntry
+from peerd.model.mesh import Settings
+from peerd.model.record import Record
+
+CLUSTER_NAMES = "peering.peerd.io/cluster-names"
+NO_LABEL = "is not a DNS label (lower-case letters, digits and dashes)"
+
+_CLUSTER_FIELD = f"metadata.annotations[{CLUSTER_NAMES}]"
+_POD_FIELD = "spec.clusterIP"
+_POD_LABEL = "statefulset.kubernetes.io/pod-name"
+
+
+def narrow_name(service: str, cluster: str, hostname: str = "") -> str:
+    """Return what stands before the namespace in the name of one cluster, or of a Pod in that cluster."""
+    return f"{hostname}.{cluster}.{service}" if hostname else f"{cluster}.{service}"
+
+
+def is_narrow(name: str) -> bool:
+    """*name* is a service's name, with or without its namespace. The names of other services have no dots."""
+    return "." in name
+
+
+def narrow_hosts(name: str, namespace: str, whole: str, aliases: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the global host and the aliases of a narrow *name*, or nothing if one is too long for DNS.
+
+    *whole* and *aliases* are the hosts of the whole service. KEP-1645 has names for Pods, but forbids names
+    for clusters.
+    """
+    service, _, domain = whole.partition(".")
+    hosts = [f"{name}.{domain}"]
+    if name.count(".") == 2 and clusterset_host(service, namespace) in aliases:
+        hosts.append(clusterset_host(name, namespace))
+    return tuple(hosts) if all(len(host) <= LONGEST_HOST for host in hosts) else ()
+
+
+class Narrowed(Record, frozen=True):
+    """The narrow names of one of our services."""
+
+    cluster: bool = False  # our cluster has a name
+    pods: dict[str, tuple[PodName, ...]] = {}  # the Pods that have a name, by hostname
+    # A service for each of these names, by hostname. The cluster's name has the empty hostname. There are
+    # none if our cluster id is no DNS label. Peers then still hear of the names, and report the id.
+    services: dict[str, ScopedService] = {}
+    diagnostics: dict[str, Diagnostic] = {}
+
+
+class PodService(Record, frozen=True):
+    """The resource names of a Pod's own global name, and of the local Service that gives it its ports."""
+
+    key: str
+    local: str
+
+
+class _Problem(Enum):
+    """Why a name is missing or limited, and the fix."""
+
+    WAYPOINT = (
+        "not made, because the policies of the waypoint would not cover such a name",
+        f"if you need the name, remove the waypoint with the label {labels.USE_WAYPOINT}=none",
+    )
+    CLUSTER_ID = (f"not made, because the id of this cluster {NO_LABEL}", "give the cluster such an id")
+    HOSTNAME = (f"not made, because the Pod's hostname {NO_LABEL}", "correct spec.hostname")
+    LENGTH = (f"not made, because it would have more than {LONGEST_HOST} characters", "use shorter names")
+    QUOTA = (
+        f"not made, because at most {POD_NAMES.value} Pods of a Service get a name",
+        "divide the Pods among several headless Services",
+    )
+    NAMED_PORT = (
+        "not made, because istiod cannot find the endpoints of such a name, and so not their named ports",
+        "write each targetPort as a number, or run peerd with --mode=split",
+    )
+    NOT_HERE = (
+        "only other clusters reach it, because istiod cannot tell its endpoints from those of peers",
+        "call the ordinary name in this cluster, or run peerd with --mode=split",
+    )
+    NOT_FOR_ENVOYS = (
+        "this cluster's waypoints, ingress gateways and sidecars do not reach it, because istiod serves them",
+        "let them call the ordinary name; all other callers reach it",
+    )
+
+
+_STILL_MADE = (None, _Problem.NOT_HERE, _Problem.NOT_FOR_ENVOYS)
+
+
+class NarrowNames:
+    """`table` is keyed like *scoped*, `scoped` by `<namespace>/<narrow name>`, and `of_pod` by uid."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        namespaces: Input[str, NamespaceFacts],
+        waypoints: Waypoints,
+        objects: Input[str, Service],
+        entries: Collection[str, ServiceEntry],
+        scoped: Collection[str, ScopedService],
+        pods: Input[str, PodName],
+    ) -> None:
+        self._cluster = settings.cluster_id
+        self._generate = settings.generate
+        self._namespaces = namespaces
+        self._waypoints = waypoints
+        self._objects = objects
+        self._entries = entries
+        self._wholes = scoped
+        self._pods = engine.index("named Pods", pods, lambda _uid, pod: (f"{pod.namespace}/{pod.subdomain}",))
+        joined = (objects, entries, self._pods)
+        self.table = engine.derive("narrow names", scoped, self._narrow, joined=joined)
+        self.scoped = engine.derive_many("services of narrow names", self.table, _by_key)
+        self.of_pod = engine.derive_many("names of Pods", self.table, self._by_pod, joined=(scoped,))
+        self.diagnostics = engine.derive_many(
+            "narrow name diagnostics", self.table, lambda _ctx, _key, narrowed: narrowed.diagnostics
+        )
+
+    def _narrow(self, ctx: Context, key: str, whole: ScopedService) -> Narrowed | None:
+        definition = whole.definition
+        if definition is None or is_narrow(definition.name):
+            return None
+        wanted: dict[str, tuple[PodName, ...]] = {"": ()} if self._wants_cluster_name(ctx, whole) else {}
+        for pod in self._named_pods(ctx, whole):
+            wanted[pod.hostname] = (*wanted.get(pod.hostname, ()), pod)
+        if not wanted:
+            return None
+        told: dict[str, tuple[PodName, ...]] = {}
+        services: dict[str, ScopedService] = {}
+        problems: dict[_Problem, list[str]] = {}
+        count = 0
+        for hostname, pods in wanted.items():
+            count += len(pods)
+            name = narrow_name(definition.name, self._cluster, hostname)
+            hosts = narrow_hosts(name, definition.namespace, definition.host, whole.aliases)
+            selector = _selector(whole, pods)
+            problem = self._refusal(ctx, whole, pods, count) or self._limitation(whole, hosts, selector)
+            if problem is not None:
+                problems.setdefault(problem, []).append(f"{name}.{definition.host.partition('.')[2]}")
+            if problem in _STILL_MADE:
+                services[hostname] = _service(whole, definition, name, hosts, selector)
+            if problem in _STILL_MADE or problem is _Problem.CLUSTER_ID:
+                told[hostname] = pods
+        if _Problem.QUOTA in problems:
+            hit(POD_NAMES)
+        field = _CLUSTER_FIELD if len(wanted) == 1 and "" in wanted else _POD_FIELD
+        diagnostics = _report(f"{whole.info.source}/{key}", field, problems)
+        return Narrowed(told.pop("", None) is not None, told, services, diagnostics)
+
+    def _wants_cluster_name(self, ctx: Context, whole: ScopedService) -> bool:
+        """As with the scope, a Namespace's value applies to its Services only."""
+        if whole.info.source != SERVICE:
+            entry = ctx.same(self._entries)
+            return entry is not None and entry.metadata.annotations.cluster_names.lower() == "true"
+        service = ctx.same(self._objects)
+        namespace = ctx.get(self._namespaces, whole.info.object.namespace)
+        own = "" if service is None else service.metadata.annotations.get(CLUSTER_NAMES, "")
+        return (own or ("" if namespace is None else namespace.cluster_names)).lower() == "true"
+
+    def _named_pods(self, ctx: Context, whole: ScopedService) -> list[PodName]:
+        """Return the Pods that have a name in the cluster's DNS, too. A StatefulSet's come in their order."""
+        service, selector = ctx.same(self._objects), whole.info.selector
+        if (
+            whole.info.source != SERVICE
+            or service is None
+            or service.spec.cluster_ip != "None"
+            or not selector
+        ):
+            return []
+        pods = [pod for pod in ctx.same(self._pods) or () if labels.contains(pod.labels, selector)]
+        return sorted(pods, key=lambda pod: (len(pod.hostname), pod.hostname, pod.name))
+
+    def _refusal(
+        self, ctx: Context, whole: ScopedService, pods: tuple[PodName, ...], count: int
+    ) -> _Problem | None:
+        """*count* includes the *pods* of this name, and those of all names before it."""
+        if count > POD_NAMES.value:
+            return _Problem.QUOTA
+        # A call to a Pod's ordinary name goes through the waypoint of the Pod, not that of the Service.
+        if whole.info.service.has_waypoint or any(
+            self._waypoints.for_workload(ctx, pod.namespace, pod.labels).waypoint for pod in pods
+        ):
+            return _Problem.WAYPOINT
+        if pods and not is_label(pods[0].hostname):
+            return _Problem.HOSTNAME
+        return None if is_label(self._cluster) else _Problem.CLUSTER_ID
+
+    def _limitation(
+        self, whole: ScopedService, hosts: tuple[str, ...], selector: labels.Labels
+    ) -> _Problem | None:
+        if not hosts:
+            return _Problem.LENGTH
+        if selector or not self._generate.for_istiod:
+            return None
+        if self._generate is Generate.SPLIT:
+            return _Problem.NOT_FOR_ENVOYS
+        has_named_port = any(target for _, target in whole.info.port_names)
+        return _Problem.NAMED_PORT if has_named_port else _Problem.NOT_HERE
+
+    def _by_pod(self, ctx: Context, _key: str, narrowed: Narrowed) -> dict[str, PodService]:
+        whole = ctx.same(self._wholes)
+        return {
+            pod_uid(self._cluster, pod.namespace, pod.name): PodService(service.info.key, whole.info.key)
+            for hostname, service in narrowed.services.items()
+            for pod in narrowed.pods.get(hostname, ())
+            if whole is not None
+        }
+
+
+def _selector(whole: ScopedService, pods: tuple[PodName, ...]) -> labels.Labels:
+    """Return a selector by which an istiod finds only the one Pod of a name; empty if there is none.
+
+    The Service's own selector does not do, because the WorkloadEntries of peers match it too.
+    """
+    own = pods[0].labels.get(_POD_LABEL) if len(pods) == 1 else None
+    return (
+        labels.freeze({**dict(whole.info.selector), _POD_LABEL: own}) if own and own == pods[0].name else ()
+    )
+
+
+def _service(
+    whole: ScopedService, definition: Definition, name: str, hosts: tuple[str, ...], selector: labels.Labels
+) -> ScopedService:
+    """Return the service of a narrow name. It has no local name, so its endpoints are counted by its host."""
+    host, *aliases = hosts
+    service = msgspec.structs.replace(whole.info.service, name=name, hostname=host, addresses=())
+    return msgspec.structs.replace(
+        whole,
+        info=msgspec.structs.replace(whole.info, service=service, selector=selector, diagnostics=()),
+        reach=Reach(definition.scope),
+        definition=msgspec.structs.replace(definition, key=service.resource_name, host=host, name=name),
+        requests_takeover=False,
+        aliases=tuple(aliases),
+        diagnostics=(),
+    )
+
+
+def _by_key(_ctx: Context, _key: str, narrowed: Narrowed) -> dict[str, ScopedService]:
+    return {
+        f"{each.info.service.namespace}/{each.info.service.name}": each for each in narrowed.services.values()
+    }
+
+
+def _report(where: str, field: str, problems: dict[_Problem, list[str]]) -> dict[str, Diagnostic]:
+    diagnostics: dict[str, Diagnostic] = {}
+    for problem, (host, *more) in problems.items():
+        text, fix = problem.value
+        names = f"{host} and {len(more)} more" if more else host
+        diagnostics |= keyed((warning(where, field, f"{names}: {text}", fix),), f"narrow {problem.name}")
+    return diagnostics
