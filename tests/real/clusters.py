@@ -70,6 +70,12 @@ class Cluster:
     def peerd(self):
         return self._only("deployment", _PEERD, SYSTEM)
 
+    @cached_property
+    def id(self):
+        arguments = self.peerd()["spec"]["template"]["spec"]["containers"][0]["args"]
+        (name,) = (each.partition("=")[2] for each in arguments if each.startswith("--cluster-id="))
+        return name
+
     def ztunnel(self):
         return self._only("daemonset", "app.kubernetes.io/name=ztunnel")
 

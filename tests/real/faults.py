@@ -30,8 +30,11 @@ def hbone_blocked(cluster, verdict):
     return _firewall(cluster, [(pod, _closed(_HBONE, verdict)) for pod in _gateway_pods(cluster)])
 
 
-def cut_off(cluster, verdict, others):
-    """Block everything between *cluster* and the *others*: calls, and the links in both directions."""
+def cut_off(cluster, verdict, others, callers=()):
+    """Block calls into *cluster*, and its links with the *others* in both directions.
+
+    The Pods *callers* of that cluster cannot call the others either.
+    """
     plan = []
     for pod in _gateway_pods(cluster):
         ports = {port["name"]: port["containerPort"] for port in pod["spec"]["containers"][0]["ports"]}
@@ -40,7 +43,7 @@ def cut_off(cluster, verdict, others):
     dialled = _ports(service for other in others for service in other.gateways("service"))
     dialled -= _ports([cluster.get("service", "kubernetes", "default")])
     rules = [f"OUTPUT --protocol tcp --dport {port} {verdict}" for port in sorted(dialled)]
-    plan += [(pod, rules) for pod in cluster.pods(cluster.peerd())]
+    plan += [(pod, rules) for pod in (*cluster.pods(cluster.peerd()), *callers)]
     return _firewall(cluster, plan)
 
 
