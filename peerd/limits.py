@@ -283,6 +283,9 @@ VIEW_CHARACTERS = Limit("view_characters", 200, "characters",
 TOLD_ROOTS = Limit("told_roots", 100, "certificates",
     "Further roots are not announced, so peers report them as missing.",
     "Counts the roots that a cluster trusts, in all trust domains. Each takes about 200 bytes.")
+TRUSTED_DOMAINS = Limit("trusted_domains", 100, "entries",
+    "Newer entries have no effect. A problem of their ConfigMap says so.",
+    "An entry is a trust domain under one root. Each adds about 60 bytes to the certificates of ztunnels.")
 DESCRIBED_ROOTS = Limit("described_roots", 10, "certificates",
     "The page at `/` and `peerd multicluster check` show the progress of only the most common roots.",
     "Each root is compared with every cluster. A rotation has two roots for each trust domain.")

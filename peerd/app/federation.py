@@ -160,9 +160,14 @@ class Federation:
         self._importer.withdraw_unlinked()
 
     def begin(
-        self, own: Callable[[], SpiffeId], info: PeerInfo, tls: TlsSource, streams: OpenStreams
+        self,
+        own: Callable[[], SpiffeId],
+        info: PeerInfo,
+        tls: TlsSource,
+        streams: OpenStreams,
+        listed: Callable[[], set[str]],
     ) -> dict[str, Handler]:
-        """Connect to peers, and return the handlers that serve them."""
+        """Connect to peers, and return the handlers that serve them. *listed* has more trust domains."""
         config, parts = self._config, self._parts
         dialer = Dialer(
             hello=Hello(
@@ -192,7 +197,7 @@ class Federation:
         allowed = allow_list(config.linking_allow, "") if self._automatic else ()
         trust_domains = {*config.peer_trust_domains, *(each.trust_domain for each in allowed)} - {"", "*"}
         authorizer = PeerAuthorizer(
-            own, config.cluster_id, trust_domains, answered=self._importer.has_heartbeat
+            own, config.cluster_id, trust_domains, answered=self._importer.has_heartbeat, listed=listed
         )
         service = PeerService(
             authorizer=authorizer,

@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
+import msgspec
+
 from peerd.app.parts import Parts
 from peerd.app.pipeline import derivation_settings
 from peerd.identity.authentication import Authenticate, by_token, chain
@@ -18,17 +20,19 @@ from peerd.identity.long_lived import InCluster, OnDisk
 from peerd.identity.machines import Machines, MachineTokens
 from peerd.identity.other_roots import OtherRoots
 from peerd.identity.own_certificate import CaIdentity
+from peerd.identity.placeholders import Placeholders, ProxyAges
 from peerd.identity.token_review import TokenReviewVerifier
 from peerd.identity.tokens import JwksVerifier, TokenRefusedError, TokenVerifier
 from peerd.identity.trust import TrustHistory, trusted_roots
+from peerd.identity.trusted_domains import ListedTls, TrustedDomains
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
 from peerd.model.config import ServeConfig
-from peerd.model.federation import Trust
+from peerd.model.federation import ListedDomain, Trust
 from peerd.model.forms import ConfigError
 from peerd.model.identity import SpiffeId
 from peerd.state.keyed_log import Table
-from peerd.transport.tls import public_key_sha256
+from peerd.transport.tls import TlsSource, public_key_sha256
 
 
 class Identity:
@@ -38,6 +42,7 @@ class Identity:
         trust_domain: returns the present trust domain.
         permit: says whether this replica may write ConfigMaps; None without an API server.
         table: returns the storage that survives a restart. It is used only without an API server.
+        is_gateway: says whether `<namespace>/<name>` is one of our east-west gateways.
 
     Raises:
         ConfigError: the CA or the keys for tokens cannot be used.
@@ -50,6 +55,8 @@ class Identity:
         trust_domain: Callable[[], str],
         permit: Permit | None,
         table: Callable[[], Table],
+        *,
+        is_gateway: Callable[[str], bool],
     ) -> None:
         self._config = config
         self._clock = parts.clock
@@ -57,6 +64,9 @@ class Identity:
         beside = config.mode == "beside"
         self.pods = PodIndex()
         self.other_roots = OtherRoots(derivation_settings(config))
+        self.domains = TrustedDomains(config.system_namespace)
+        self.placeholders = Placeholders(self.domains, trust_domain)
+        self.proxy_ages = ProxyAges(config.ztunnels, is_gateway)
         self.ca = None if beside else _authority(config, parts)
         self.proof: CaIdentity | IstiodIdentity = (
             IstiodIdentity(config, parts.clock, parts.random)
@@ -87,6 +97,8 @@ class Identity:
             config.ztunnels,
             parts.clock,
             long_for_all=config.long_certificates == "all",
+            additions=self.placeholders.update,
+            is_machine=self.machines.has,
         )
         if not beside:
             holders = self.certificates.holders
@@ -110,6 +122,11 @@ class Identity:
         assert self.ca is not None  # noqa: S101 (in mode beside, nothing here signs certificates)
         return self.ca.bundle
 
+    def listed(self) -> tuple[ListedDomain, ...]:
+        """Return the trust domains that the operator has listed, and whether our proxies have them yet."""
+        self.placeholders.update(None if self.ca is None else self.ca.bundle)
+        return self.proxy_ages.listed(self.placeholders.entries, self._clock.time())
+
     def trust(self) -> Trust:
         """Return our roots in the form sent to peers. The same object is returned until something changes."""
         domain, others = self._trust_domain(), self.other_roots.current()
@@ -117,10 +134,11 @@ class Identity:
         now = self._clock.time()
         lifetime = self.certificates.holders.lifetime(now)
         chain, own = self.proof.chain(), self.proof.roots()
-        seen = chain, own, domain, others, behind, lifetime
+        listed = self.listed()
+        seen = chain, own, domain, others, behind, lifetime, listed
         if self._last_trust is None or seen != self._seen:
             self._seen = seen
-            self._last_trust = self._history.look(
+            trust = self._history.look(
                 chain,
                 trusted_roots(domain, own, others),
                 changed=0.0 if self.ca is None else self.ca.bundle.changed,
@@ -128,7 +146,15 @@ class Identity:
                 lifetime=lifetime,
                 behind=behind,
             )
+            signs = self.ca is not None and self._config.mode != "both"
+            self._last_trust = msgspec.structs.replace(
+                trust, listed=listed, signs=signs, standalone=self._config.mode == "standalone"
+            )
         return self._last_trust
+
+    async def peer_tls(self) -> TlsSource:
+        """Return our certificate with the roots of all trust domains that peers may have."""
+        return ListedTls(await self.proof.tls(self.own, self.other_roots.current), self.domains)
 
     def outdated(self) -> tuple[Outdated, ...]:
         """Return the programs whose certificates were issued before the roots or the issuer last changed."""

@@ -8,7 +8,8 @@ from peerd.gateway.prober import Prober
 from peerd.model.changes import Change, ProbeChange
 from peerd.model.federation import Answers
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.routing import Affected, Probed
+from peerd.model.routing import Affected, Probed, Reason
+from peerd.model.trust_domains import Refusal
 from peerd.peering.peers import PeerTable
 from peerd.peering.targets import resolve_host, resolver_of_announced
 from peerd.publish.gateway_conditions import Path, PathFacts, with_affected
@@ -46,6 +47,7 @@ class PeerPaths:
         self._network = ""
         self._emitted: dict[ObjectKey, Probed] = {}
         self.affected: dict[ObjectKey, Affected] = {}
+        self._refusals: dict[ObjectKey, Refusal] = {}
         resolve = parts.resolve or resolve_host
         self._prober = Prober(
             clock=parts.clock,
@@ -59,6 +61,12 @@ class PeerPaths:
         self._prober.gateways(commit.paths)
         if self._steering:
             self._prober.pods((ObjectKey.parse(link), uid, pod) for (link, uid), pod in commit.peer_pods)
+        for link, refusal in commit.refusals:
+            if refusal is None:
+                del self._refusals[ObjectKey.parse(link)]
+            else:
+                self._refusals[ObjectKey.parse(link)] = refusal
+            self._changed(ObjectKey.parse(link))
         for link, affected in commit.affected:
             if affected is None:
                 del self.affected[ObjectKey.parse(link)]
@@ -76,6 +84,11 @@ class PeerPaths:
         info = None if row is None else row.counts.info
         is_flat = info is not None and info.network == self._network != ""
         facts = results.pod_facts(self._network) if is_flat else results.gateway_facts()
+        refusal = self._refusals.get(key)
+        if refusal is not None and facts.path is not Path.UNREACHABLE:  # a new peerd starts from that reason
+            facts = PathFacts(
+                Path.RENEWING if refusal.reason is Reason.RENEWING else Path.UNTRUSTED, str(refusal)
+            )
         return with_affected(facts, self.affected.get(key, Affected()))
 
     def present(self) -> dict[ObjectKey, Path]:

@@ -34,8 +34,9 @@ from peerd.identity.authentication import loopback
 from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.debug_access import DebugAccess
 from peerd.identity.open_streams import OpenStreams
-from peerd.model.changes import Change
+from peerd.model.changes import Change, TrustChange
 from peerd.model.config import ServeConfig
+from peerd.model.federation import Trust
 from peerd.model.forms import ConfigError
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import (
@@ -86,6 +87,7 @@ class Peerd:
         self._tasks: list[asyncio.Task[None]] = []
         self._errors: asyncio.Queue[BaseException] = asyncio.Queue()  # the errors of failed tasks
         self._listeners = Listeners(config, parts.network)
+        self._trust: Trust | None = None
         self._open_streams: list[OpenStreams] = []
 
         state = Path(config.state_dir)
@@ -144,6 +146,7 @@ class Peerd:
             lambda: self.trust_domain,
             None if publishing is None else publishing.lease,
             lambda: self._table(state / "certificates"),
+            is_gateway=self.gateways.has,
         )
         self._view = OwnView(
             self.federation.table,
@@ -337,6 +340,7 @@ class Peerd:
         followers += [
             self.identity.machines.apply,
             self.identity.other_roots.apply,
+            self.identity.domains.apply,
             self.gateways.revocations.apply,
         ]
         if self._parts.kube is not None:
@@ -349,7 +353,12 @@ class Peerd:
             followers.append(self._links.follow)
         removed_peers = self.federation.removed_peers(self.pipeline.submit)
         self._run(removed_peers.run())
-        self.objects.pod_followers += [self.identity.pods.apply, self.gateways.places.apply, removed_peers]
+        self.objects.pod_followers += [
+            self.identity.pods.apply,
+            self.identity.proxy_ages.apply,
+            self.gateways.places.apply,
+            removed_peers,
+        ]
         if self._links is not None:
             self._links.restore()
 
@@ -397,6 +406,7 @@ class Peerd:
 
     async def _become_ready(self) -> None:
         await self.objects.complete.wait()
+        self._update_trust()
         self._not_ready = "addresses of global names are not recorded yet"
         await self.derived()
         if self._config.wait_for_policies:
@@ -447,13 +457,15 @@ class Peerd:
         return streams
 
     async def _begin_peering(self) -> None:
-        tls = await self.identity.proof.tls(self.identity.own, self.identity.other_roots.current)
-        self.federation.announce_trust(self.identity.trust())
+        tls = await self.identity.peer_tls()
+        self._update_trust()
         info = self.federation.info
         assert info is not None  # noqa: S101 (the first commit has it)
         if self._links is not None:
             self._links.introduce()
-        handlers = self.federation.begin(self.identity.own, info, tls, self._follow_trust(tls))
+        handlers = self.federation.begin(
+            self.identity.own, info, tls, self._follow_trust(tls), self.identity.domains.names
+        )
         resolve = self._parts.resolve or resolve_host
         self._dials.start(tls, resolve, resolver_of_announced(resolve, self._world.own_addresses.owner))
         self._run(self.paths.run(tls))
@@ -470,6 +482,16 @@ class Peerd:
         if self._links is not None:
             self._run(self._links.run())
 
+    def _update_trust(self) -> None:
+        """Tell derivation and peers what this cluster trusts."""
+        identity = self.identity
+        trust = identity.trust()
+        if trust != self._trust:
+            self._trust = trust
+            self.pipeline.submit([TrustChange(trust)])
+        self.federation.announce_trust(trust)
+        self.problems.replace("domains", identity.domains.diagnostics + identity.placeholders.diagnostics)
+
     async def _follow_certificates(self) -> None:
         while True:
             await asyncio.sleep(_INTERVAL)
@@ -482,7 +504,7 @@ class Peerd:
         while True:
             await self.federation.update_unsynced(lambda: self._served(of_peers=True))
             self._awaited_peers.update(self.ads.withheld(), self.federation.unsynced())
-            self.federation.announce_trust(self.identity.trust())
+            self._update_trust()
             self.problems.replace("ca", self.identity.proof.ca_problems(self.identity.own()))
             self.problems.replace("ztunnels", self.ads.older.problems())
             if not freed and not self.federation.unsynced():

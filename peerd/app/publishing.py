@@ -16,6 +16,7 @@ from peerd.derive.commit import Commit
 from peerd.gateway.controller import GatewayController
 from peerd.gateway.manifests import Installation
 from peerd.identity.other_roots import OtherRoots
+from peerd.identity.trusted_domains import TrustedDomains
 from peerd.kube.base import ApiError, ApiTransport, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.istiod_webhook import find_problem
@@ -100,6 +101,7 @@ class Publishing:
             settings=derivation_settings(config),
         )
         self._other_roots = OtherRoots(derivation_settings(config))
+        self._domains = TrustedDomains(config.system_namespace)
         self._gateways = self._gateway_controller(objects) if config.gateway_image else None
         self._leftovers = RemoteSecrets(transport, self.events, config.system_namespace, source)
         self.diagnostics: tuple[Diagnostic, ...] = ()
@@ -133,6 +135,9 @@ class Publishing:
 
     def applied(self, changes: Sequence[ObjectChange]) -> None:
         self._other_roots.apply(changes)
+        self._domains.apply(changes)
+        if self._gateways is not None:
+            self._gateways.admit(self._domains.entries)
         for change in changes:
             if self._gateways is not None and change.kind == "Gateway":
                 self._gateways.object(

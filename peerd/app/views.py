@@ -18,7 +18,7 @@ from peerd.derive.routing.served_names import ServedNames
 from peerd.identity.ca_bundle import CaBundle, issued
 from peerd.identity.ca_watch import root_expiry
 from peerd.identity.debug_access import DebugAccess
-from peerd.identity.pem import name_of
+from peerd.identity.pem import name_of, write_certificates
 from peerd.identity.trust import trusted_roots
 from peerd.model.config import ServeConfig
 from peerd.model.federation import GatewayNamespaces
@@ -183,6 +183,8 @@ def certificates_view(identity: Identity, trust_domain: str) -> CertificatesView
         root="" if above is None else public_key_sha256(above),
         roots=tuple(_certificate(root, domain) for domain, root in roots),
         outdated=identity.outdated(),
+        roots_pem=write_certificates(*own_roots).decode("ascii"),
+        listed=identity.listed(),
     )
 
 

@@ -121,6 +121,14 @@ _EXAMPLE = """
     help="A JSON object that maps each trust domain to its root certificates (PEM)."
     " If --trust names the same trust domain, the roots from --trust are used.",
 )
+@click.option(
+    "--trusted-domains",
+    default="",
+    show_default=False,
+    metavar="TD,…",
+    help="Also accept callers of these trust domains, with the roots of --roots. If our own trust domain is"
+    " among them, --trust and --trust-json may give it more roots.",
+)
 @click.option("--pod", default="gateway", type=Text(forms.WORD), help="The name of this replica.")
 @click.option(
     "--ip",
@@ -201,6 +209,7 @@ def gateway(
     peerd_account: str,
     trust: tuple[str, ...],
     trust_json: str,
+    trusted_domains: str,
     locality: str,
     envoy: str,
     once: bool,
@@ -213,9 +222,14 @@ def gateway(
     root_files = tuple((domain, path) for domain, _, path in (text.partition("=") for text in trust))
     if any(not domain or not path for domain, path in root_files):
         fail("--trust: write TRUST-DOMAIN=FILE")
+    listed = tuple(filter(None, map(str.strip, trusted_domains.split(","))))
     try:
         root_pems = msgspec.json.decode(trust_json, type=dict[str, str]) if trust_json else {}
-        for flag, domains in (("--trust", dict(root_files)), ("--trust-json", root_pems)):
+        for flag, domains in (
+            ("--trust", dict(root_files)),
+            ("--trust-json", root_pems),
+            ("--trusted-domains", listed),
+        ):
             for domain in domains:
                 forms.check(forms.TRUST_DOMAIN, flag, domain)
     except msgspec.MsgspecError as error:
@@ -237,6 +251,7 @@ def gateway(
         control_plane=SpiffeId(trust_domain, system_namespace, peerd_account),
         other_roots=root_files,
         other_pem=tuple(sorted(root_pems.items())),
+        trusted_domains=listed,
         locality=parse_locality(locality),
         envoy=envoy,
         **others,  # type: ignore[arg-type] # click converted them to the declared types

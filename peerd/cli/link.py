@@ -23,12 +23,14 @@ from peerd.operate.card import Card, read_card
 from peerd.operate.clusters import Cluster
 from peerd.operate.files import files
 from peerd.operate.link import Wanted, plan_links, wait, write
+from peerd.operate.trust import Consent
 
 _EXAMPLES = """\b
 Examples:
   peerd multicluster link --contexts east,west,north
   peerd multicluster link --from east --to west
   peerd multicluster link --context east --peer west.yaml
+  peerd multicluster link --contexts east,west --add-trust-domains
   peerd multicluster link --contexts east,west -o values --dir links
 """
 
@@ -55,6 +57,21 @@ Examples:
     help="The namespace of the links.",
 )
 @click.option("--pin", is_flag=True, help="Accept the peer only while it keeps using its current CA.")
+@click.option(
+    "--add-trust-domains",
+    is_flag=True,
+    help="Let clusters with one root and different trust domains call each other. This changes what some"
+    " policies mean: see docs/identity.md.",
+)
+@click.option(
+    "--approve-root",
+    "roots",
+    multiple=True,
+    metavar="SHA256",
+    type=Text(forms.SHA256),
+    help="Trust the other cluster's root that has this key, as `peerd certs show` prints it. That root can"
+    " then sign any identity that our ztunnels accept. May be repeated.",
+)
 @click.option("--generate", is_flag=True, help="The same as `-o yaml`.")
 @click.option(
     "-o",
@@ -74,6 +91,8 @@ def link(
     peers: tuple[IO[bytes], ...],
     namespace: str,
     pin: bool,
+    add_trust_domains: bool,
+    roots: tuple[str, ...],
     generate: bool,
     output: str | None,
     directory: Path | None,
@@ -88,10 +107,16 @@ def link(
     output = "yaml" if generate else output
     if directory and not output:
         fail("--dir: can be used only with -o yaml or -o values")
+    if output == "values" and (add_trust_domains or roots):
+        fail(
+            "-o values: prints links only; write trust domains and roots in trustedDomains of the chart peerd"
+        )
+    consent = Consent(add_trust_domains, frozenset(each.replace(":", "").lower() for each in roots))
 
     async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
         attempt = partial(reported, codes)
-        links = await plan_links(clusters, Wanted(tuple(pairs), _read_cards(peers), namespace, pin), attempt)
+        wanted = Wanted(tuple(pairs), _read_cards(peers), namespace, pin, consent)
+        links = await plan_links(clusters, wanted, attempt)
         if output:
             for file in files(links, values=output == "values"):
                 show_file(file, directory)

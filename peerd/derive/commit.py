@@ -15,6 +15,7 @@ from peerd.model.gateway_config import GatewayCluster, GatewayEndpoints, Gateway
 from peerd.model.generated import Generated
 from peerd.model.record import Record
 from peerd.model.routing import Affected
+from peerd.model.trust_domains import Refusal
 
 
 class Commit(Record, frozen=True):
@@ -57,6 +58,8 @@ class Commit(Record, frozen=True):
     peer_pods: tuple[tuple[tuple[str, str], Workload | None], ...] = ()
     # How many names the fault of a peer affects, by the link's key.
     affected: tuple[tuple[str, Affected | None], ...] = ()
+    # Why a peer would refuse our ztunnels' certificates, by the link's key.
+    refusals: tuple[tuple[str, Refusal | None], ...] = ()
     # The network of this cluster; always set.
     network: str = ""
 

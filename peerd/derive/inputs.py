@@ -42,9 +42,10 @@ from peerd.model.changes import (
     PeerChange,
     ProbeChange,
     TakeoverChange,
+    TrustChange,
 )
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover
+from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.core import ConfigMap, EndpointSlice, Namespace, Node, Pod, Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
@@ -106,6 +107,7 @@ class Inputs:
         self.takeovers: Input[str, Takeover] = engine.input("recorded takeovers")
         self.istiod: Input[str, IstiodFlags] = engine.input("flags of istiod")
         self.istiod.common = True
+        self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
         # Kinds that enter unchanged.
         self._by_kind: dict[str, Input[str, Any]] = {
             "Gateway": self.gateways,
@@ -138,6 +140,8 @@ class Inputs:
                 yield self.takeovers, change.service, change.takeover
             elif isinstance(change, IstiodChange):
                 yield self.istiod, ONLY, change.flags
+            elif isinstance(change, TrustChange):
+                yield self.trust, ONLY, change.trust
             elif isinstance(change, AllocationChange):
                 yield from self._allocation(change.host, change.allocation)
             else:

@@ -26,8 +26,9 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
-from peerd.derive.generated.istiod_limits import LostFields, PolicyTargets, SidecarCallers
+from peerd.derive.generated.istiod_limits import LostFields, MisreadPolicies, PolicyTargets, SidecarCallers
 from peerd.derive.generated.placement import Placement
+from peerd.derive.imports.link_trust import LinkTrust
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.imports.peers import Peers
 from peerd.derive.incremental.engine import Collection, Engine, Output
@@ -136,6 +137,16 @@ class World:
             gateways=gateways,
             views=inputs.views,
         )
+        self._trust = LinkTrust(
+            engine,
+            settings=settings,
+            mesh=self.mesh,
+            links=gateways.remote,
+            views=inputs.views,
+            trust=inputs.trust,
+        )
+        self._commit_as("refusals", self._trust.refusals)
+        self._report(self._trust.diagnostics)
         self._info = OwnPeerInfo(
             engine,
             settings=settings,
@@ -194,6 +205,7 @@ class World:
             hostnames=self.hostnames,
             gateways=self.gateways,
             views=inputs.views,
+            admissions=self._trust.admissions,
             imports=inputs.imports,
             imported_workloads=inputs.imported_workloads,
             allocations=inputs.allocations,
@@ -391,6 +403,15 @@ class World:
                 engine, generate=settings.generate, scoped=names.scoped, workloads=self.local_workloads
             )
             self._report(callers.diagnostics, lost.diagnostics)
+            misread = MisreadPolicies(
+                engine,
+                mesh=self.mesh,
+                policies=inputs.authorizations,
+                trust=inputs.trust,
+                of_peers=self._trust.in_placeholders,
+                sidecars=callers.by_namespace,
+            )
+            self._report(misread.diagnostics)
 
     @property
     def transformations(self) -> int:

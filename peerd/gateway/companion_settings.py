@@ -42,6 +42,7 @@ class GatewaySettings(Record, frozen=True):
     ca_server_name: str = ""
     other_roots: tuple[tuple[str, str], ...] = ()
     other_pem: tuple[tuple[str, str], ...] = ()
+    trusted_domains: tuple[str, ...] = ()  # these have our own roots, besides those in `other_roots`
     drain_notice_seconds: float = 5.0
     drain_seconds: float = 30.0
     concurrency: int = 0

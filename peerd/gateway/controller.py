@@ -16,6 +16,7 @@ from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.gateway.manifests import REPLICAS_LEFT, RESOURCES, Installation, ParameterError, workloads
 from peerd.gateway.parameters import read
+from peerd.identity.trusted_domains import Entry
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
@@ -61,6 +62,7 @@ class GatewayController:
         self._namespaces = tuple(dict.fromkeys((installation.system_namespace, *installation.namespaces)))
         self._changed = changed
         self._other_roots = other_roots
+        self._listed: tuple[Entry, ...] = ()
         self._gateways: dict[ObjectKey, Gateway] = {}
         self._wanted: dict[ObjectKey, frozenset[Ref]] = {}
         self._facts: dict[ObjectKey, GatewayFacts] = {}
@@ -83,6 +85,12 @@ class GatewayController:
     def join(self, trust_domain: str) -> None:
         if trust_domain != self._installation.trust_domain:
             self._installation = msgspec.structs.replace(self._installation, trust_domain=trust_domain)
+            self._wake.set()
+
+    def admit(self, listed: tuple[Entry, ...]) -> None:
+        """Receive the listed trust domains, whose callers the gateways admit."""
+        if listed != self._listed:
+            self._listed = listed
             self._wake.set()
 
     def settle(self) -> None:
@@ -193,7 +201,9 @@ class GatewayController:
 
     def _want(self, key: ObjectKey, gateway: Gateway, parameters: dict[str, Any], left: int) -> None:
         """Write the objects of a Gateway. After a ParameterError the existing objects stay."""
-        manifests = workloads(gateway, parameters, self._installation, self._other_roots(), left=left)
+        manifests = workloads(
+            gateway, parameters, self._installation, self._other_roots(), left=left, listed=self._listed
+        )
         for ref, manifest in manifests.items():
             self._writer.ensure(ref, manifest, order=RESOURCES.index(ref.resource), exact=False)
         for ref in self._wanted.get(key, frozenset()) - manifests.keys():

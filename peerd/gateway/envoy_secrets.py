@@ -71,11 +71,12 @@ def write_secrets(settings: GatewaySettings, identity: Identity) -> bool:
     own = merged(identity.roots, _roots(settings.roots_file))
     others = {name: _read(f"of trust domain {name}", text) for name, text in settings.other_pem}
     others |= {name: _roots(path) for name, path in settings.other_roots}
+    shared = {name: merged(own, others[name]) if name in others else own for name in settings.trusted_domains}
     # Envoy verifies peerd's certificate with these roots.
     roots = _secret(ROOTS_SECRET, "validation_context", {"trusted_ca": {"inline_string": own}})
     changed = [
         write(directory, ROOTS_FILE, roots),
-        write(directory, TRUST_FILE, trust_secret({**others, settings.trust_domain: own})),
+        write(directory, TRUST_FILE, trust_secret({**others, settings.trust_domain: own, **shared})),
         write(directory, IDENTITY_FILE, identity_secret(identity)),
     ]
     return any(changed)

@@ -129,6 +129,10 @@ class Gateways:
         else:
             check_node(node, caller)
 
+    def has(self, key: str) -> bool:
+        """Whether `<namespace>/<name>` is one of our east-west gateways."""
+        return key in self._own
+
     def _identities(self) -> frozenset[SpiffeId]:
         domain = self._trust_domain()
         return frozenset(

@@ -10,13 +10,14 @@ merged into the object.
 import json
 import re
 import types
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from peerd.derive import labels
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account
+from peerd.identity.trusted_domains import Entry, approved_roots, joined, under_own_roots
 from peerd.kube import resources
 from peerd.kube.objects import Ref
 from peerd.limits import GATEWAY_TRUST_BYTES, hit
@@ -92,14 +93,15 @@ def workloads(
     other_roots: Mapping[str, bytes] = types.MappingProxyType({}),
     *,
     left: int = 0,
+    listed: Sequence[Entry] = (),
 ) -> dict[Ref, dict[str, Any]]:
     """Return every object of one Gateway, in the order of RESOURCES.
 
     *left* is the number of replicas that an autoscaler has set, or 0. When the autoscaler is turned off, the
     Deployment keeps this number until the parameters set a different number.
 
-    *other_roots* maps other accepted trust domains to their roots (PEM). The roots are part of the
-    Deployment, so when they change, Kubernetes replaces the replicas one by one.
+    *other_roots* maps other accepted trust domains to their roots (PEM), and *listed* has more. Both are part
+    of the Deployment, so when they change, Kubernetes replaces the replicas one by one.
 
     Raises ParameterError if the name of the Service or of the service account would be invalid. It is also
     raised for an unknown parameter, for a parameter of the wrong shape, and for roots that are too large.
@@ -115,7 +117,7 @@ def workloads(
         resources.SERVICE_ACCOUNT: {},
         resources.SERVICE: _service(gateway),
         resources.DEPLOYMENT: _deployment(
-            gateway, installation, _trust(installation, other_roots), scaled=scaled
+            gateway, installation, _trust(installation, other_roots, listed), scaled=scaled
         ),
         resources.DISRUPTION_BUDGET: {
             "spec": {"maxUnavailable": 1, "selector": {"matchLabels": _selector(gateway)}}
@@ -265,18 +267,29 @@ def _service(gateway: Gateway) -> dict[str, Any]:
     }
 
 
-def _trust(installation: Installation, other_roots: Mapping[str, bytes]) -> list[dict[str, str]]:
-    """Return the environment variable with the roots of other trust domains, if there are any."""
-    roots = {name: pem.decode("ascii") for name, pem in sorted(other_roots.items())}
-    roots.pop(installation.trust_domain, None)
+def _trust(
+    installation: Installation, other_roots: Mapping[str, bytes], listed: Sequence[Entry]
+) -> list[dict[str, str]]:
+    """Return the environment variables with other trust domains and their roots, if there are any."""
+    own = installation.trust_domain
+    configured = {name: pem for name, pem in other_roots.items() if name != own}
+    roots = {
+        name: pem.decode("ascii") for name, pem in sorted(joined(configured, approved_roots(listed)).items())
+    }
     text = json.dumps(roots)
     if len(text) > GATEWAY_TRUST_BYTES.value:
         hit(GATEWAY_TRUST_BYTES)
         raise ParameterError(
-            f"the roots of other trust domains (mesh configuration, caCertificates) have {len(text)} bytes,"
+            f"the roots of other trust domains (caCertificates, trustedDomains) have {len(text)} bytes,"
             f" but a gateway gets at most {GATEWAY_TRUST_BYTES.value}; remove unused roots"
         )
-    return [{"name": "PEERD_GATEWAY_TRUST_JSON", "value": text}] if roots else []
+    # Our own trust domain is named only if it has approved roots, which the gateway would otherwise ignore.
+    shared = {name for name in under_own_roots(listed) if name != own} | (roots.keys() & {own})
+    variables = {
+        "PEERD_GATEWAY_TRUST_JSON": text if roots else "",
+        "PEERD_GATEWAY_TRUSTED_DOMAINS": ",".join(sorted(shared)),
+    }
+    return [{"name": name, "value": value} for name, value in variables.items() if value]
 
 
 def _deployment(

@@ -51,7 +51,8 @@ class TlsProbe:
         material = self._source.current()
         try:
             async with connected(ip, port, material) as (_, writer):
-                return peer_certificate(writer.get_extra_info("ssl_object"), material).uris
+                # A Pod's certificate may have placeholders after its identity (D63).
+                return peer_certificate(writer.get_extra_info("ssl_object"), material, first_uri=True).uris
         except (DialError, TlsError) as error:
             raise ProbeError(str(error)) from error
 

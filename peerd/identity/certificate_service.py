@@ -4,6 +4,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import structlog
 
@@ -15,6 +16,8 @@ from peerd.identity.certificate_rules import ImpersonationRefusedError, PodIndex
 from peerd.identity.certificate_signer import (
     MAX_TTL,
     MAX_TTL_FOR_OTHERS,
+    NO_ADDITIONS,
+    Additions,
     SigningError,
     SigningFault,
     lifetime,
@@ -24,7 +27,7 @@ from peerd.identity.fair_queue import FairQueue, QueueFullError
 from peerd.identity.holders import Holders
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Severity
-from peerd.model.identity import Caller, CertificateRequest
+from peerd.model.identity import PLACEHOLDER_NAMESPACE, Caller, CertificateRequest
 from peerd.model.resource import DecodeError
 from peerd.transport.address import host_of
 from peerd.transport.base import StatusCode, Stream, StreamClosed
@@ -58,6 +61,9 @@ class CertificateService:
     A caller without a Pod gets certificates for a day at most, unless *long_for_all* is true. This covers
     more callers than machines, because a removed machine's token still works for a while.
 
+    Only certificates that a ztunnel holds, on a node or a machine, get *additions*. Any other holder could
+    show a placeholder to a sidecar with Istio's older mutual TLS, where a policy matches any URI.
+
     `counts` holds the counters for metrics (wire-contract §5.9): `requests`, `issued`,
     `authentication_failures`, and one counter for each kind of signing error.
     """
@@ -71,7 +77,11 @@ class CertificateService:
         clock: Clock,
         *,
         long_for_all: bool = False,
+        additions: Callable[[CaBundle], Additions] = lambda _bundle: NO_ADDITIONS,
+        is_machine: Callable[[Caller], bool] = lambda _caller: False,
     ) -> None:
+        self._additions = additions
+        self._is_machine = is_machine
         self._long_for_all = long_for_all
         self._shortened: Diagnostic | None = None
         self._shortened_until = 0.0
@@ -144,7 +154,7 @@ class CertificateService:
 
     def _identity(self, stream: Stream, caller: Caller, request: CertificateRequest) -> str:
         if not request.impersonated:
-            if caller.identity is None:
+            if caller.identity is None or caller.identity.namespace == PLACEHOLDER_NAMESPACE:
                 self.counts["authentication_failures"] += 1
                 self._warn(stream, "certificate refused", reason="the caller has no identity")
                 raise StreamClosed(StatusCode.UNAUTHENTICATED, AUTHENTICATION_REFUSAL)
@@ -192,9 +202,12 @@ class CertificateService:
     ) -> tuple[str, ...]:
         ttl = self._ttl(request, caller)
         bundle, now = self._bundle(), self._clock.time()
+        for_ztunnel = request.impersonated or self._is_machine(caller)
+        additions = self._additions(bundle) if for_ztunnel else NO_ADDITIONS
         try:
             chain = await asyncio.get_running_loop().run_in_executor(
-                self._pool, sign_request, bundle, request.csr, identity, ttl, now
+                self._pool,
+                partial(sign_request, bundle, request.csr, identity, ttl, now, additions=additions),
             )
         except SigningError as error:
             self.counts[f"error_{error.fault.value}"] += 1

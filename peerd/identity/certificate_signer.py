@@ -11,6 +11,7 @@ from peerd.identity import pem, x509_builder
 from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.x509_builder import LeafKey
 from peerd.limits import CSR_RSA_BITS, hit
+from peerd.model.record import Record
 
 DEFAULT_TTL = 24 * 3600
 MAX_TTL = 90 * 24 * 3600
@@ -37,11 +38,23 @@ class SigningError(Exception):
         self.fault = fault
 
 
-def sign_request(bundle: CaBundle, csr: str, identity: str, ttl: int, now: float) -> tuple[str, ...]:
+class Additions(Record, frozen=True):
+    """What a certificate needs for calls to other trust domains: more URIs, and more roots as PEM (D63)."""
+
+    placeholders: tuple[str, ...] = ()
+    roots: str = ""
+
+
+NO_ADDITIONS = Additions()
+
+
+def sign_request(
+    bundle: CaBundle, csr: str, identity: str, ttl: int, now: float, *, additions: Additions = NO_ADDITIONS
+) -> tuple[str, ...]:
     """Sign one request.
 
     The signature of *csr* (PEM) must prove that the caller holds the private key. Only the public key is
-    taken from *csr*. *identity* becomes the only SAN, a URI. *ttl* is in seconds: 0 or less means 24 hours,
+    taken from *csr*. *identity* becomes the first SAN, a URI. *ttl* is in seconds: 0 or less means 24 hours,
     and more than 90 days is refused. The certificate never outlives the CA. *now* is in Unix seconds.
 
     Returns:
@@ -50,8 +63,12 @@ def sign_request(bundle: CaBundle, csr: str, identity: str, ttl: int, now: float
     Raises SigningError: the request, the lifetime or the CA is not acceptable.
     """
     public_key = _proven_key(csr)
-    certificate = issue(bundle, public_key, [x509_builder.uri_san(identity)], lifetime(ttl), now)
-    return response_chain(bundle, certificate)
+    # A waypoint matches policies against all URIs as one text. With the identity at both ends, rules for a
+    # prefix, a suffix or an account see the identity, and never a placeholder.
+    uris = (identity, *additions.placeholders, identity) if additions.placeholders else (identity,)
+    certificate = issue(bundle, public_key, [x509_builder.uri_san(each) for each in uris], lifetime(ttl), now)
+    *chain, roots = response_chain(bundle, certificate)
+    return *chain, roots + additions.roots
 
 
 def lifetime(ttl: int) -> int:

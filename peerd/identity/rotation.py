@@ -1,12 +1,12 @@
 """Decide whether a step in a root certificate rotation is safe for every cluster (decision D52)."""
 
-import datetime as dt
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from enum import IntEnum
 
 from peerd.limits import DESCRIBED_ROOTS, hit
 from peerd.model.federation import Root, Trust
+from peerd.model.printable import moment
 from peerd.model.record import Record
 
 
@@ -22,8 +22,23 @@ class Member(Record, frozen=True):
     unknown_since: float | None = None
 
     def root(self, key: str, domain: str) -> Root | None:
-        held = () if self.trust is None else self.trust.roots
-        return next((each for each in held if (each.key_sha256, each.trust_domain) == (key, domain)), None)
+        """Return the root with which the cluster verifies *domain*, also if it only lists that domain."""
+        if self.trust is None:
+            return None
+        domains = {domain, self.trust_domain} if self.lists(domain, "") else {domain}
+        held = (each for each in self.trust.roots if each.key_sha256 == key and each.trust_domain in domains)
+        # Until its ztunnels have an approved root, the cluster says when they will.
+        approved = (
+            Root(key, trust_domain=domain, since=each.renewed_at and each.renewed_at - self.trust.lifetime)
+            for each in self.trust.listed
+            if (each.name, each.root) == (domain, key)
+        )
+        return next(held, None) or next(approved, None)
+
+    def lists(self, domain: str, root: str | None = None) -> bool:
+        """Whether the cluster lists *domain*: under *root*, under its own roots (""), or under any."""
+        listed = () if self.trust is None else self.trust.listed
+        return any(each.name == domain and root in {None, each.root} for each in listed)
 
 
 class Urgency(IntEnum):
@@ -63,9 +78,9 @@ def _before_signing(
             yield Obstacle(member.cluster, f"does not trust the root {root.name!r}", _add(member, domain))
         elif trust is not None:
             until = held.since + trust.lifetime
-            # Only clusters in the root's trust domain must wait. ztunnels of different trust domains do not
-            # call each other, and other programs reload their root files.
-            if member.trust_domain == domain and until > now:
+            # Only clusters whose ztunnels talk to that trust domain must wait. Other programs reload their
+            # root files.
+            if (member.trust_domain == domain or member.lists(domain)) and until > now:
                 text = f"its workloads may not have the root {root.name!r} until {moment(until)}"
                 # If this root was added after the cluster's oldest root, some workload surely lacks it. In a
                 # new cluster, all roots were added at the same time.
@@ -86,8 +101,11 @@ def before_removal(members: Iterable[Member], root: Root, now: float) -> tuple[O
 
 
 def _before_removal(members: Iterable[Member], root: Root, now: float) -> Iterator[Obstacle]:
+    members = tuple(members)
+    removing = [each for each in members if each.trust_domain == root.trust_domain]
     for member in members:
-        if member.trust_domain != root.trust_domain and member.trust_domain:
+        domain = member.trust_domain
+        if domain not in {"", root.trust_domain} and not any(each.lists(domain, "") for each in removing):
             continue
         trust = member.trust
         if silent := _silent(member, f"it may sign under the root {root.name!r}"):
@@ -114,8 +132,10 @@ def _worst(obstacles: Iterable[Obstacle]) -> tuple[Obstacle, ...]:
 
 
 def _add(member: Member, domain: str) -> str:
-    if member.trust_domain == domain:
+    if member.trust_domain == domain or member.lists(domain, ""):
         return f"add it with `peerd certs rotate --add-root` for {member.cluster}, and update its Secret"
+    if member.lists(domain):
+        return f"approve it in {member.cluster} with `peerd multicluster link --approve-root`"
     return f"add it for {domain} to caCertificates in the mesh configuration of {member.cluster}"
 
 
@@ -204,10 +224,3 @@ def _is_new(members: Iterable[Member], root: Root, in_use: Iterable[Root]) -> bo
 def some(names: Sequence[str]) -> str:
     more = [f"{len(names) - 3} more"] if len(names) > 3 else []
     return ", ".join([*names[:3], *more])
-
-
-def moment(seconds: float) -> str:
-    try:
-        return f"{dt.datetime.fromtimestamp(seconds, dt.UTC):%Y-%m-%d %H:%M:%S} UTC"
-    except (OverflowError, ValueError, OSError):  # another cluster sent an invalid time
-        return "an unknown time"

@@ -82,6 +82,7 @@ class Target(Record, frozen=True):
     namespace: str = ""
     field_selector: str = ""
     defined: bool = False
+    label_selector: str = ""
 
     @property
     def name(self) -> str:
@@ -296,8 +297,8 @@ class Reflector:
     # -- watches -----------------------------------------------------------------------------------------
 
     def _query(self) -> Mapping[str, str]:
-        selector = self._target.field_selector
-        return {"fieldSelector": selector} if selector else {}
+        query = {"fieldSelector": self._target.field_selector, "labelSelector": self._target.label_selector}
+        return {name: selector for name, selector in query.items() if selector}
 
     def _watch_query(self) -> dict[str, str]:
         return {

@@ -6,7 +6,7 @@ In every change, a new value of None means that the item was deleted or withdraw
 from typing import Any
 
 from peerd.model.address import Workload
-from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover
+from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.record import Record
@@ -86,6 +86,12 @@ class IstiodChange(Record, frozen=True):
     flags: IstiodFlags
 
 
+class TrustChange(Record, frozen=True):
+    """A change of the roots and trust domains that our cluster trusts."""
+
+    trust: Trust
+
+
 Change = (
     ObjectChange
     | ImportChange
@@ -96,4 +102,5 @@ Change = (
     | AllocationChange
     | TakeoverChange
     | IstiodChange
+    | TrustChange
 )

@@ -167,6 +167,15 @@ class GatewayNamespaces(Record, frozen=True, rename="camel"):
     remote: tuple[str, ...] = ()
 
 
+class ListedDomain(Record, frozen=True):
+    """A trust domain that a cluster's operator has listed, under one root (decision D63)."""
+
+    name: str
+    root: str = ""  # its key_sha256; empty: the cluster's own roots
+    renewed_at: float = 0.0  # when all ztunnels will have certificates with this entry; 0: they have
+    gateways_behind: bool = False  # some of its gateways do not admit the trust domain yet
+
+
 class Trust(Record, frozen=True):
     """The roots that a cluster trusts, and the root above the cluster's CA (D52). Times are Unix seconds."""
 
@@ -175,6 +184,14 @@ class Trust(Record, frozen=True):
     issuer_since: float = 0.0  # all certificates issued after this time are under that root
     lifetime: float = 0.0  # how long workloads may use an older certificate
     behind: bool = False  # some ConfigMaps in the cluster do not have the current roots yet
+    listed: tuple[ListedDomain, ...] = ()
+    signs: bool = False  # peerd signs for all ztunnels of the cluster, so `listed` has an effect on them
+    standalone: bool = False  # it has no istiod, so ztunnels answer for its waypoints too
+
+    @property
+    def own_roots(self) -> tuple[Root, ...]:
+        """The roots of the cluster's own trust domain, which come first."""
+        return tuple(each for each in self.roots if each.trust_domain == self.roots[0].trust_domain)
 
 
 class PeerInfo(Record, frozen=True):

@@ -63,6 +63,12 @@ TRUST_DOMAIN = Form(
     "write only the name, such as cluster.local",
     255,
 )
+SHA256 = Form(
+    r"([0-9A-Fa-f]{2}:?){32}",
+    "is not a SHA-256",
+    "write the 64 hex digits that `peerd certs show` prints",
+    96,
+)
 CLUSTER_ID = Form(
     rf"{_PART}(/{_PART})*",
     "is not a cluster id",

@@ -7,6 +7,9 @@ from peerd.model.record import Record
 
 _SCHEME = "spiffe://"
 
+PLACEHOLDER_NAMESPACE = "_placeholder_"
+"""No namespace can have this name. No policy for `prefix*` or `*suffix` of a namespace matches it."""
+
 
 class SpiffeId(Record, frozen=True, order=True):
     """`spiffe://<trust domain>/ns/<namespace>/sa/<service account>`, the only form that Istio uses."""
@@ -19,8 +22,18 @@ class SpiffeId(Record, frozen=True, order=True):
         return f"{_SCHEME}{self.trust_domain}/ns/{self.namespace}/sa/{self.service_account}"
 
 
+def placeholder(trust_domain: str) -> str:
+    """Return the URI that lets a certificate pass the ztunnels of another trust domain (decision D63)."""
+    return str(SpiffeId(trust_domain, PLACEHOLDER_NAMESPACE, "_"))
+
+
 def parse_spiffe_id(uri: str) -> SpiffeId:
-    """Raises ValueError unless *uri* is `spiffe://<td>/ns/<ns>/sa/<sa>` with three non-empty parts."""
+    """Raises ValueError unless *uri* is `spiffe://<td>/ns/<ns>/sa/<sa>` with three non-empty parts.
+
+    A placeholder is refused, too: it is nobody's identity.
+    """
+    if f"/ns/{PLACEHOLDER_NAMESPACE}/" in uri:
+        raise ValueError(f"{uri!r} is a placeholder, not an identity")
     if uri.startswith(_SCHEME):
         match uri.removeprefix(_SCHEME).split("/"):
             case [trust_domain, "ns", namespace, "sa", account] if trust_domain and namespace and account:

@@ -1,5 +1,6 @@
 """Escape text that comes from users, callers and peers, so that the text cannot control a terminal."""
 
+import datetime as dt
 import re
 
 import msgspec
@@ -31,3 +32,10 @@ def printable_json(body: bytes) -> bytes:
 
 def json_lines(value: object) -> bytes:
     return printable_json(msgspec.json.format(msgspec.json.encode(value), indent=2)) + b"\n"
+
+
+def moment(seconds: float) -> str:
+    try:
+        return f"{dt.datetime.fromtimestamp(seconds, dt.UTC):%Y-%m-%d %H:%M:%S} UTC"
+    except (OverflowError, ValueError, OSError):  # another cluster sent an invalid time
+        return "an unknown time"

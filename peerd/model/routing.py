@@ -50,6 +50,9 @@ class Reason(StrEnum):
     NO_GATEWAY = "no-gateway"
     WAYPOINT_DOWN = "waypoint-down"
     NO_WAYPOINT = "no-waypoint"
+    UNTRUSTED = "untrusted"
+    RENEWING = "renewing"
+    OTHER_CA = "other-ca"
 
     @property
     def text(self) -> str:
@@ -67,8 +70,13 @@ _TEXTS = {
     Reason.NO_GATEWAY: "has no known east-west gateway",
     Reason.WAYPOINT_DOWN: "has a waypoint without a ready Pod",
     Reason.NO_WAYPOINT: "has no waypoint that could replace ours",
+    Reason.UNTRUSTED: "has a trust domain or root that is not listed on both sides",
+    Reason.RENEWING: "has a new trust domain or root, which not all proxies have yet",
+    Reason.OTHER_CA: "has a trust domain or root that needs certificates from peerd's own CA",
 }
-_BROKEN = frozenset({Reason.UNREACHABLE, Reason.NO_GATEWAY, Reason.WAYPOINT_DOWN})
+REFUSALS = frozenset({Reason.UNTRUSTED, Reason.RENEWING, Reason.OTHER_CA})
+"""The reasons why a cluster would refuse our certificates (trust_domains.py)."""
+_BROKEN = REFUSALS | {Reason.UNREACHABLE, Reason.NO_GATEWAY, Reason.WAYPOINT_DOWN}
 _AVOIDED = _BROKEN | {Reason.RECOVERING, Reason.STALE}
 
 

@@ -49,6 +49,9 @@ ADVICE: dict[str, Advice] = {
         " or configure Prometheus to read the metrics of ztunnels."
     ),
     "drift": Advice("Correct the addresses of the Gateway: `peerd multicluster link`.", "drift"),
+    "trust": Advice(
+        "The status of the link's Gateway says what is missing, or when calls will work.", "trust"
+    ),
     "imports": Advice("Correct the refused resources in the peer's cluster. `/debug/peers` lists them all."),
     "services": Advice("Look at the Pods, and at `kubectl describe service` in each cluster.", "services"),
     "services-unreachable": Advice("The cluster's row under Peers says what does not answer.", "calls"),

@@ -7,7 +7,7 @@ from typing import Any
 from peerd import __version__
 from peerd.identity.holders import Outdated
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import GatewayNamespaces, PeerInfo, SharedView
+from peerd.model.federation import GatewayNamespaces, ListedDomain, PeerInfo, SharedView
 from peerd.model.gateway_history import host_port_text
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
@@ -73,6 +73,8 @@ class CertificatesView(Record, frozen=True):
     roots: tuple[CertificateView, ...] = ()
     root: str = ""
     outdated: tuple[Outdated, ...] = ()
+    roots_pem: str = ""  # of our own trust domain
+    listed: tuple[ListedDomain, ...] = ()
 
 
 class WorkView(Record, frozen=True):
@@ -165,6 +167,8 @@ _DATA_PLANE = {
     Path.RECOVERING: "reachable",
     Path.UNREACHABLE: "unreachable",
     Path.SAME_NETWORK: "not needed",
+    Path.UNTRUSTED: "untrusted",
+    Path.RENEWING: "renewing",
 }
 
 
@@ -282,14 +286,28 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
                 _certificate(each) | {"trustDomain": each.trust_domain}
                 for each in snapshot.certificates.roots
             ],
+            "rootsPem": snapshot.certificates.roots_pem,
             "outdated": [
                 {"holder": each.holder, "certificates": each.certificates, "until": time_text(each.until)}
                 for each in snapshot.certificates.outdated
             ],
         },
+        "trustedDomains": listed_domains(snapshot.certificates.listed),
         "gateway": _gateway(snapshot.info),
         "gatewayNamespaces": snapshot.gateway_namespaces,
     }
+
+
+def listed_domains(listed: tuple[ListedDomain, ...]) -> list[dict[str, Any]]:
+    return [
+        {
+            "name": each.name,
+            "root": each.root,
+            "renewedAt": time_text(each.renewed_at),
+            "gatewaysBehind": each.gateways_behind,
+        }
+        for each in listed
+    ]
 
 
 def _gateway(info: PeerInfo | None) -> dict[str, Any]:

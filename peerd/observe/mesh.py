@@ -10,7 +10,7 @@ import msgspec
 from peerd.identity.rotation import Member
 from peerd.model.federation import Neighbour, SharedView, Trust
 from peerd.model.identity import CallerKind
-from peerd.observe.debug import Snapshot, time_text
+from peerd.observe.debug import Snapshot, listed_domains, time_text
 from peerd.peering.core.members import VIEW_CAPABILITY
 from peerd.peering.core.resources import decode_view
 from peerd.peering.core.session import PeerState
@@ -130,6 +130,7 @@ def _trust(trust: Trust) -> dict[str, Any]:
         "issuerSince": time_text(trust.issuer_since),
         "lifetimeSeconds": trust.lifetime,
         "behind": trust.behind,
+        "listed": listed_domains(trust.listed),
         "roots": [
             {
                 "keySha256": each.key_sha256,

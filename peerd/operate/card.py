@@ -56,6 +56,7 @@ class CertificatesCard(_Part, frozen=True):
 
     issuer: str
     roots: tuple[str, ...]
+    roots_pem: str = ""  # the roots themselves, for a cluster that approves them
 
 
 class Card(_Part, frozen=True):

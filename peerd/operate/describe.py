@@ -54,10 +54,7 @@ async def describe(cluster: Cluster, overview: Overview) -> Card:
         ),
         certificates=CertificatesCard(
             issuer=overview.certificates.chain[0].key_sha256 if overview.certificates.chain else "",
-            roots=roots_of(overview, overview.trust_domain),
+            roots=overview.roots_of(overview.trust_domain),
+            roots_pem=overview.certificates.roots_pem,
         ),
     )
-
-
-def roots_of(overview: Overview, trust_domain: str) -> tuple[str, ...]:
-    return tuple(each.key_sha256 for each in overview.certificates.roots if each.trust_domain == trust_domain)

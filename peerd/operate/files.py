@@ -33,17 +33,19 @@ class File(Record, frozen=True):
         return f"{object_name(self.cluster)}.yaml"
 
 
-def files(links: Iterable[PlannedLink], *, values: bool) -> list[File]:
+def files(links: Sequence[PlannedLink], *, values: bool) -> list[File]:
     """Return one file for each cluster: manifests or, with *values*, Helm values for the chart `peering`."""
     by_cluster: dict[str, list[PlannedLink]] = {}
     for link in links:
         by_cluster.setdefault(link.side.name, []).append(link)
-    return [(_values if values else _manifests)(planned[0].side, planned) for planned in by_cluster.values()]
-
-
-def _manifests(side: Side, links: Sequence[PlannedLink]) -> File:
-    trees = {str(tree["metadata"]): tree for link in links for tree in link.manifests}
-    return to_apply(side.name, side.cluster, list(trees.values()))
+    if values:
+        return [_values(planned[0].side, planned) for planned in by_cluster.values()]
+    trees: dict[str, tuple[Side, dict[str, Mapping[str, Any]]]] = {}
+    for link in links:
+        additions = [(each.side, each.manifest) for each in link.additions]
+        for side, tree in (*additions, *((link.side, each) for each in link.manifests)):
+            trees.setdefault(side.name, (side, {}))[1][str(tree["metadata"])] = tree
+    return [to_apply(name, side.cluster, list(own.values())) for name, (side, own) in trees.items()]
 
 
 def to_apply(name: str, cluster: Cluster, trees: Sequence[Mapping[str, Any]]) -> File:

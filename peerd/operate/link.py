@@ -5,20 +5,23 @@ from collections.abc import Callable, Sequence
 
 from peerd.kube.resources import GATEWAY
 from peerd.model.record import Record
+from peerd.model.trust_domains import CALLS_WORK_FROM
 from peerd.operate import manifests
 from peerd.operate.apply import apply_gateway
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
-from peerd.operate.describe import describe, roots_of
+from peerd.operate.describe import describe
 from peerd.operate.errors import Attempt, NotDoneError
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.links import Side, read_sides
 from peerd.operate.trees import NAMESPACE, Tree, conditions, key_of
+from peerd.operate.trust import Addition, Consent, add, check_consent, of_card, of_overview, plan_trust
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
 from peerd.publish.link_manifests import ISSUER, link_name
 
 _LOOK_SECONDS = 1.0
 _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
+_RENEWING = f"{DATA_PLANE} is False: {CALLS_WORK_FROM}"
 
 
 class Wanted(Record, frozen=True):
@@ -32,17 +35,20 @@ class Wanted(Record, frozen=True):
     cards: tuple[Card, ...] = ()
     namespace: str = ""
     pin: bool = False
+    consent: Consent = Consent()
 
 
 class PlannedLink(Record, frozen=True):
     """A link from `side` to `card`.
 
     `manifests` ends with the Gateway. If the Namespace does not exist yet, its manifest comes first.
+    `additions` are the trust domains that either cluster must list first.
     """
 
     side: Side
     card: Card
     manifests: tuple[Tree, ...]
+    additions: tuple[Addition, ...] = ()
 
     @property
     def gateway(self) -> Tree:
@@ -59,19 +65,29 @@ async def plan_links(clusters: Sequence[Cluster], wanted: Wanted, attempt: Attem
     for target in dict.fromkeys(target for _, target in wanted.pairs if target in sides):
         with attempt():
             own[target] = await describe(sides[target].cluster, sides[target].overview)
-    wishes = [(source, own[target]) for source, target in wanted.pairs if target in own]
-    wishes += [(source, card) for source in sides for card in wanted.cards]
+    known = [of_overview(side.overview) for side in sides.values()]
+    check_consent(wanted.consent, [*known, *map(of_card, wanted.cards)])
+    wishes: list[tuple[str, Card, Side | None]] = [
+        (source, own[target], sides[target]) for source, target in wanted.pairs if target in own
+    ]
+    wishes += [(source, card, None) for source in sides for card in wanted.cards]
     planned = []
-    for source, card in wishes:
+    for source, card, far_side in wishes:
         if source in sides:
             with attempt():
-                planned.append(await plan(sides[source], card, wanted))
+                planned.append(await plan(sides[source], card, wanted, far_side))
     return planned
 
 
-async def plan(side: Side, card: Card, wanted: Wanted) -> PlannedLink:
-    """Return the link from *side* to the cluster of *card*; raises NotDoneError if they cannot be linked."""
+async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = None) -> PlannedLink:
+    """Return the link from *side* to the cluster of *card*; raises NotDoneError if they cannot be linked.
+
+    *far_side* is that cluster, if we have access to it. Even for a one-way link, it must trust *side*.
+    """
     check(side, card)
+    additions = plan_trust(side, of_card(card), wanted.consent)
+    if far_side is not None and wanted.consent != Consent():
+        additions += plan_trust(far_side, of_overview(side.overview), wanted.consent)
     links = side.links_to(card.cluster)
     present = next((link for link in links if wanted.namespace in {"", link.namespace}), None)
     if present is not None and present.automatic:
@@ -87,7 +103,9 @@ async def plan(side: Side, card: Card, wanted: Wanted) -> PlannedLink:
         pinned = False
     gateway = manifests.remote_gateway(name, namespace, card, side.overview, pin=wanted.pin or pinned)
     exists = present is not None or await side.cluster.client.get(NAMESPACE, "", namespace) is not None
-    return PlannedLink(side, card, (gateway,) if exists else (manifests.namespace(namespace), gateway))
+    return PlannedLink(
+        side, card, (gateway,) if exists else (manifests.namespace(namespace), gateway), additions
+    )
 
 
 def check(side: Side, card: Card) -> None:
@@ -96,17 +114,6 @@ def check(side: Side, card: Card) -> None:
             f'both clusters have the id "{side.name}": they are the same cluster, or one of them needs'
             " another clusterId in the values of the chart peerd"
         )
-    trusted = roots_of(side.overview, card.trust_domain)
-    if set(trusted) & set(card.certificates.roots):
-        return
-    if card.trust_domain == side.overview.trust_domain:
-        fix = (
-            "give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
-            " or add the other cluster's root (`peerd certs rotate`)"
-        )
-    else:
-        fix = f"add it to caCertificates of the mesh configuration, with trustDomains [{card.trust_domain}]"
-    raise NotDoneError(f'cluster "{side.name}" does not trust the root of cluster "{card.cluster}"; {fix}')
 
 
 def choose_namespace(side: Side, card: Card, wanted: str) -> str:
@@ -129,6 +136,8 @@ def choose_namespace(side: Side, card: Card, wanted: str) -> str:
 async def write(link: PlannedLink, say: Callable[[str], None]) -> None:
     """Raises NotDoneError if the link needs changes but a deployment tool owns it."""
     side, card = link.side, link.card
+    for addition in link.additions:
+        await add(addition, say)
     outcome = await apply_gateway(side.cluster, side.name, link.manifests, say)
     say(
         f'Gateway {link} applied to cluster "{side.name}" pointing to cluster "{card.cluster}"'
@@ -150,7 +159,11 @@ async def wait(links: Sequence[PlannedLink], patience: float, say: Callable[[str
             metadata = link.gateway["metadata"]
             tree = await link.side.cluster.client.get(GATEWAY, metadata["namespace"], metadata["name"])
             direction = f'"{link.side.name}" to "{link.card.cluster}"'
-            if problem := problem_of(tree or {}):
+            problem = problem_of(tree or {})
+            if problem.startswith(_RENEWING):  # that may take hours
+                waiting.remove(link)
+                say(f"{direction}: connected and in sync; {problem.partition(': ')[2]}")
+            elif problem:
                 problems.append(f"{direction}: {problem}")
             else:
                 waiting.remove(link)

@@ -25,6 +25,14 @@ class Certificates(_Part, frozen=True):
 
     chain: tuple[Certificate, ...] = ()
     roots: tuple[Certificate, ...] = ()
+    roots_pem: str = ""  # of its own trust domain
+
+
+class TrustedDomain(_Part, frozen=True):
+    """An entry of the cluster's list. `root` is a SHA-256, or empty for the cluster's own roots."""
+
+    name: str
+    root: str = ""
 
 
 class Entrance(_Part, frozen=True):
@@ -59,6 +67,19 @@ class Overview(_Part, frozen=True):
     gateway_namespaces: GatewayNamespaces
     cluster_domain: str = "cluster.local"
     token_audience: str = "istio-ca"  # noqa: S105 (not a secret)
+    trusted_domains: tuple[TrustedDomain, ...] | None = None  # None: its peerd is too old for the list
+
+    def roots_of(self, trust_domain: str) -> tuple[str, ...]:
+        """Return the SHA-256 of the roots that the CA or the mesh configuration has for *trust_domain*."""
+        return tuple(each.key_sha256 for each in self.certificates.roots if each.trust_domain == trust_domain)
+
+    def trusted_roots(self, trust_domain: str) -> set[str]:
+        """Return the same, and also the roots under which *trust_domain* is listed."""
+        roots = set(self.roots_of(trust_domain))
+        for each in self.trusted_domains or ():
+            if each.name == trust_domain:
+                roots.update((each.root,) if each.root else self.roots_of(self.trust_domain))
+        return roots
 
 
 async def read_overview(cluster: Cluster) -> Overview:

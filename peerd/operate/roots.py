@@ -6,7 +6,7 @@ from cryptography import x509
 
 from peerd.identity.pem import name_of
 from peerd.identity.rotation import Member, Obstacle, Urgency, before_signing
-from peerd.model.federation import Root, Trust
+from peerd.model.federation import ListedDomain, Root, Trust
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, find_replicas, read_page, searched
 from peerd.operate.times import seconds_of
@@ -108,4 +108,8 @@ def _trust(trust: Tree) -> Trust:
         seconds_of(trust["issuerSince"]),
         trust["lifetimeSeconds"],
         trust["behind"],
+        tuple(
+            ListedDomain(each["name"], each["root"], seconds_of(each["renewedAt"]))
+            for each in trust.get("listed", ())
+        ),
     )

@@ -15,8 +15,8 @@ class PeerAuthorizer:
     """Accepts control planes by identity and issuer.
 
     An identity is accepted if it has the namespace and service account of our own control plane, and its
-    trust domain is ours or one of *trust_domains*. A peer with such an identity can link to us even if we
-    have no Gateway for that peer. An identity is also accepted if one of our Gateways names it.
+    trust domain is ours, one of *trust_domains* or *listed*. A peer with such an identity can link to us even
+    if we have no Gateway for that peer. An identity is also accepted if one of our Gateways names it.
 
     *own* returns our present identity, which may change: the mesh can move to another trust domain.
 
@@ -31,7 +31,9 @@ class PeerAuthorizer:
         trust_domains: Iterable[str] = (),
         *,
         answered: Callable[[ObjectKey], bool] = lambda _gateway: False,
+        listed: Callable[[], Iterable[str]] = tuple,
     ) -> None:
+        self._listed = listed
         self._cluster = cluster
         self._own = own
         self._trust_domains = frozenset(trust_domains)
@@ -94,7 +96,7 @@ class PeerAuthorizer:
         own = self._own()
         return frozenset(
             SpiffeId(domain, own.namespace, own.service_account)
-            for domain in {own.trust_domain, *self._trust_domains}
+            for domain in {own.trust_domain, *self._trust_domains, *self._listed()}
         )
 
     def _check(self, hello: Hello, certificate: PeerCertificate, *issuers: str) -> None:

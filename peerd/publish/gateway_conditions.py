@@ -47,6 +47,8 @@ class Path(Enum):
     REACHED = ("Reached", "True")  # a gateway with the expected identity answers on port 15008
     RECOVERING = ("Recovering", "True")  # it answers again, but is not stable yet
     UNREACHABLE = ("Unreachable", "False")  # no gateway (on our network: no Pod) answers with its identity
+    UNTRUSTED = ("Untrusted", "False")  # the peer would refuse our ztunnels' certificates
+    RENEWING = ("Renewing", "False")  # the same, until all proxies have a new trust domain or root
 
 
 class PathFacts(Record, frozen=True):

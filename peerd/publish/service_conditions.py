@@ -10,7 +10,7 @@ from peerd.derive.names.service_exports import FAILED, MISSING, TYPE
 from peerd.limits import STATUS_NAMES, hit
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
-from peerd.model.routing import Effect, Reason
+from peerd.model.routing import REFUSALS, Effect, Reason
 from peerd.publish.conditions import Condition, false, problem, true
 
 FEDERATED = "peering.peerd.io/Federated"
@@ -26,7 +26,7 @@ NO_WAY = "NoWay"
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, CONFLICT)
 
 _ROUTED_REASONS = (NO_WAY, "NoEndpoints", "Moved", "AsUsual")  # the worst is first
-_MARKED = frozenset({Reason.UNREACHABLE, Reason.NO_GATEWAY})
+_MARKED = REFUSALS | {Reason.UNREACHABLE, Reason.NO_GATEWAY}
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
     "spec.trafficDistribution": "TrafficDistributionConflict",

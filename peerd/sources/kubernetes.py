@@ -18,6 +18,7 @@ from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.messages import ObjectVersion
 from peerd.kube.reflector import Reflector, Target
 from peerd.kube.resources import CRL_CONFIG_MAP, resource_of
+from peerd.model import trust_domains
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GENERATED_KINDS, GENERATED_LABEL, GENERATED_PREFIX, is_generated
@@ -105,7 +106,10 @@ class KubernetesSource:
         names = ["istio", CRL_CONFIG_MAP]
         if self._revision:
             names.append(f"istio-{self._revision}")
-        return tuple(Target(versions, self._system_namespace, f"metadata.name={name}") for name in names)
+        return (
+            *(Target(versions, self._system_namespace, f"metadata.name={name}") for name in names),
+            Target(versions, self._system_namespace, label_selector=f"{trust_domains.LABEL}=true"),
+        )
 
 
 class Batcher:

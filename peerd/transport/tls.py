@@ -134,11 +134,13 @@ def shared_client_context(material: TlsMaterial) -> ssl.SSLContext:
     return context
 
 
-def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMaterial) -> PeerCertificate:
+def peer_certificate(
+    connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMaterial, *, first_uri: bool = False
+) -> PeerCertificate:
     """Check and return the far end's certificate on an established connection.
 
     The issuer comes from the chain that OpenSSL *verified*. The chain that the far end sent is not used,
-    because it may contain unverified certificates.
+    because it may contain unverified certificates. With *first_uri*, further URI SANs are ignored.
 
     Raises TlsError if the leaf certificate is missing, is a CA, has several URI SANs, or was issued under a
     root that is not trusted for its trust domain.
@@ -151,6 +153,7 @@ def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMat
         raise TlsError("the far end's certificate is itself a CA; it must be a leaf that a CA has issued")
     names = extension(leaf, x509.SubjectAlternativeName)
     uris = () if names is None else tuple(names.get_values_for_type(x509.UniformResourceIdentifier))
+    uris = uris[:1] if first_uri else uris
     if len(uris) > 1:
         # An X.509 SVID has exactly one URI. With several, a check of one URI would miss the others.
         raise TlsError(f"the far end's certificate names several identities: {', '.join(uris)}")

@@ -135,7 +135,7 @@ def apply(shell, *manifests):
     shell.run("kubectl apply --filename manifest.yaml")
 
 
-def _definitions():
+def definitions():
     command = ["go", "list", "-m", "-f", "{{.Dir}}", "sigs.k8s.io/gateway-api"]
     done = subprocess.run(command, cwd=ISTIO, capture_output=True, text=True, check=True)
     return Path(done.stdout.strip()) / "config/crd/standard"
@@ -169,7 +169,7 @@ def condition(shell, service):
 
 @pytest.mark.parametrize("mode", ["split", "beside"])
 async def test_calls_between_clusters_match_the_documented_table(two_api_servers, clusters, mode):
-    istio = Istio(ISTIO, ISTIO / "out", _definitions(), mode)
+    istio = Istio(ISTIO, ISTIO / "out", definitions(), mode)
     meshes: list[Ambient] = []
     try:
         installed = await install_with_helm(two_api_servers, clusters, istio)

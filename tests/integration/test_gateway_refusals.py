@@ -4,12 +4,17 @@ import asyncio
 import contextlib
 import json
 import ssl
+import time
 
 import pytest
 
 from peerd.demo.hbone import Caller, tunnel_through
 from peerd.demo.pipes import HboneError, RefusedError, SocketPipe, TlsPipe, Tunnel
-from peerd.identity import ca_create
+from peerd.identity import ca_create, pem
+from peerd.identity.certificate_signer import Additions, sign_request
+from peerd.model.identity import placeholder
+from peerd.transport.tls import TlsMaterial
+from tests.support.builders import cas
 from tests.support.builders.identities import cluster_bundle, material, new_root
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster
 from tests.support.rigs.peerds import PATIENCE
@@ -107,6 +112,26 @@ async def test_another_trust_domain_is_admitted_where_its_roots_are_handed_over(
     await until_denied(west.replicas[0], "unable_to_get_local_issuer")
     await until_denied(west.replicas[0], "no_trust_bundle")
     assert west.receivers[f"{west.block}.10"].served == []
+
+
+async def test_a_placeholder_does_not_let_a_caller_in(west):
+    """Both callers have a placeholder in the gateway's trust domain. The gateway lists only one's own."""
+    west.own_gateway(1, 2)
+    gateway = await west.replica(2, **{"trusted-domains": "listed.example"})
+    key, additions = pem.new_key(), Additions((placeholder("cluster.local"),))
+    for domain in ("other.example", "listed.example"):
+        identity = f"spiffe://{domain}/ns/web/sa/front"
+        *chain, roots = sign_request(
+            west.bundle(), cas.csr(key), identity, 0, time.time(), additions=additions
+        )
+        shown = TlsMaterial("".join(chain).encode(), pem.write_key(key), roots.encode())
+        caller = Caller(gateway.hbone, shown, GATEWAY_IDENTITY, "east-net")
+        with contextlib.suppress(HboneError, OSError):  # the Pod makes its own check
+            await caller.request(f"{HOST}:80", REVIEWS, b"hello")
+        await caller.close()
+    await until_denied(gateway, "no_trust_bundle")
+    (passed,) = await gateway.until_logged(route="exported")
+    assert passed["src.identity"].startswith("spiffe://listed.example/ns/web/sa/front,")
 
 
 async def test_plain_http_and_no_certificate_are_refused_by_tls(west):

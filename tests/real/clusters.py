@@ -3,9 +3,13 @@
 import json
 import os
 import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property
+from pathlib import Path
+
+import yaml
 
 NAMESPACE = os.environ.get("PEERD_TEST_NAMESPACE") or "peerd-test"
 SYSTEM = os.environ.get("PEERD_TEST_SYSTEM_NAMESPACE") or "istio-system"
@@ -95,6 +99,11 @@ class Cluster:
         arguments = self.peerd()["spec"]["template"]["spec"]["containers"][0]["args"]
         (name,) = (each.partition("=")[2] for each in arguments if each.startswith("--cluster-id="))
         return name
+
+    def trust_domain(self):
+        """Return the trust domain, as the cluster's card has it."""
+        command = [str(Path(sys.prefix, "bin/peerd")), "multicluster", "card", "--context", self.context]
+        return yaml.safe_load(subprocess.check_output(command, timeout=120))["trustDomain"]
 
     def link_to(self, other):
         """Return this cluster's Gateway for the cluster *other*."""

@@ -240,6 +240,29 @@ Control planes of all clusters have: says what is not protected
 If a Gateway pins that key:
   - tests/integration/test_peer_identity.py::test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart
 The pin does not protect traffic: says what is not protected
+For example, west lists east.example.com:
+  - tests/real/test_trust_domains.py::test_all_clusters_call_each_other_and_a_policy_tells_them_apart
+A certificate that a ztunnel holds:
+  - tests/unit/identity/test_trusted_domains.py::test_only_ztunnels_get_placeholders_and_approved_roots
+Only ConfigMaps in the system namespace:
+  - tests/unit/identity/test_trusted_domains.py::test_only_labelled_config_maps_of_the_system_namespace_count
+  - tests/unit/derive/test_trust_domains_of_peers.py::test_what_a_peer_announces_does_not_extend_our_list
+No workload can own a placeholder:
+  - tests/unit/identity/test_trusted_domains.py::test_nobody_owns_a_placeholder
+A placeholder does not pass for:
+  - tests/e2e/test_real_trust_domains.py::test_a_placeholder_does_not_pass_for_a_caller_at_a_waypoint_or_sidecar
+A gateway verifies a caller against:
+  - tests/integration/test_gateway_refusals.py::test_a_placeholder_does_not_let_a_caller_in
+This is not protected. Under a common root: says what is not protected
+For example, east runs peerd multicluster link --peer:
+  - tests/e2e/test_real_trust_domains.py::test_clusters_without_a_common_root_call_each_other_once_both_approve
+A root in a card is:
+  - tests/unit/operate/test_trust.py::test_another_root_must_be_approved_by_its_key
+  - tests/unit/operate/test_trust.py::test_a_card_cannot_pass_another_root_for_the_approved_one
+peerd and its gateways accept an approved:
+  - tests/unit/identity/test_trusted_domains.py::test_control_planes_accept_a_root_only_for_the_trust_domain_that_it_is_listed_for
+  - tests/unit/gateway/test_envoy_secrets.py::test_each_trust_domain_is_admitted_under_its_own_roots_alone
+An approved root can sign any: says what is not protected
 Treat the token of peerd's account: advice
 read the mesh's objects, write status:
   - tests/integration/test_rbac.py::test_every_right_is_used_and_nothing_is_refused

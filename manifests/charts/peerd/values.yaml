@@ -14,6 +14,10 @@ network: ""
 # If empty, the trust domain of the mesh configuration is used, or else cluster.local.
 trustDomain: ""
 
+# Other trust domains whose workloads call ours, or are called by ours (docs/identity.md). Write a name, or for a cluster
+# with a root of its own {name: ..., roots: PEM}. Our own trust domain may be in the list.
+trustedDomains: []
+
 # The cluster's DNS domain, if it is not cluster.local. Set the same in the ztunnels' variable CLUSTER_DOMAIN.
 clusterDomain: ""
 

@@ -14,7 +14,7 @@ from peerd.derive.combined.takeovers import Takeovers
 from peerd.derive.imports.imported_services import Import, Imports, definition_of, same_description
 from peerd.derive.imports.narrow_imports import NarrowImports
 from peerd.derive.imports.network_gateways import NetworkGateways
-from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.pod_facts import PodName
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
@@ -46,6 +46,7 @@ from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
+from peerd.model.trust_domains import Admission
 
 
 class Membership(Record, frozen=True):
@@ -77,6 +78,7 @@ class GlobalServices:
         hostnames: Hostnames,
         gateways: NetworkGateways,
         views: Input[str, PeerView],
+        admissions: Collection[str, Admission],
         imports: Input[tuple[str, str], FederatedService],
         imported_workloads: Input[tuple[str, str], Workload],
         allocations: Input[str, Allocation],
@@ -127,6 +129,7 @@ class GlobalServices:
             segments=segments,
             gateways=gateways,
             views=views,
+            admissions=admissions,
             imports=imports,
             endpoints=imported_workloads,
         )

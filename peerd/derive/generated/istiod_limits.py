@@ -7,16 +7,19 @@ from peerd.derive.generated.names import service_entry_name
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
 from peerd.derive.labels import USE_WAYPOINT
-from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scope import TAKEOVER
 from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.derive.problems import keyed, name_of, warning
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import Trust
 from peerd.model.generated import Generate, IstiodFlags
 from peerd.model.kube.istio import AuthorizationPolicy
+from peerd.model.trust_domains import Party
 
 
 def check_flags(flags: IstiodFlags, generate: Generate) -> dict[str, Diagnostic]:
@@ -117,6 +120,42 @@ class PolicyTargets:
         return keyed((warning(where, "spec.targetRefs", text, f"add ServiceEntry {entries}"),), "targets")
 
 
+class MisreadPolicies:
+    """Reports the rules that waypoints and sidecars misread because certificates have placeholders (D63)."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        mesh: Mesh,
+        policies: Input[str, AuthorizationPolicy],
+        trust: Collection[str, Trust],
+        of_peers: Collection[str, tuple[str, ...]],
+        sidecars: Collection[str, Total],
+    ) -> None:
+        self._mesh = mesh
+        self._trust = trust
+        self._of_peers = of_peers
+        self._domains = engine.derive("trust domains in certificates", mesh.facts, self._find_domains)
+        namespaces = engine.derive("namespaces that have sidecars", sidecars, lambda _c, _k, _total: True)
+        self._sidecars = engine.index("sidecars in scope", namespaces, lambda name, _has: (name, ONLY))
+        self.diagnostics = engine.derive_many("misread policies", policies, self._check)
+
+    def _find_domains(self, ctx: Context, _key: str, mesh: MeshFacts) -> frozenset[str] | None:
+        own = Party("", mesh.identity_domain, ctx.get(self._trust, ONLY) or Trust())
+        return frozenset((*own.in_certificates, *ctx.find(self._of_peers, ONLY))) or None
+
+    def _check(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> dict[str, Diagnostic]:
+        domains, namespace = ctx.get(self._domains, ONLY), policy.metadata.namespace
+        if domains is None:
+            return {}
+        scope = ONLY if namespace == self._mesh.of(ctx).config.root_namespace else namespace
+        has_sidecars = ctx.get(self._sidecars, scope) is not None
+        if policy.spec.target_refs or policy.spec.target_ref or has_sidecars:
+            return keyed(find_misread_rules(policy, domains), "placeholders")
+        return {}
+
+
 class SidecarCallers:
     """If there are imports, reports namespaces with sidecars. Sidecars cannot call remote ambient Pods."""
 
@@ -133,7 +172,9 @@ class SidecarCallers:
         self._has_sidecars = engine.derive(
             "whether sidecars are offered", offered, lambda _c, _k, _total: True
         )
-        sidecars = engine.aggregate("sidecars by namespace", workloads, _namespace_of_sidecar)
+        self.by_namespace = sidecars = engine.aggregate(
+            "sidecars by namespace", workloads, _namespace_of_sidecar
+        )
         self.diagnostics = engine.derive_many("namespaces with sidecars", sidecars, self._check)
 
     def _check(self, ctx: Context, namespace: str, _total: Total) -> dict[str, Diagnostic]:

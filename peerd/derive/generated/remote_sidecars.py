@@ -44,7 +44,13 @@ class RemoteSidecars:
         self._gateways = gateways
         self._routing = routing
         imports = global_services.imports
-        self._ranks = Ranks(engine, global_services, lambda service: service.sidecars, "sidecars")
+        self._ranks = Ranks(
+            engine,
+            global_services,
+            lambda service: service.sidecars,
+            "sidecars",
+            lambda imported: imported.origin.admission.envoy_to_envoy,
+        )
         self.table = engine.derive_many("remote sidecars", imports, self._workloads)
         peers = engine.aggregate("peers with sidecars", (imports,), _peer_of)
         self.diagnostics = engine.derive_many("remote sidecars without an address", peers, self._check)
@@ -68,7 +74,7 @@ class RemoteSidecars:
                 ),
             )
             for to in self._global_services.served_names(ctx, imported)
-            if not self._has_waypoint(ctx, to.service)
+            if not self._routing.has_waypoint(ctx, to.service)
         )
         route, services = self._routing.choose(ctx, imported, names, self._ranks)
         workloads: dict[str, Workload] = {}
@@ -94,11 +100,6 @@ class RemoteSidecars:
                     sidecar=True,
                 )
         return workloads
-
-    def _has_waypoint(self, ctx: Context, key: str) -> bool:
-        names = self._global_services
-        service = ctx.get(names.local_wire, key) or ctx.get(names.wire, key)
-        return service is not None and (service.waypoint is not None or bool(service.weighted_waypoints))
 
     def _check(self, ctx: Context, peer: tuple[str, str, str], _total: Total) -> dict[str, Diagnostic]:
         gateway, cluster, network = peer

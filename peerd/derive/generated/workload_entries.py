@@ -30,6 +30,7 @@ class _Origin(Record, frozen=True):
     # The service account that all endpoints share, if it is in the service's own namespace. Otherwise empty.
     account: str
     ip_family: IPFamilies
+    refuses_envoys: bool
 
 
 class GeneratedWorkloads:
@@ -75,6 +76,8 @@ class GeneratedWorkloads:
         }
         namespace = targets[0][0].namespace
         origin = self._origin(ctx, workload)
+        if origin is not None and origin.refuses_envoys and not workload.sidecar:
+            return {}  # only our ztunnels can call it, and they get it from peerd (D63)
         account = workload.service_account or ("" if origin is None else origin.account)
         entry = GeneratedWorkloadEntry(
             namespace=namespace,
@@ -106,7 +109,8 @@ def _origin(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Origin:
     identities = [parse_spiffe_id(identity) for identity in imported.service.identities]
     has_own_account = len(identities) == 1 and identities[0].namespace == imported.service.namespace
     account = identities[0].service_account if has_own_account else ""
-    return _Origin(imported.origin.cluster, imported.key, imported.origin.peer, account, imported.ip_family)
+    origin, refuses = imported.origin, imported.refusal_of_envoys is not None
+    return _Origin(origin.cluster, imported.key, origin.peer, account, imported.ip_family, refuses)
 
 
 def _address(workload: Workload, family: IPFamilies) -> str:

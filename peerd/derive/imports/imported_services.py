@@ -12,7 +12,7 @@ import msgspec
 from peerd.derive import labels
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
-from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.names.alias_templates import TemplateValues, accept_aliases
 from peerd.derive.names.clusterset import TEMPLATE
@@ -27,7 +27,8 @@ from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import Settings
 from peerd.model.record import Record, shared
-from peerd.model.routing import Health
+from peerd.model.routing import Health, Reason
+from peerd.model.trust_domains import Admission
 
 
 class Link(Record, frozen=True, order=True):
@@ -109,6 +110,7 @@ class Origin(Record, frozen=True):
     sidecar_port: int = 0  # the port on which the peer's gateways forward TLS to sidecars
     gateway_health: Health = Health.GOOD
     pod_health: Health = Health.GOOD  # only for a peer on our network
+    admission: Admission = Admission()
 
 
 class Import(Record, frozen=True):
@@ -134,6 +136,18 @@ class Import(Record, frozen=True):
         """The health of the way that this import's calls take."""
         return self.origin.pod_health if self.is_direct else self.origin.gateway_health
 
+    @property
+    def refusal(self) -> Reason | None:
+        """Why the peer would refuse our ztunnels' certificates."""
+        admission = self.origin.admission
+        return admission.ztunnel_to_waypoint if self.service.waypoint else admission.ztunnel_to_pod
+
+    @property
+    def refusal_of_envoys(self) -> Reason | None:
+        """The same for our waypoints and ingress gateways."""
+        admission = self.origin.admission
+        return admission.envoy_to_envoy if self.service.waypoint else admission.envoy_to_pod
+
 
 class Source(Record, frozen=True):
     """The peer behind a Gateway, and the services that the Gateway allows."""
@@ -157,6 +171,7 @@ class Imports:
         segments: Segments,
         gateways: NetworkGateways,
         views: Input[str, PeerView],
+        admissions: Collection[str, Admission],
         imports: Input[tuple[str, str], FederatedService],
         endpoints: Input[tuple[str, str], Workload],
     ) -> None:
@@ -169,7 +184,8 @@ class Imports:
         self._own_templates = (TEMPLATE,) if settings.service_exports else ()
         self._links = Links(engine, gateways=gateways, views=views)
         self._endpoints = engine.aggregate("endpoints of imports", (endpoints,), _imports_of)
-        joined = (views, gateways.health)
+        self._admissions = admissions
+        joined = (views, gateways.health, admissions)
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
         self._sources = engine.gradual("sources as imports see them", sources, _same_permissions, self._cost)
         self.table = engine.derive("imports", imports, self._import)
@@ -191,6 +207,7 @@ class Imports:
             source.origin,
             gateway_health=max(least, self._gateways.best_health(ctx, key, view.info.network)),
             pod_health=max(least, link.pods) if link is not None and source.origin.flat else least,
+            admission=ctx.same(self._admissions) or source.origin.admission,
         )
         return msgspec.structs.replace(source, origin=origin)
 
@@ -295,6 +312,7 @@ def _weighed_like(model: Origin, origin: Origin) -> Origin:
         locality=model.locality,
         gateway_health=model.gateway_health,
         pod_health=model.pod_health,
+        admission=model.admission,
     )
 
 

@@ -66,8 +66,14 @@ class Ranks:
     """The capacity of all imports, by the resource name of a name and by rank."""
 
     def __init__(
-        self, engine: Engine, names: GlobalServices, offered: Offered, callers: str = "callers"
+        self,
+        engine: Engine,
+        names: GlobalServices,
+        offered: Offered,
+        callers: str = "callers",
+        refusal: Callable[[Import], Reason | None] = lambda imported: imported.refusal,
     ) -> None:
+        self.refusal = refusal
         self.offered = offered
         # Imports that also serve a local name count once more, under that name.
         taken_over = engine.derive(
@@ -88,7 +94,11 @@ class Ranks:
 
     def _sums(self, imported: Import) -> _Sums:
         rank, capacity = rank_of(imported), count_healthy(self.offered(imported.service))
-        return () if rank is None else [((key, rank), capacity) for key in _keys(imported)]
+        return (
+            ()
+            if rank is None or self.refusal(imported)
+            else [((key, rank), capacity) for key in _keys(imported)]
+        )
 
     def _capacity(self, _key: tuple[str, str], imported: Import) -> _Sums:
         return [(place, capacity) for place, capacity in self._sums(imported) if capacity]
@@ -135,6 +145,12 @@ class Routing:
         """Return our own state: SERVING, NO_ENDPOINTS or WAYPOINT_DOWN. *service* is `<namespace>/<name>`."""
         return ctx.ask(self._own, (service, key))
 
+    def has_waypoint(self, ctx: Context, key: str) -> bool:
+        """Return whether a waypoint of this cluster makes the calls of a name."""
+        names = self._global_services
+        service = ctx.get(names.local_wire, key) or ctx.get(names.wire, key)
+        return service is not None and (service.waypoint is not None or bool(service.weighted_waypoints))
+
     def route(self, ctx: Context, imported: Import, key: str, ranks: Ranks | None = None) -> Route:
         """Return the route of an import for the name *key*. *ranks* are for other callers than ztunnels."""
         ranks = ranks or self.ranks
@@ -146,9 +162,12 @@ class Routing:
 
     def _by_rank(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> Route:
         rank, share = rank_of(imported), imported.origin.share
-        if rank is None:
+        refusal = ranks.refusal(imported)
+        if rank is None or refusal:
             is_last = not self._serves(ctx, imported, key) and not ranks.has(ctx, key)
-            return Route(Reason.NO_GATEWAY, 0, last=is_last)
+            return Route(refusal or Reason.NO_GATEWAY, 0, last=is_last)
+        if (refusal := imported.refusal_of_envoys) and self.has_waypoint(ctx, key):
+            return Route(refusal, 0, last=not self._serves(ctx, imported, key))
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
         if rank != DRAINED:
             reason = _REASON_OF_HEALTH.get(imported.health, reason)

@@ -144,8 +144,8 @@ def _text(network: str, locality: Locality, gateway: GatewayAddress) -> str:
     return "\0".join((network, locality.region, locality.zone, locality.subzone, place, port))
 
 
-# Gateway, cluster, trust domain, networks with capacity, and whether the calls need a gateway.
-_Origin = tuple[str, str, str, tuple[str, ...], bool]
+# Gateway, cluster, networks with capacity, and whether the calls need a gateway.
+_Origin = tuple[str, str, tuple[str, ...], bool]
 
 
 class RemoteEndpoints:
@@ -200,21 +200,9 @@ class RemoteEndpoints:
 
     def _check_origin(self, ctx: Context, origin: _Origin, _total: Total) -> dict[str, Diagnostic]:
         """Report why none of a peer's endpoints can be used. The warning appears on the peer's Gateway."""
-        peer, cluster, trust_domain, networks, needs_gateway = origin
+        peer, cluster, networks, needs_gateway = origin
         mesh, where = self._mesh.of(ctx), f"Gateway/{peer}"
         problems: list[Diagnostic] = []
-        if trust_domain != mesh.identity_domain:
-            # The receiving ztunnel accepts only callers of its own trust domain (wire-contract §3.4, D29).
-            problems.append(
-                warning(
-                    where,
-                    "metadata.annotations[gateway.istio.io/trust-domain]",
-                    f"cluster {cluster} has trust domain {trust_domain}, and this cluster has"
-                    f" {mesh.identity_domain}, so the ztunnels of {cluster} refuse requests"
-                    " from this cluster",
-                    "use one trust domain; only control planes and gateways can connect across trust domains",
-                )
-            )
         for network in networks:
             if network == mesh.network == "":
                 problems.append(
@@ -256,4 +244,4 @@ class RemoteEndpoints:
 def _origin(_key: tuple[str, str], imported: Import) -> Iterable[tuple[_Origin, int]]:
     networks = tuple(sorted({capacity.network for capacity in imported.service.capacity}))
     origin = imported.origin
-    yield (origin.peer, origin.cluster, origin.trust_domain, networks, not imported.is_direct), 1
+    yield (origin.peer, origin.cluster, networks, not imported.is_direct), 1

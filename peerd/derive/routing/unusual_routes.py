@@ -79,6 +79,7 @@ def _is_unusual(imported: Import) -> bool:
     return (
         imported.health is not Health.GOOD
         or imported.origin.share != WHOLE
+        or bool(imported.refusal or imported.refusal_of_envoys)
         or not count_healthy(imported.service.capacity)
     )
 

@@ -44,7 +44,7 @@ class Node(KubeObject, frozen=True):
 
 
 class ConfigMap(KubeObject, frozen=True):
-    """peerd reads only the ConfigMaps that hold the mesh configuration (decision D6) or revocation lists."""
+    """peerd reads only the ConfigMaps of the mesh configuration (D6), revocation lists and trust domains."""
 
     data: dict[str, str] = {}
 

@@ -155,6 +155,12 @@ def peer(snapshot: PeerSnapshot, whole: Snapshot) -> tuple[Finding, ...]:
         findings.append(Finding(Level.WARNING, "old address", snapshot.remote.outdated, "drift"))
     if path is Path.UNREACHABLE:
         findings.append(_silent(affected, flat=flat))
+    elif path is Path.UNTRUSTED:
+        text = f"it would refuse our certificates, because of its trust domain or root{_affected(affected)}"
+        findings.append(Finding(Level.ERROR, "untrusted", text, "trust"))
+    elif path is Path.RENEWING:
+        text = f"it gets calls when all proxies have the new trust domain or root{_affected(affected)}"
+        findings.append(Finding(Level.WARNING, "renewing", text, "trust"))
     elif path is Path.RECOVERING:
         text = "it answers again, and gets its calls back when it has been stable"
         findings.append(Finding(Level.WARNING, "recovering", text))

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from peerd.model.routing import Effect, Reason
+from peerd.model.routing import REFUSALS, Effect, Reason
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Level, Line, summary
 from peerd.operate.trees import Tree
@@ -15,6 +15,7 @@ _FIXES = {
     Reason.STALE: "the check `control` says which step of a connection fails",
     Reason.RECOVERING: "wait a minute",
     Reason.WAYPOINT_DOWN: "repair the waypoint of the Service",
+    **dict.fromkeys(sorted(REFUSALS), "the check `trust` says what the link to {cluster} needs"),
 }
 _FAULTS = {reason.value: reason for reason in _FIXES}
 

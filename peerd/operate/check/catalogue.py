@@ -3,7 +3,16 @@
 from collections.abc import Callable, Iterable
 
 from peerd.model.record import Record
-from peerd.operate.check import calls, certificates, components, control_planes, links, networks, services
+from peerd.operate.check import (
+    calls,
+    certificates,
+    components,
+    control_planes,
+    links,
+    networks,
+    policies,
+    services,
+)
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Level, Line, only
 
@@ -51,7 +60,7 @@ CHECKS = (
     Check("mesh", "Other Clusters Check", links.other_clusters, linked=True),
     Check("services", "Shared Services Check", services.services, linked=True),
     Check("trust", "Trust Domain Check", networks.trust, linked=True),
-    Check("policy", "Policy Check", services.policy, linked=True),
+    Check("policy", "Policy Check", policies.policy, linked=True),
     Check("versions", "Version Check", components.versions),
     Check("stale", "Stale Workloads Check", control_planes.stale),
 )

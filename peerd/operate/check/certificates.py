@@ -85,23 +85,25 @@ def _trusts(here: ClusterFacts, other: ClusterFacts) -> Iterator[Finding]:
         domain = other.overview("trustDomain")
     except UnknownError:
         return  # `_expiry` reports this
-    trusted = {root["keySha256"] for root in ours["roots"] if root["trustDomain"] == domain}
-    if not theirs.get("root") or theirs["root"] in trusted:
+    root, own_domain = theirs.get("root"), here.overview("trustDomain")
+    held = {each["trustDomain"] for each in ours["roots"] if each["keySha256"] == root}
+    listed = {each["root"] for each in here.listed if each["name"] == domain}
+    if not root or domain in held or root in listed or ("" in listed and own_domain in held):
         return
-    shared = domain == here.overview("trustDomain")
+    link = f"peerd multicluster link --contexts {here.context},{other.context}"
+    if own_domain in held:
+        text = f"{here.name} does not list {domain}, the trust domain of {other.name}"
+        yield Finding(Level.ERROR, text, works="calls inside each cluster", fix=f"{link} --add-trust-domains")
+        return
     yield Finding(
         Level.ERROR,
         f"{here.name} does not trust the root of {other.name}",
-        f"Secret/{here.system_namespaces[0]}/cacerts"
-        if shared
-        else f"ConfigMap/{here.system_namespaces[0]}/istio",
-        ROOTS_KEY if shared else "data.mesh: caCertificates",
-        reason=f"SHA-256 of its key: {theirs['root']}",
+        f"Secret/{here.system_namespaces[0]}/cacerts",
+        ROOTS_KEY,
+        reason=f"SHA-256 of its key: {root}",
         works="calls inside each cluster",
         fix="give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
-        " or add the other cluster's root (`peerd certs rotate`)"
-        if shared
-        else f"add that root with trustDomains [{domain}]",
+        f" or add the other cluster's root (`peerd certs rotate`), or approve it (`{link} --approve-root`)",
     )
 
 
@@ -145,7 +147,7 @@ def _outdated(here: ClusterFacts) -> Iterator[Finding]:
 def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
     """Yield a finding for each root that the ztunnels and gateways of a cluster need but do not have.
 
-    Only clusters of the same trust domain matter: ztunnels of different trust domains do not call each other.
+    Only clusters of the same trust domain matter. Approved roots reach ztunnels with their certificates.
     """
     try:
         own, domain = here.overview("certificates"), here.overview("trustDomain")
@@ -167,7 +169,7 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
             continue
         held = _keys(tree)
         for key, cluster in needed.items():
-            if key and key not in held:
+            if key and key not in held and all(each["root"] != key for each in here.listed):
                 yield Finding(
                     Level.ERROR,
                     f"ztunnels and gateways of {here.name} lack the root of {cluster}",

@@ -79,6 +79,11 @@ class ClusterFacts(Record, frozen=True):
         raise UnknownError(f"this cluster's peerd is too old to report its {name}; upgrade it")
 
     @property
+    def listed(self) -> list[Tree]:
+        """The trust domains that the operator has listed; raises UnknownError."""
+        return list(self.page("overview").get("trustedDomains", ()))
+
+    @property
     def name(self) -> str:
         try:
             return str(self.page("overview")["cluster"])

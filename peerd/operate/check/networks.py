@@ -6,12 +6,25 @@ from peerd.derive import labels
 from peerd.operate.check.facts import TRUST_DOMAIN, ClusterFacts, Mesh, UnknownError, variable
 from peerd.operate.check.findings import Finding, Level, Line, summary
 from peerd.operate.links import Link
-from peerd.operate.trees import Tree, annotation, key_of, label
+from peerd.operate.trees import Tree, annotation, conditions, key_of, label
+from peerd.publish.conditions import DATA_PLANE
+from peerd.publish.gateway_conditions import Path
 
 
 def trust(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     findings = [finding for link in here.links for finding in _trust_domain(here, mesh, link)]
+    findings += [finding for link in here.links for finding in _refusal(link)]
     yield Line(summary(findings, "all links have the right trust domain"), tuple(findings))
+
+
+def _refusal(link: Link) -> Iterator[Finding]:
+    condition = conditions(link.tree).get(DATA_PLANE) or {}
+    levels = {Path.UNTRUSTED.value[0]: Level.ERROR, Path.RENEWING.value[0]: Level.WARNING}
+    if (level := levels.get(condition.get("reason", ""))) is not None:
+        reason, _, rest = condition["message"].partition("; ")
+        fix = rest.partition("; ")[0]
+        text = f"the Pods of {link.peer} get no calls, because they would refuse our certificates"
+        yield Finding(level, text, link.object, reason=reason, since=condition["lastTransitionTime"], fix=fix)
 
 
 def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:

@@ -31,6 +31,8 @@ class Description(Record, frozen=True):
     """The release of Istio for the data plane."""
     mode: str = "standalone"
     trust_domain: str = "cluster.local"
+    trusted_domains: tuple[str, ...] | None = None
+    """Other trust domains under the same root, for calls in both directions. None: keep what is installed."""
     namespace: str = "istio-system"
     ztunnel_namespace: str = ""
     """The namespace of ztunnel and istio-cni. Empty: `namespace`, or kube-system on OpenShift."""
@@ -113,7 +115,7 @@ _TEXTS = {  # For each text field: its attribute in Description (empty if it has
 }
 _THEIR_IMAGES = "us-docker.pkg.dev/gloo-mesh/"
 _SWITCH = "repository.insecureSkipVerify"
-_NAMES = (*_TEXTS, "image.secrets", "repository.secrets", _SWITCH, "values")
+_NAMES = (*_TEXTS, "trustedDomains", "image.secrets", "repository.secrets", _SWITCH, "values")
 _GROUPS = {name.partition(".")[0] for name in _NAMES if "." in name}
 _NEEDED = {
     "cluster": "write the name by which other clusters know this one, such as east",
@@ -178,6 +180,8 @@ class _Reader:
                 self.problems.append(f"{name}: is missing; {fix}")
         if "image.secrets" in given:
             fields["pull_secrets"] = tuple(self._names("image.secrets", given["image.secrets"]))
+        if "trustedDomains" in given:
+            fields["trusted_domains"] = self._domains(given["trustedDomains"])
         if _SWITCH in given:
             fields["skips_tls_verify"] = given[_SWITCH]
             if not isinstance(given[_SWITCH], bool):
@@ -231,6 +235,12 @@ class _Reader:
             self.problems.append(str(error))
             return ""
 
+    def _domains(self, value: Any) -> tuple[str, ...]:
+        if not isinstance(value, list):
+            self.problems.append("trustedDomains: is not a list; write [east.example.com, west.example.com]")
+            return ()
+        return tuple(self._text("trustedDomains", forms.TRUST_DOMAIN, each) for each in value)
+
     def _names(self, field: str, value: Any) -> Iterator[str]:
         for each in value if isinstance(value, list) else [None]:
             name = each.get("name") if isinstance(each, dict) else each
@@ -243,12 +253,19 @@ class _Reader:
     def _doubts(self, wanted: Description, given: dict[str, Any]) -> Iterator[str]:
         """Yield warnings about valid values that conflict with other fields or work badly with peerd."""
         yield from istio_warnings(wanted.version, wanted.mode)
-        refused = "ztunnels refuse calls from another trust domain"
+        others = set(wanted.trusted_domains or ()) - {wanted.trust_domain}
         if "trustDomain" not in given and self._is_theirs:
-            meaning = f"so a {KIND} would use {wanted.cluster}; peerd uses {wanted.trust_domain}"
-            yield f"trustDomain: is not set, {meaning}, because {refused}"
-        if wanted.trust_domain == wanted.cluster:
-            yield f"trustDomain {wanted.trust_domain}: {refused}; give all clusters the same one"
+            yield (
+                f"trustDomain: is not set, so a {KIND} would use {wanted.cluster}; peerd uses"
+                f" {wanted.trust_domain}. For a trust domain of its own, set trustDomain and trustedDomains"
+            )
+        if wanted.trust_domain == wanted.cluster and not others:
+            yield (
+                f"trustDomain {wanted.trust_domain}: ztunnels refuse calls from another trust domain; list"
+                " those of the other clusters in trustedDomains, or give all clusters the same one"
+            )
+        if others and wanted.mode == "beside":
+            yield "trustedDomains: in mode beside istiod signs, so this cluster cannot call their Pods"
         if "repository.secrets" in given:
             yield "repository.secrets: has no meaning for peerd; use `helm registry login`"
         if given.get("trafficCaptureMode") == "InitContainer":

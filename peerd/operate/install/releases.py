@@ -179,6 +179,8 @@ class _Plan:
         }
         if wanted.mode == "standalone":
             values["meshConfig"] = {"trustDomain": wanted.trust_domain}
+        if wanted.trusted_domains is not None:
+            values["trustedDomains"] = list(wanted.trusted_domains)
         if wanted.image:
             name, _, tag = wanted.image.rpartition(":")
             has_tag = bool(name) and "/" not in tag  # otherwise a colon comes before the registry's port

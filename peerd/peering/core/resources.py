@@ -7,7 +7,13 @@ import msgspec
 from google.protobuf.message import DecodeError as ProtobufDecodeError
 
 from peerd.api.peering.v1 import peering_pb2 as pb
-from peerd.limits import PEER_METADATA_CHARACTERS, TOLD_ROOTS, VIEW_CHARACTERS, VIEW_NEIGHBOURS
+from peerd.limits import (
+    PEER_METADATA_CHARACTERS,
+    TOLD_ROOTS,
+    TRUSTED_DOMAINS,
+    VIEW_CHARACTERS,
+    VIEW_NEIGHBOURS,
+)
 from peerd.model.address import AppProtocol, IPFamilies, Locality
 from peerd.model.federation import (
     Capacity,
@@ -15,6 +21,7 @@ from peerd.model.federation import (
     FederatedPort,
     FederatedService,
     FederationScope,
+    ListedDomain,
     Member,
     NamedPod,
     Neighbour,
@@ -226,11 +233,22 @@ def _encode_trust(trust: Trust) -> pb.Trust:
         issuer_since=int(trust.issuer_since),
         lifetime=int(trust.lifetime),
         behind=trust.behind,
+        listed=[
+            pb.ListedDomain(
+                name=each.name,
+                root=each.root,
+                renewed_at=int(each.renewed_at),
+                gateways_behind=each.gateways_behind,
+            )
+            for each in trust.listed
+        ],
+        signs=trust.signs,
+        standalone=trust.standalone,
     )
 
 
 def _decode_trust(message: pb.Trust) -> Trust:
-    """The data is only displayed, so long texts are truncated."""
+    """Long texts are truncated: they are only displayed, or compared with shorter ones."""
     characters = PEER_METADATA_CHARACTERS.value
     return Trust(
         tuple(
@@ -247,6 +265,12 @@ def _decode_trust(message: pb.Trust) -> Trust:
         float(message.issuer_since),
         float(message.lifetime),
         message.behind,
+        tuple(
+            ListedDomain(each.name[:characters], each.root[:64], float(each.renewed_at), each.gateways_behind)
+            for each in message.listed[: TRUSTED_DOMAINS.value]
+        ),
+        message.signs,
+        message.standalone,
     )
 
 

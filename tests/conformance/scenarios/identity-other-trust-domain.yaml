@@ -1,4 +1,4 @@
-proves: A peer of another trust domain is told on its Gateway; its gateway's identity is in that domain.
+proves: A peer of a trust domain that is not listed gets no calls, and its Gateway says why; its gateway's identity is in that domain.
 covers: [D29, istio 58427, fault trust domain]
 clusters:
   west:
@@ -9,4 +9,4 @@ clusters:
   east: []
 links:
   - east -> west: {annotations: {gateway.istio.io/trust-domain: west.local}}
-ask: {east calls reviews.shop.mesh.internal: "error: ztunnels of west refuse trust domain cluster.local"}
+ask: {east calls reviews.shop.mesh.internal: "error: no healthy endpoint"}

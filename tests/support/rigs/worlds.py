@@ -14,6 +14,7 @@ from peerd.model.changes import (
     PeerChange,
     ProbeChange,
     TakeoverChange,
+    TrustChange,
 )
 from peerd.model.mesh import Settings
 
@@ -46,6 +47,8 @@ class Inputs:
                     name, gone = ("allocation", host), allocation is None
                 case IstiodChange():
                     name, gone = ("istiod", ""), False
+                case TrustChange():
+                    name, gone = ("trust", ""), False
             self._held.pop(name, None)
             if not gone:
                 self._held[name] = change

@@ -192,18 +192,6 @@ def test_a_peer_without_a_gateway_address_is_reported():
     assert "network 'west' of cluster west" in message
 
 
-def test_a_peer_of_another_trust_domain_is_reported_on_its_gateway():
-    """ztunnel refuses an inner tunnel from another trust domain (decision D29)."""
-    exporter = Cluster(
-        "west", [system("west"), service("reviews", GLOBAL), OWN_POD], trust_domain="west.local"
-    )
-    cluster = linked(east(annotations={"gateway.istio.io/trust-domain": "west.local"}), exporter)
-    assert cluster.service(NAME).subject_alt_names == ("spiffe://west.local/ns/shop/sa/reviews",)
-    assert [workload.trust_domain for workload in remote(cluster)] == ["west.local"]
-    (message,) = cluster.problems("Gateway/istio-system/west")
-    assert "cluster west has trust domain west.local, and this cluster has cluster.local" in message
-
-
 # --- takeover ---
 
 

@@ -221,7 +221,7 @@ async def test_signing_happens_off_the_event_loop(monkeypatch):
     signing = asyncio.Event()
     loop = asyncio.get_running_loop()
 
-    def slow(bundle, csr, identity, ttl, now):
+    def slow(bundle, csr, identity, ttl, now, *, additions):
         loop.call_soon_threadsafe(signing.set)
         held.wait(10)
         return ("leaf", "roots")

@@ -5,7 +5,7 @@ import pytest
 
 from peerd import limits
 from peerd.identity.rotation import Member, Urgency, before_removal, before_signing, stages
-from peerd.model.federation import PeerInfo, Root, Trust
+from peerd.model.federation import ListedDomain, PeerInfo, Root, Trust
 from peerd.observe.mesh import mesh_page
 from peerd.observe.metrics import Metrics
 from peerd.observe.page.page import page
@@ -192,3 +192,22 @@ def test_what_a_cluster_says_itself_counts_more_than_what_others_heard():
 def test_a_cluster_that_only_calls_us_counts_too():
     calls = snapshot(streams=(msgspec.structs.replace(snapshot().streams[0], kind="peer", cluster="south"),))
     assert {each["cluster"]: each["trust"] for each in mesh_page(calls)}["south"] is None
+
+
+def test_a_cluster_that_lists_a_trust_domain_takes_part_in_its_rotation():
+    def west(trust, root=""):
+        roots = tuple(msgspec.structs.replace(each, trust_domain="west") for each in trust.roots)
+        listed = (ListedDomain("cluster.local", root),)
+        return member("west", msgspec.structs.replace(trust, roots=roots, listed=listed), domain="west")
+
+    def obstacles(other):
+        return [(each.urgency, each.fix) for each in before_signing([other], NEW, NOW)]
+
+    assert obstacles(west(BOTH)) == obstacles(west(ONLY_OLD, NEW.key_sha256)) == []
+    assert obstacles(west(since(BOTH, root=NEW))) == [(Urgency.WAITS, "wait until then")]
+    assert "--add-root" in obstacles(west(ONLY_OLD))[0][1]
+    assert "--approve-root" in obstacles(west(ONLY_OLD, OLD.key_sha256))[0][1]
+
+    east = member("east", msgspec.structs.replace(CHANGED, listed=(ListedDomain("west"),)))
+    assert [each.cluster for each in before_removal([east, west(BOTH)], OLD, NOW)] == ["west"]
+    assert before_removal([member("east", CHANGED), west(BOTH)], OLD, NOW) == ()

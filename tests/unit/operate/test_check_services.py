@@ -4,6 +4,7 @@ import pytest
 
 from peerd.operate.check import services
 from peerd.operate.check.findings import Level
+from peerd.operate.check.policies import policy as check_policies
 from tests.support.builders.checked_facts import (
     cluster,
     condition,
@@ -80,7 +81,7 @@ def admitted(*policies):
         "east",
         replicas=(replica("west", "east", overview=overview("west", trustDomain="west.local")),),
     )
-    findings = problems(lines(services.policy, east, west))
+    findings = problems(lines(check_policies, east, west))
     assert all(each.level is Level.WARNING for each in findings)
     return not findings
 
@@ -112,4 +113,26 @@ def test_only_policies_of_the_service_count():
 
 def test_one_trust_domain_needs_no_look_at_policies():
     here = cluster("east", services=(service(),), policies=(policy("cluster.local/ns/web/sa/front"),))
-    assert problems(lines(services.policy, here, cluster("west", "east"))) == []
+    assert problems(lines(check_policies, here, cluster("west", "east"))) == []
+
+
+@pytest.mark.parametrize(
+    ("action", "rule", "words"),
+    [
+        ("ALLOW", {"from": [{"source": {"namespaces": ["web"]}}]}, "also admits callers of west.local"),
+        ("ALLOW", {"from": [{"source": {"serviceAccounts": ["web/front"]}}]}, "also admits"),
+        ("ALLOW", {"from": [{"source": {"principals": ["*/sa/front"]}}]}, "also admits"),
+        ("ALLOW", {"when": [{"key": "source.namespace", "values": ["web"]}]}, "also admits"),
+        ("DENY", {"from": [{"source": {"notNamespaces": ["web"]}}]}, "also spares"),
+        ("ALLOW", {"from": [{"source": {"namespaces": ["web"], "principals": ["cluster.local/*"]}}]}, ""),
+        ("ALLOW", {"from": [{"source": {"namespaces": ["web"], "trustDomains": ["cluster.local"]}}]}, ""),
+        ("DENY", {"from": [{"source": {"namespaces": ["web"]}}]}, ""),
+    ],
+)
+def test_policies_that_a_listed_trust_domain_widens_are_named(action, rule, words):
+    page = overview("east", trustedDomains=[{"name": "west.local", "root": ""}])
+    east = cluster(
+        "east", replicas=(replica("east", overview=page),), policies=(policy(action=action, rules=[rule]),)
+    )
+    findings = problems(lines(check_policies, east))
+    assert [(each.field, words in each.text) for each in findings] == [("spec.rules[0]", True)] * bool(words)

@@ -8,7 +8,6 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.link import check, choose_namespace, problem_of
 from peerd.operate.links import Side
 from peerd.operate.manifests import remote_gateway
-from peerd.operate.overview import Certificate, Certificates
 from peerd.publish.link_manifests import link_name
 from tests.support.builders.cards import ISSUER, ROOT, card, gateway, overview
 
@@ -21,19 +20,6 @@ def test_clusters_that_can_never_connect_are_refused():
     check(side(), card())
     with pytest.raises(NotDoneError, match='both clusters have the id "east"'):
         check(side(), card("east"))
-    strange = Certificates((), (Certificate("c" * 64, "cluster.local"),))
-    with pytest.raises(
-        NotDoneError, match='"east" does not trust the root of cluster "west"; give both clusters CAs'
-    ):
-        check(side(certificates=strange), card())
-
-
-def test_roots_count_for_their_own_trust_domain_only():
-    other = card(trust_domain="west.local")
-    with pytest.raises(NotDoneError, match=r"caCertificates .* trustDomains \[west.local\]"):
-        check(side(), other)
-    known = Certificates((), (Certificate("c" * 64, "cluster.local"), Certificate(ROOT, "west.local")))
-    check(side(certificates=known), other)
 
 
 def test_link_goes_into_the_namespace_of_the_peers_gateway_if_it_counts_there():

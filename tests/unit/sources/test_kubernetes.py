@@ -34,7 +34,7 @@ def put_generated(server, *, labelled=True):
 
 @virtual
 async def test_of_all_config_maps_only_the_mesh_configuration_is_read():
-    """peerd asks for this ConfigMap by name, so the server does not send thousands of others."""
+    """peerd asks for its ConfigMaps by name or label, so the server does not send thousands of others."""
     server = kinds.cluster()
     places = [("istio-system", name) for name in ("istio", "istio-canary", "istio-ca-crl", "other")]
     for namespace, name in [*places, ("shop", "istio")]:
@@ -47,8 +47,10 @@ async def test_of_all_config_maps_only_the_mesh_configuration_is_read():
         assert sink.names("ConfigMap") == {"istio", "istio-canary", "istio-ca-crl"}
     requests = {(path, query) for _, path, query in server.requests if path.endswith("configmaps")}
     assert {path for path, _ in requests} == {"/api/v1/namespaces/istio-system/configmaps"}
-    assert {json.loads(query).get("fieldSelector") for _, query in requests} == {
-        f"metadata.name={name}" for name in ("istio", "istio-canary", "istio-ca-crl")
+    queries = [json.loads(query) for _, query in requests]
+    assert {each.get("fieldSelector") or each["labelSelector"] for each in queries} == {
+        "peerd.io/trusted-domain=true",
+        *(f"metadata.name={name}" for name in ("istio", "istio-canary", "istio-ca-crl")),
     }
 
 

@@ -151,18 +151,36 @@ class PeerInfo(_message.Message):
     def __init__(self, cluster: _Optional[str] = ..., network: _Optional[str] = ..., trust_domain: _Optional[str] = ..., lineage: _Optional[str] = ..., segment: _Optional[str] = ..., segment_domain: _Optional[str] = ..., addresses: _Optional[_Iterable[_Union[DataPlaneAddress, _Mapping]]] = ..., gateway_service_account: _Optional[str] = ..., gateway_namespace: _Optional[str] = ..., capabilities: _Optional[_Iterable[str]] = ..., version: _Optional[str] = ..., draining: _Optional[int] = ..., sidecar_port: _Optional[int] = ..., trust: _Optional[_Union[Trust, _Mapping]] = ...) -> None: ...
 
 class Trust(_message.Message):
-    __slots__ = ("roots", "issuer", "issuer_since", "lifetime", "behind")
+    __slots__ = ("roots", "issuer", "issuer_since", "lifetime", "behind", "listed", "signs", "standalone")
     ROOTS_FIELD_NUMBER: _ClassVar[int]
     ISSUER_FIELD_NUMBER: _ClassVar[int]
     ISSUER_SINCE_FIELD_NUMBER: _ClassVar[int]
     LIFETIME_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
+    LISTED_FIELD_NUMBER: _ClassVar[int]
+    SIGNS_FIELD_NUMBER: _ClassVar[int]
+    STANDALONE_FIELD_NUMBER: _ClassVar[int]
     roots: _containers.RepeatedCompositeFieldContainer[Root]
     issuer: str
     issuer_since: int
     lifetime: int
     behind: bool
-    def __init__(self, roots: _Optional[_Iterable[_Union[Root, _Mapping]]] = ..., issuer: _Optional[str] = ..., issuer_since: _Optional[int] = ..., lifetime: _Optional[int] = ..., behind: _Optional[bool] = ...) -> None: ...
+    listed: _containers.RepeatedCompositeFieldContainer[ListedDomain]
+    signs: bool
+    standalone: bool
+    def __init__(self, roots: _Optional[_Iterable[_Union[Root, _Mapping]]] = ..., issuer: _Optional[str] = ..., issuer_since: _Optional[int] = ..., lifetime: _Optional[int] = ..., behind: _Optional[bool] = ..., listed: _Optional[_Iterable[_Union[ListedDomain, _Mapping]]] = ..., signs: _Optional[bool] = ..., standalone: _Optional[bool] = ...) -> None: ...
+
+class ListedDomain(_message.Message):
+    __slots__ = ("name", "root", "renewed_at", "gateways_behind")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ROOT_FIELD_NUMBER: _ClassVar[int]
+    RENEWED_AT_FIELD_NUMBER: _ClassVar[int]
+    GATEWAYS_BEHIND_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    root: str
+    renewed_at: int
+    gateways_behind: bool
+    def __init__(self, name: _Optional[str] = ..., root: _Optional[str] = ..., renewed_at: _Optional[int] = ..., gateways_behind: _Optional[bool] = ...) -> None: ...
 
 class Root(_message.Message):
     __slots__ = ("key_sha256", "name", "not_after", "trust_domain", "since")

@@ -29,11 +29,8 @@ start:
         prefers: failover network
         identities:
         - spiffe://west.local/ns/shop/sa/reviews
-        endpoints:
-        - 1 in west, through 198.51.100.10:15008
     ways:
     - NetworkGateway/west/198.51.100.10/15008 is spiffe://west.local/ns/istio-system/sa/eastwest
     told:
       Gateway/istio-system/west:
-      - cluster west has trust domain west.local, and this cluster has cluster.local, so the ztunnels of west refuse
-        requests from this cluster
+      - 'west gets no calls, except at its waypoints: east does not list west.local, the trust domain of west'

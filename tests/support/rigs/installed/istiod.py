@@ -61,10 +61,10 @@ class Istio:
             {"/istio": str(programs), "/envoy": envoy, "/template": str(self._files)},
         )
 
-    def install(self, name: str, cluster: InstalledCluster, shell: Shell) -> None:
-        """Install istiod, and wait until it is ready."""
+    def install(self, name: str, cluster: InstalledCluster, shell: Shell, **mesh: object) -> None:
+        """Install istiod, and wait until it is ready. *mesh* has fields of the mesh configuration."""
         relay = f"{cluster.network.node_ip}:15010"
-        (shell.directory / "istiod.yaml").write_text(yaml.safe_dump(_values(name, relay, self.mode)))
+        (shell.directory / "istiod.yaml").write_text(yaml.safe_dump(_values(name, relay, self.mode, mesh)))
         definitions = [self._source / "manifests/charts/base/files/crd-all.gen.yaml"]
         definitions += [self._routes / f"gateway.networking.k8s.io_{each}.yaml" for each in _ROUTES]
         files = " ".join(f"--filename {each}" for each in definitions)
@@ -97,7 +97,7 @@ class Istio:
         shutil.rmtree(self._files)
 
 
-def _values(name: str, relay: str, mode: str) -> dict[str, object]:
+def _values(name: str, relay: str, mode: str, mesh: dict[str, object]) -> dict[str, object]:
     multi_network = str(mode == "split").lower()
     flags = {
         "AMBIENT_ENABLE_MULTI_NETWORK": multi_network,
@@ -124,7 +124,7 @@ def _values(name: str, relay: str, mode: str) -> dict[str, object]:
         "autoscaleEnabled": False,
         "global": shared,
         "env": flags,
-        "meshConfig": {"defaultConfig": proxies},
+        "meshConfig": {"defaultConfig": proxies, **mesh},
     }
 
 

@@ -1,0 +1,80 @@
+"""Which calls each peer would refuse because of its trust domain or root (decision D63)."""
+
+import msgspec
+
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.problems import keyed, warning
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import PeerView, Trust
+from peerd.model.kube.gateway import Gateway
+from peerd.model.mesh import Settings
+from peerd.model.trust_domains import Admission, Party, Refusal, find_admission, find_refusal
+
+_FIELD = "metadata.annotations[gateway.istio.io/trust-domain]"
+
+
+class LinkTrust:
+    """`admissions` and `refusals` are keyed by the link. A peer that admits all calls has no record.
+
+    `in_placeholders` has, under `ONLY`, the trust domains in the certificates of peers that list some.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        links: Collection[str, Gateway],
+        views: Collection[str, PeerView],
+        trust: Collection[str, Trust],
+    ) -> None:
+        self._settings = settings
+        self._mesh = mesh
+        self._views = views
+        self._trust = trust
+        ends = engine.derive("ends of links", links, self._ends, joined=(views,))
+        self.admissions = engine.derive("admissions of peers", ends, self._admission)
+        self.refusals: Collection[str, Refusal] = engine.derive(
+            "refusals of peers", ends, lambda _ctx, _key, each: find_refusal(*each)
+        )
+        named = engine.aggregate("trust domains of peers with a list", (ends,), _named)
+        names = engine.derive("names in placeholders", named, lambda _ctx, name, _total: name)
+        self.in_placeholders = engine.index("all names in placeholders", names, lambda _key, _name: (ONLY,))
+        self.diagnostics = engine.derive_many("trust diagnostics", ends, self._diagnostics)
+
+    def _ends(self, ctx: Context, _key: str, _link: Gateway) -> tuple[Party, Party] | None:
+        view, trust = ctx.same(self._views), ctx.get(self._trust, ONLY) or Trust(signs=True)
+        if view is None or view.info is None:
+            return None
+        info = view.info
+        own = Party(self._settings.cluster_id, self._mesh.of(ctx).identity_domain, trust)
+        return own, Party(info.cluster, info.trust_domain, info.trust or Trust())
+
+    def _admission(self, _ctx: Context, _key: str, ends: tuple[Party, Party]) -> Admission | None:
+        admission = find_admission(*ends)
+        if not self._settings.generate.for_istiod:  # this cluster has no Envoys
+            admission = msgspec.structs.replace(admission, envoy_to_pod=None, envoy_to_envoy=None)
+        return None if admission == Admission() else admission
+
+    def _diagnostics(self, ctx: Context, key: str, ends: tuple[Party, Party]) -> dict[str, Diagnostic]:
+        cluster, admission = ends[1].cluster, self._admission(ctx, key, ends) or Admission()
+        if refusal := find_refusal(*ends):
+            but = "" if admission.ztunnel_to_waypoint else ", except at its waypoints"
+            text, fix = f"{cluster} gets no calls{but}: {refusal.message}", refusal.fix
+        elif refusal := find_refusal(*ends, at_waypoint=True):
+            text, fix = f"services with a waypoint get no calls: {refusal.message}", refusal.fix
+        elif admission.envoy_to_pod:
+            text = (
+                f"our waypoints, ingress gateways and sidecars do not call the Pods of {cluster}: istiod"
+                " signs their certificates, which do not fit that cluster's trust domain or root"
+            )
+            fix = "call from ambient Pods, with no waypoint in this cluster; or use one trust domain and root"
+        else:
+            return {}
+        return keyed((warning(f"Gateway/{key}", _FIELD, text, fix),), "trust")
+
+
+def _named(_key: str, ends: tuple[Party, Party]) -> list[tuple[str, int]]:
+    return [(name, 1) for name in ends[1].in_certificates]

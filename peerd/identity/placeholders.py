@@ -1,0 +1,99 @@
+"""What the list of trust domains adds to the certificates of ztunnels, and when all of them have it (D63)."""
+
+from collections.abc import Callable, Collection, Iterable
+
+from peerd.derive import labels
+from peerd.identity import ca_checks, pem, x509_builder
+from peerd.identity.ca_bundle import CaBundle
+from peerd.identity.certificate_signer import MAX_TTL_FOR_OTHERS, Additions
+from peerd.identity.trusted_domains import Entry, TrustedDomains, created
+from peerd.model.changes import Change, ObjectChange
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import ListedDomain
+from peerd.model.identity import placeholder
+from peerd.model.kube.core import Pod
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.trust_domains import NAME_KEY
+
+RENEWAL_SECONDS = MAX_TTL_FOR_OTHERS // 2 + 3600
+"""ztunnel renews a certificate at half its life. The hour is for retries, and for clocks that differ."""
+
+
+class ProxyAges:
+    """When the Pods of ztunnels and east-west gateways were made. They learn of an entry when they start.
+
+    Args:
+        ztunnels: the accounts of ztunnels, as `namespace/account`.
+        is_gateway: says whether `<namespace>/<name>` is one of our east-west gateways.
+    """
+
+    def __init__(self, ztunnels: Collection[str], is_gateway: Callable[[str], bool]) -> None:
+        self._accounts = {tuple(each.split("/", 1)) for each in ztunnels}
+        self._is_gateway = is_gateway
+        self._pods: dict[ObjectKey, tuple[str, float]] = {}  # its Gateway, or "" for a ztunnel; and its time
+
+    def apply(self, changes: Iterable[Change]) -> None:
+        for change in changes:
+            if not isinstance(change, ObjectChange) or change.kind != "Pod":
+                continue
+            self._pods.pop(change.key, None)
+            pod, namespace = change.object, change.key.namespace
+            if not isinstance(pod, Pod) or pod.status.phase in {"Succeeded", "Failed"}:
+                continue
+            if (namespace, pod.spec.service_account_name) in self._accounts:
+                self._pods[change.key] = "", created(pod.metadata)
+            elif name := pod.metadata.labels.get(labels.GATEWAY_NAME):
+                self._pods[change.key] = f"{namespace}/{name}", created(pod.metadata)
+
+    def listed(self, entries: Collection[Entry], now: float) -> tuple[ListedDomain, ...]:
+        """Return *entries* as peers are told about them."""
+        recent = any(now < each.since + RENEWAL_SECONDS for each in entries)
+        pods = self._pods.values() if recent else ()
+        ztunnel = min((made for gateway, made in pods if not gateway), default=float("inf"))
+        gateway = min((made for gateway, made in pods if self._is_gateway(gateway)), default=float("inf"))
+        return tuple(
+            ListedDomain(
+                each.name,
+                each.key_sha256,
+                renewed_at=end if now < end and ztunnel < each.since else 0.0,
+                gateways_behind=now < end and gateway < each.since,
+            )
+            for each in entries
+            for end in (each.since + RENEWAL_SECONDS,)
+        )
+
+
+class Placeholders:
+    """The entries that our CA can honour. Nothing that a peer says has an effect here."""
+
+    def __init__(self, domains: TrustedDomains, trust_domain: Callable[[], str]) -> None:
+        self._domains = domains
+        self._trust_domain = trust_domain
+        self._seen: tuple[object, ...] = ()
+        self._additions = Additions()
+        self.entries: tuple[Entry, ...] = ()
+        self.diagnostics: tuple[Diagnostic, ...] = ()
+
+    def update(self, bundle: CaBundle | None) -> Additions:
+        """Bring `entries` and `diagnostics` up to date. *bundle* is None if another CA signs."""
+        own = self._trust_domain()
+        seen = bundle, own, self._domains.entries
+        if seen == self._seen:
+            return self._additions
+        self._seen = seen
+        path = () if bundle is None else (*bundle.intermediates, *bundle.signing_roots)
+        entries, problems = [], []
+        for each in self._domains.entries:
+            # One name that the CA must not sign would make the whole certificate invalid.
+            if faults := ca_checks.name_faults(path, [x509_builder.uri_san(placeholder(each.name))]):
+                fix = "issue the CA without that constraint"
+                problems.append(Diagnostic(each.source, f"data.{NAME_KEY}", faults[0], fix))
+            elif each.name != own or each.root is not None:  # so all clusters can have the same list
+                entries.append(each)
+        self.entries, self.diagnostics = tuple(entries), tuple(dict.fromkeys(problems))
+        roots = dict.fromkeys(each.root for each in entries if each.root is not None)
+        self._additions = Additions(
+            tuple(placeholder(name) for name in sorted({each.name for each in entries} - {own})),
+            pem.write_certificates(*roots).decode("ascii"),
+        )
+        return self._additions

@@ -1,0 +1,230 @@
+"""Clusters with their own trust domains and roots, with real ztunnels and a real istiod.
+
+`make test-ztunnel` runs these tests, and `make test-istiod` adds the one with a waypoint.
+"""
+
+import asyncio
+import re
+from contextlib import AsyncExitStack, asynccontextmanager, closing
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+import yaml
+
+from tests.e2e.test_installed import ADDRESSES, PodPorts, clusters, is_well
+from tests.e2e.test_real_istiod import BEHIND_WAYPOINT, GLOBAL, ISTIO, ISTIOCTL, ZTUNNEL, apply, definitions
+from tests.support.fakes.kubelet import Kubelet
+from tests.support.rigs.installed import InstalledCluster, Shell, outside
+from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.controllers import NODE
+from tests.support.rigs.installed.istiod import Istio
+
+__all__ = ["clusters"]
+
+pytestmark = [
+    pytest.mark.timeout(1500),
+    pytest.mark.skipif(Path() == ZTUNNEL, reason="make test-ztunnel ZTUNNEL=/path/to/ztunnel"),
+]
+
+OWN_DOMAINS = {"east": "east.example", "west": "west.example"}
+SYSTEM = "--namespace istio-system"
+
+
+class Side(NamedTuple):
+    name: str
+    cluster: InstalledCluster
+    shell: Shell
+
+
+def install(side, domain, *, certificates=None, network="", listed=(), istio=None):
+    """Install peerd and a gateway. Without *certificates*, peerd makes a root of its own."""
+    name, cluster, shell = side
+    network = network or f"{name}-net"
+    shell.run("kubectl create namespace istio-system")
+    shell.run(f"kubectl label namespace istio-system topology.istio.io/network={network}")
+    if certificates:
+        shell.run(f"kubectl create secret generic cacerts {SYSTEM} --from-file={certificates}/{name}")
+    values = {"clusterId": name, "image": {"repository": "registry.example.com/peerd"}, "replicas": 1}
+    values |= {"meshConfig": {"trustDomain": domain}, "trustedDomains": list(listed)}
+    if istio is not None:
+        (shell.directory / "certs").symlink_to(certificates)
+        istio.install(name, cluster, shell, trustDomain=domain)
+        values["mode"] = "split"
+    own = {"create": True, "cluster": name, "network": network, "deployment": {"replicas": 1}}
+    for chart, content in {"peerd": values, "peering": {"eastwest": own}}.items():
+        (shell.directory / f"{chart}.yaml").write_text(yaml.safe_dump(content))
+        shell.run(f"helm install {chart} manifests/charts/{chart} {SYSTEM} --values {chart}.yaml")
+    for deployment in ("peerd", "istio-eastwest"):
+        cluster.until(partial(cluster.ready, deployment), f"{deployment} is ready")
+    cluster.until(partial(is_well, cluster, "istio-eastwest"), "the gateway has an address")
+    shell.run(f"peerd multicluster card > ../{name}-card.yaml")
+
+
+def link(side, other, options=""):
+    return side.shell.run(f"peerd multicluster link --peer ../{other.name}-card.yaml --wait 3m {options}")
+
+
+@asynccontextmanager
+async def two_sides(servers, clusters):
+    """Yield east and west, and a function that starts a side's ztunnel."""
+    async with AsyncExitStack() as stack:
+        sides = [Side(name, *clusters.add(name, api)) for name, api in zip(ADDRESSES, servers, strict=True)]
+        for _, cluster, _ in sides:
+            await stack.enter_async_context(Kubelet(cluster.api, PodPorts(cluster), node=NODE))
+
+        def start(side, **options):
+            return stack.enter_context(closing(Ambient(ZTUNNEL, side.cluster, side.name, **options)))
+
+        yield *sides, start
+
+
+async def at_once(*works):
+    return await asyncio.gather(*map(asyncio.to_thread, works))
+
+
+def common_root(side):
+    certificates = side.shell.directory.parent / "certs"
+    side.shell.run(f"peerd certs root --dir {certificates}")
+    side.shell.run(f"peerd certs cluster east west --root {certificates} --dir {certificates}")
+    return certificates
+
+
+def expect(pod, service, answer, path="/"):
+    """Wait until a call gets an answer that contains *answer*."""
+    url, last = f"http://{service}.shop.mesh.internal{path}", [""]
+
+    def is_right():
+        last[0] = pod.get(url)
+        return answer if answer in last[0] else ""
+
+    assert wait_until(is_right, answer, 120) == answer, f"{pod.name} calls {url}: {last[0]}"
+
+
+@pytest.mark.parametrize(
+    "domains", [OWN_DOMAINS, dict.fromkeys(ADDRESSES, "cluster.local")], ids=["two", "one"]
+)
+async def test_clusters_without_a_common_root_call_each_other_once_both_approve(
+    two_api_servers, clusters, domains
+):
+    def approve(side, other):
+        refusal = link(side, other, "|| true")
+        assert f'cluster "{side.name}" does not trust the root of cluster "{other.name}"' in refusal
+        return link(side, other, re.search(r"--approve-root [0-9a-f]{64}", refusal)[0])
+
+    def call():
+        in_east, in_west = start(east), start(west)
+        in_west.serve("reviews", **GLOBAL)
+        in_east.serve("ratings", **GLOBAL)
+        expect(in_east.pod("web", "front"), "reviews", "reviews in west")
+        expect(in_west.pod("web", "back"), "ratings", "ratings in east")
+        seen = f'src.identity="spiffe://{domains["east"]}/ns/web/sa/front"'
+        assert wait_until(lambda: seen if seen in in_west.words() else "", seen) == seen
+
+    async with two_sides(two_api_servers, clusters) as (east, west, start):
+        await at_once(*(partial(install, side, domains[side.name]) for side in (east, west)))
+        for output in await at_once(partial(approve, east, west), partial(approve, west, east)):
+            assert output.endswith("connected and in sync\n")
+        await at_once(call)
+
+
+async def test_trust_domains_that_are_listed_at_installation_work_on_one_network(two_api_servers, clusters):
+    """The probes of Pods must accept certificates with placeholders."""
+
+    def call():
+        in_east, in_west = (start(side, network="flat") for side in (east, west))
+        in_west.serve("reviews", **GLOBAL)
+        front = in_east.pod("web", "front")
+        expect(front, "reviews", "reviews in west")
+        # With a Pod of its own, east would avoid west if the probes failed.
+        in_east.serve("reviews", **GLOBAL)
+        expect(front, "reviews", "reviews in east")
+        east.cluster.until(partial(is_well, east.cluster, "istio-remote-peer-west"), "the probes succeed")
+        expect(front, "reviews", "reviews in west")
+
+    async with two_sides(two_api_servers, clusters) as (east, west, start):
+        options = {"certificates": common_root(east), "network": "flat", "listed": OWN_DOMAINS.values()}
+        await at_once(*(partial(install, side, OWN_DOMAINS[side.name], **options) for side in (east, west)))
+        await at_once(partial(link, east, west), partial(link, west, east))
+        await at_once(call)
+
+
+WAYPOINT = """
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: waypoint, namespace: shop, labels: {istio.io/waypoint-for: service}}
+spec:
+  gatewayClassName: istio-waypoint
+  listeners: [{name: mesh, port: 15008, protocol: HBONE}]
+"""
+
+# For each path: whom a waypoint's policy admits there, and which clusters' web/front that is.
+RULES = {
+    "/west": ({"principals": ["west.example/*"]}, {"west"}),
+    "/east": ({"principals": ["east.example/*"]}, {"east"}),
+    "/domain": ({"trustDomains": ["west.example"]}, {"west"}),
+    "/placeholder": ({"principals": ["west.example/ns/_placeholder_/sa/_", "*/sa/_"]}, set()),
+    "/exact": ({"principals": ["east.example/ns/web/sa/front", "east.example/ns/web/sa/front,*"]}, {"east"}),
+    "/namespace": ({"namespaces": ["web"]}, {"east", "west"}),
+    "/account": ({"serviceAccounts": ["web/front"]}, {"east", "west"}),
+    "/suffix": ({"principals": ["*/ns/web/sa/front"]}, {"east", "west"}),
+    "/misread": ({"principals": ["east.example/ns/web/sa/front"]}, set()),  # peerd warns of this one
+}
+
+
+def policy(name, rules, **target):
+    metadata = {"name": name, "namespace": "shop"}
+    rules = [
+        {"from": [{"source": source}], "to": [{"operation": {"paths": [path]}}]}
+        for path, (source, _) in rules.items()
+    ]
+    head = {"apiVersion": "security.istio.io/v1", "kind": "AuthorizationPolicy"}
+    return yaml.safe_dump(head | {"metadata": metadata, "spec": {**target, "rules": rules}})
+
+
+@pytest.mark.skipif(
+    Path() == ISTIO, reason="make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout"
+)
+async def test_a_placeholder_does_not_pass_for_a_caller_at_a_waypoint_or_sidecar(two_api_servers, clusters):
+    """West has an istiod. East's certificates have a placeholder in west's trust domain."""
+
+    def call():
+        in_east, in_west = start(east), start(west, control_plane="peerd")
+        in_west.serve("reviews", **BEHIND_WAYPOINT)
+        in_east.serve("ratings", **GLOBAL)
+        target = {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "waypoint"}
+        apply(west.shell, WAYPOINT, policy("waypoint", RULES, targetRefs=[target]))
+        west.cluster.until(partial(west.cluster.ready, "waypoint", "shop"), "the waypoint is ready")
+        callers = {"east": in_east.pod("web", "front"), "west": in_west.pod("web", "front")}
+        for path, (_, admitted) in RULES.items():
+            for name, pod in callers.items():
+                expect(pod, "reviews", "reviews in west" if name in admitted else "403", path)
+        report = west.shell.run("peerd multicluster check --verbose || true")
+        assert "add 'east.example/ns/web/sa/front,*'" in report
+        assert "shop/waypoint also admits callers of east.example" in report
+
+        # No ztunnel of another cluster reaches a sidecar, so west's own caller shows its placeholder.
+        outside.serve(in_west, west.shell, "side", ISTIOCTL, **GLOBAL)
+        apply(west.shell, policy("side", RULES, selector={"matchLabels": {"app": "side"}}))
+        for path, answer in {"/east": "403", "/west": "side in west", "/account": "side in west"}.items():
+            url = f"http://side.shop.svc.cluster.local{path}"
+            is_right = partial(lambda url, answer: str(answer in callers["west"].get(url)), url, answer)
+            assert wait_until(is_right, "True", 120) == "True", (url, callers["west"].get(url))
+
+        # West's ztunnels call east. Its Envoys cannot, so istiod does not learn of east's Pods.
+        expect(callers["west"], "ratings", "ratings in east")
+        assert not west.cluster.api.admin.items("networking.istio.io/v1", "WorkloadEntry")
+        assert "istiod signs their certificates" in west.shell.run(f"kubectl get events {SYSTEM}")
+
+    with closing(Istio(ISTIO, ISTIO / "out", definitions())) as istio:
+        async with two_sides(two_api_servers, clusters) as (east, west, start):
+            certificates = common_root(east)
+            await at_once(
+                partial(install, east, "east.example", certificates=certificates),
+                partial(install, west, "west.example", certificates=certificates, istio=istio),
+            )
+            await at_once(
+                *(partial(link, *pair, "--add-trust-domains") for pair in ((east, west), (west, east)))
+            )
+            await at_once(call)
