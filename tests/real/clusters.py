@@ -94,12 +94,6 @@ class Cluster:
         selector = "gateway.networking.k8s.io/gateway-name,peerd.io/generated"
         return self.items(kind, "--selector", selector, "--all-namespaces")
 
-    @cached_property
-    def id(self):
-        arguments = self.peerd()["spec"]["template"]["spec"]["containers"][0]["args"]
-        (name,) = (each.partition("=")[2] for each in arguments if each.startswith("--cluster-id="))
-        return name
-
     def trust_domain(self):
         """Return the trust domain, as the cluster's card has it."""
         command = [str(Path(sys.prefix, "bin/peerd")), "multicluster", "card", "--context", self.context]
