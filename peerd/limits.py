@@ -235,6 +235,9 @@ PEER_CAPACITY = Limit("peer_capacity", 1_000_000, "endpoints",
     "The resource is refused.",
     "Per service, network and locality. No cluster has more endpoints, and a false number would attract all"
     " traffic.")
+STEERED_CLUSTERS = Limit("steered_clusters", 64, "clusters",
+    "The annotation is ignored.",
+    "Counts the clusters that one annotation `failover` or `weights` names. Every peer receives the list.")
 PEER_ALIASES = Limit("peer_aliases", 64, "names",
     "The service is refused.",
     "Aliases of one service. The templates of a Segment make only a few aliases.")

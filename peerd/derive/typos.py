@@ -35,6 +35,7 @@ _VALUES = {
     "peering.solo.io/data-plane-service-type": _SERVICE_TYPE,
     "peering.solo.io/preferred-data-plane-service-type": _SERVICE_TYPE,
     "peering.peerd.io/cluster-names": _Values(("true", "false")),
+    "peering.peerd.io/allow-steering": _Values(("true", "false"), case_sensitive=True),
     "peering.peerd.io/allow-takeover": _Values(("true", "false"), case_sensitive=True),
 }
 _ANNOTATIONS = tuple(field.encode_name for field in fields(Annotations))

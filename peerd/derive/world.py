@@ -42,10 +42,12 @@ from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.segments import Segments
 from peerd.derive.policy.policies import Policies
 from peerd.derive.problems import fault, keyed
+from peerd.derive.routing.annotations import Wishes
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.name_status import NameStatus
 from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing.weights import Weights
 from peerd.derive.workloads.endpoints import Endpoints
 from peerd.derive.workloads.outside import Outside
 from peerd.derive.workloads.pods import Pods
@@ -311,6 +313,16 @@ class World:
             flags=inputs.istiod,
         )
         for_machines = self.endpoints.outside.services(engine, names.wire, self._exports.table)
+        self._wishes = wishes = Wishes(
+            engine,
+            cluster=settings.cluster_id,
+            global_services=names,
+            services=inputs.services,
+            entries=self._entries.admitted,
+            namespaces=inputs.namespaces,
+            links=self.gateways.remote,
+            views=inputs.views,
+        )
         self._calls = calls = Calls(
             engine,
             settings=settings,
@@ -320,11 +332,17 @@ class World:
             gateways=self.gateways,
             exports=self._exports,
             own_draining=self._info.draining,
+            wishes=wishes.table,
             for_machines=for_machines,
             istiod_has_ours=self._placement.selects_ours,
         )
         self.served_names = ServedNames(
-            settings.cluster_id, names, self._exports.table, self.hostnames, calls.unusual.by_name
+            settings.cluster_id,
+            names,
+            self._exports.table,
+            self.hostnames,
+            unusual=calls.unusual.by_name,
+            plans=calls.routing.plans,
         )
         self.flat = flat = FlatEndpoints(
             engine,
@@ -342,11 +360,21 @@ class World:
             "all services", calls.detours.services, names.local_wire, for_machines, names.wire
         )
         gateways = engine.union("all gateway workloads", flat.gateways, self.endpoints.outside.gateways)
-        self._commit_as("addresses", services, gateways, *self.local_workloads, calls.remote.wire, flat.wire)
+        workloads = (*self.local_workloads, calls.remote.wire, flat.wire)
+        self._weights = weights = Weights(
+            engine,
+            cluster=settings.cluster_id,
+            plans=calls.routing.plans,
+            services=services,
+            workloads=workloads,
+        )
+        services = engine.union("services as ztunnels get them", weights.services, services)
+        self._commit_as("addresses", services, gateways, *workloads, weights.copies)
         self._commit_as("exports", calls.drained.offers)
         self._commit_as("peer_pods", flat.owned)
         self._commit_as("affected", calls.unusual.affected)
         self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
+        self._report(*wishes.diagnostics, calls.routing.diagnostics)
 
     def _configure_gateways(self) -> None:
         own = GatewayConfig(
@@ -391,6 +419,8 @@ class World:
             remote=self._calls.remote.wire,
             flat=self.flat.wire,
             routing=self._calls.routing,
+            wishes=self._wishes.table,
+            weights=self._weights,
         )
         self._commit_as("federation", status.table)
         self._commit_as("generated", *generation.tables)

@@ -290,3 +290,7 @@ class Workload(Record, frozen=True):
     # Whether the workload has a sidecar, which istiod configures. A sidecar accepts no calls by host name.
     # This field is never sent.
     sidecar: bool = False
+
+    @property
+    def weight(self) -> int:
+        return 1 if self.capacity is None else self.capacity

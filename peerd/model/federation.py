@@ -8,6 +8,7 @@ from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 from peerd.model.routing import ClusterRoute, Effect, Health, Reason
+from peerd.model.steering import Steering
 
 DEFAULT_DOMAIN = "mesh.internal"
 """The domain of global names, unless the cluster's segment has its own (decision D25)."""
@@ -86,6 +87,7 @@ class FederatedService(Record, frozen=True):
     ip_family: IPFamilies = IPFamilies.AUTOMATIC  # the only family on which the endpoints listen, if any
     cluster_name: bool = False  # the exporting cluster has a global name of its own for this service
     pods: tuple[NamedPod, ...] = ()
+    steering: Steering | None = None  # the annotations of the Service and its Namespace
 
     @property
     def resource_name(self) -> str:
@@ -112,6 +114,7 @@ class FederatedName(Record, frozen=True):
     more_called: int = 0
     unusual: tuple[ClusterRoute, ...] = ()  # clusters that do not simply serve it; at most STATUS_NAMES
     effect: Effect = Effect.NONE
+    steered_by: str = ""  # the cluster whose annotations decide where calls go
 
 
 class ServingCluster(Record, frozen=True, order=True):
@@ -123,6 +126,7 @@ class ServingCluster(Record, frozen=True, order=True):
     stale: bool = False
     share: int = 100  # the percentage of their usual weight that its endpoints have
     reason: Reason = Reason.SERVING
+    percent: float | None = None  # of all new connections, if annotations set it
 
 
 class ServedName(Record, frozen=True):
@@ -134,6 +138,7 @@ class ServedName(Record, frozen=True):
     clusters: tuple[ServingCluster, ...]  # this cluster first
     conflict: str  # how the clusters differ; empty if they agree
     effect: Effect = Effect.NONE
+    steered_by: str = ""  # the cluster whose annotations decide where calls go
 
 
 class DataPlaneAddress(Record, frozen=True):

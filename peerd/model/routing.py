@@ -53,6 +53,10 @@ class Reason(StrEnum):
     UNTRUSTED = "untrusted"
     RENEWING = "renewing"
     OTHER_CA = "other-ca"
+    # These come from the annotations of a service:
+    STANDBY = "standby"
+    NO_WEIGHT = "no-weight"
+    FEW_READY = "few-ready"
 
     @property
     def text(self) -> str:
@@ -73,6 +77,9 @@ _TEXTS = {
     Reason.UNTRUSTED: "has a trust domain or root that is not listed on both sides",
     Reason.RENEWING: "has a new trust domain or root, which not all proxies have yet",
     Reason.OTHER_CA: "has a trust domain or root that needs certificates from peerd's own CA",
+    Reason.STANDBY: "stands by",
+    Reason.NO_WEIGHT: "has no weight",
+    Reason.FEW_READY: "has fewer ready Pods than min-ready",
 }
 REFUSALS = frozenset({Reason.UNTRUSTED, Reason.RENEWING, Reason.OTHER_CA})
 """The reasons why a cluster would refuse our certificates (trust_domains.py)."""
@@ -95,6 +102,9 @@ class Route(Record, frozen=True):
     share: int = WHOLE  # of the usual weight of its endpoints; 0: it gets no new connections
     scale: int = 1  # multiplies all remote weights of the name, so that small shares are whole numbers
     last: bool = False  # it has a fault or is drained, but no cluster is better
+    # Its part of all new connections of the name, from 0 to 1, if the annotations of the service set it.
+    # With 0 and a `share`, its endpoints are in place, but get calls only if no other endpoint can.
+    part: float | None = None
 
     def weight(self, capacity: int) -> int:
         """Return the weight of *capacity* endpoints: at least 1, unless the share is 0."""
@@ -104,7 +114,20 @@ class Route(Record, frozen=True):
 
     @property
     def is_called(self) -> bool:
-        return self.share > 0 and self.reason is not Reason.NO_ENDPOINTS
+        return self.share > 0 and self.part != 0 and self.reason is not Reason.NO_ENDPOINTS
+
+    @property
+    def percent(self) -> float | None:
+        """The `part` as users see it."""
+        return None if self.part is None else round(100 * self.part, 2)
+
+    @property
+    def text(self) -> str:
+        """The end of a sentence that begins with the cluster's name."""
+        if not self.part:
+            return self.reason.text
+        gets = f"gets {self.percent:g} %"
+        return gets if self.reason is Reason.SERVING else f"{self.reason.text} and {gets}"
 
     @property
     def effect(self) -> Effect:

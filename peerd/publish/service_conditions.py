@@ -153,9 +153,9 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     reason = _routed_reason(name)
     more = [f"{name.more_called} more"] if name.more_called else []
     called = ", ".join([*(["this cluster"] if name.here else []), *name.called, *more])
-    causes = [
-        f"{each.cluster if each.peer else 'this cluster'} {each.route.reason.text}" for each in name.unusual
-    ]
+    causes = [f"{each.cluster if each.peer else 'this cluster'} {each.route.text}" for each in name.unusual]
+    if name.steered_by:
+        causes.append(f"the annotations in cluster {name.steered_by} decide")
     if reason == NO_WAY:
         rest = [f"they still go to {called}, because nothing else is left"] if called else []
         return false(

@@ -169,6 +169,15 @@ def condition(shell, service):
 
 @pytest.mark.parametrize("mode", ["split", "beside"])
 async def test_calls_between_clusters_match_the_documented_table(two_api_servers, clusters, mode):
+    await _with_istiod(two_api_servers, clusters, mode, _call)
+
+
+@pytest.mark.parametrize("mode", ["split", "beside"])
+async def test_weights_hold_for_the_callers_of_istiod(two_api_servers, clusters, mode):
+    await _with_istiod(two_api_servers, clusters, mode, _weigh)
+
+
+async def _with_istiod(two_api_servers, clusters, mode, act):
     istio = Istio(ISTIO, ISTIO / "out", definitions(), mode)
     meshes: list[Ambient] = []
     try:
@@ -176,7 +185,7 @@ async def test_calls_between_clusters_match_the_documented_table(two_api_servers
         control_plane = "peerd" if mode == "split" else "istiod"
         meshes += [Ambient(ZTUNNEL, installed[name][0], name, control_plane) for name in ("east", "west")]
         try:
-            await asyncio.to_thread(_call, mode, meshes, installed)
+            await asyncio.to_thread(act, mode, meshes, installed)
         except AssertionError as error:
             for name, mesh in zip(("east", "west"), meshes, strict=True):
                 error.add_note(f"{name}:\n{installed[name][0].trouble()}\n{mesh.words()}")
@@ -266,6 +275,32 @@ def _check_narrow_names(mode, meshes, installed):
         check_answers(members["first"], "west", set(members))
     else:
         assert members["first"].get("http://west.db.data.mesh.internal/") not in {"east", *members}
+
+
+def _weigh(mode, meshes, installed):
+    """Each cluster has one Pod. So istiod can give ours a quarter of the calls, or none, but not 90 %."""
+    east, in_east = installed["east"]
+    for mesh in meshes:
+        mesh.serve("plain", **GLOBAL)
+    front = meshes[0].pod("web", "front")
+    url, options = "http://plain.shop.mesh.internal/", ()
+    by_istiod = url
+    if mode == "split":
+        apply(in_east, INGRESS, ROUTE.replace("NAME", "plain"))
+        east.until(partial(east.ready, "ingress-istio", "shop"), "the ingress gateway is ready")
+        address = next(pod.address for pod in east.pods.values() if pod.name.startswith("ingress-istio"))
+        by_istiod, options = f"http://{address}:8000/", ("--header", "Host: plain.example.com")
+    for weights, expected in (
+        ("east=25,west=75", {"plain in east": 25, "plain in west": 75}),
+        ("east=0,west=100", {"plain in west": 100}),
+        ("east=90,west=10", {"plain in east": 100}),
+    ):
+        in_east.run(f"kubectl annotate --overwrite service plain -n shop peering.peerd.io/weights={weights}")
+        front.expect_shares(by_istiod, expected, *options)
+    status = "kubectl get service plain --namespace shop --output json"
+    _until(lambda: "more than 3 points off" in in_east.run(status), "the Service says that shares are off")
+    if mode == "split":
+        front.expect_shares(url, {"plain in east": 90, "plain in west": 10})
 
 
 def _until(look, what):

@@ -152,5 +152,27 @@ async def test_calls_leave_a_dead_cluster_of_a_flat_network(two_api_servers, clu
             mesh.close()
 
 
+async def test_weights_hold_on_a_flat_network_and_policies_still_apply(two_api_servers, clusters):
+    installed = await install_with_helm(two_api_servers, clusters, network="flat")
+    meshes = [Ambient(Path(ZTUNNEL), installed[name][0], name, network="flat") for name in ("east", "west")]
+    (east, here), url = installed["east"], "http://reviews.shop.mesh.internal/"
+    try:
+        for mesh in meshes:
+            mesh.serve("reviews", **{"solo.io/service-scope": "global"})
+        expect = partial(asyncio.to_thread, meshes[0].pod("web", "front").expect_shares, url)
+        annotate = "kubectl annotate --overwrite service reviews --namespace shop peering.peerd.io/weights="
+        here.run(annotate + "east=0,west=100")
+        await expect({"reviews in west": 100})
+        here.run(annotate + "east=90,west=10")
+        await expect({"reviews in east": 90, "reviews in west": 10})
+        # The weighted copy of east's Pod has no policies. A ztunnel must not take it for the Pod.
+        deny = {"selector": {"matchLabels": {"app": "reviews"}}, "action": "DENY", "rules": [{}]}
+        east.api.admin.create(kube_object("AuthorizationPolicy", "nobody", "shop", spec=deny))
+        await expect({"": 90, "reviews in west": 10})
+    finally:
+        for mesh in meshes:
+            mesh.close()
+
+
 _POD = {"apiVersion": "v1", "kind": "Pod"}
 _EXPORT = kube_object("ServiceExport", "reviews", "shop")

@@ -30,6 +30,8 @@ class CallChecks(Checks):
         for workload in client.addresses.values():
             if not isinstance(workload, Workload) or workload.status is not WorkloadStatus.HEALTHY:
                 continue
+            if "/weighted/" in workload.uid:
+                continue  # a copy has calls only while its original has; share_checks.py looks at copies
             names = {each.service for each in workload.services}
             called |= {name.partition("/")[2].partition(".")[0] for name in names}
             if not workload.uid.startswith("autogen"):
@@ -57,7 +59,7 @@ class CallChecks(Checks):
                 problem = (
                     f"{client.name} does not call {workload.uid}, which has worked for {now - since:.0f} s"
                 )
-                self.check(HEALTHY_WAYS, names, problem)
+                self.check(HEALTHY_WAYS, names or service in self.truth.steered, problem)
                 good |= names
         for workload, names, seconds in dead:
             problem = f"{client.name} still calls {workload.uid}, which has been dead for {seconds:.0f} s"

@@ -62,6 +62,8 @@ class ClientChecks(Checks):
         record = client.addresses.get(name)
         if not isinstance(record, Service) or self._lagged(client) or self._began_poor(client):
             return
+        if record.name in self.truth.steered:
+            return  # it loses and regains its preference as clusters fail
         fine = self.truth.touched_since(client.cluster, record.name, self.quiet_at) or self._given_up(
             client, ("global", client.cluster, record.name)
         )
@@ -108,6 +110,8 @@ class ClientChecks(Checks):
             if record.hostname.endswith(".svc.cluster.local"):
                 return ("local", viewer, record.name)
             return ("global", viewer, record.name, record.hostname.split(".", 2)[2])
+        if "/weighted/" in name:
+            return None  # copies come and go with the shares
         if name.startswith("autogen."):
             _, peer, _, service, _ = name.split(".")
             return ("endpoints", viewer, peer, service)

@@ -14,7 +14,7 @@ from tests.simulation.history import History
 from tests.simulation.logs import watched_logs
 from tests.simulation.loop import EPOCH, run
 from tests.simulation.truth import GLOBAL, LOCAL, TAKEOVER
-from tests.simulation.user_actions import NAMES, SHARED_NETWORK
+from tests.simulation.user_actions import NAMES, SHARED_NETWORK, steer
 from tests.simulation.world import World
 
 # These imports fill FAULTS. The order of the imports affects the result of each seed.
@@ -27,6 +27,7 @@ _PHASE_SECONDS = 150.0
 _BETWEEN = 7.0  # seconds between two events, on average
 _SIZES = (2,) * 8 + (3,) * 9 + (4,) * 3
 _LARGE = 0.015  # the share of seeds with 6 to 10 clusters
+_STEERING = 4  # one in so many seeds has annotations that steer calls
 
 
 @dataclass(frozen=True)
@@ -135,8 +136,13 @@ async def _play(world, plan, without):
         for peer in world.clusters:
             if peer != name and random.random() < linked:
                 world.link(name, peer, random.choice((60, 90, 86_400)))
+    steers = plan.seed % _STEERING == 1
+    if steers:
+        steer(world, Random(f"{plan.seed}/steering"))
     await world.quiesce()
     for phase in range(_PHASES):
+        if steers and phase:
+            steer(world, Random(f"{plan.seed}/steering/{phase}"))
         for step in plan.steps:
             if step.phase == phase:
                 await world.pass_time(step.wait)

@@ -8,6 +8,7 @@ from peerd.derive.exports import flat_exports
 from peerd.derive.gateways import gateway_config
 from peerd.derive.gateways.gateway_endpoints import Member
 from peerd.derive.routing import decision as routing
+from peerd.derive.routing import weights
 from peerd.gateway import probe_results, prober
 from peerd.gateway.envoy_xds import Gateways
 from peerd.model.federation import Freshness
@@ -43,6 +44,7 @@ from tests.simulation.guarantees import (
     ORIGIN,
     POLICIES_FIRST,
     RESTART,
+    SHARES,
     STATUS,
 )
 from tests.simulation.history import Violation
@@ -219,6 +221,11 @@ def mixes_peers_up(patch):
 @breaks(COMPLETE)
 def says_synced_too_soon(patch):
     patch.setattr(PeerSession, "in_sync", property(lambda _self: True, lambda *_: None), raising=False)
+
+
+@breaks(SHARES)
+def weighs_by_the_number_of_pods(patch):
+    patch.setattr(weights, "spread", lambda total, workloads: [(each, int(total) // 8) for each in workloads])
 
 
 @breaks(LIVENESS)

@@ -21,6 +21,15 @@ class Service:
     pods: list[str] = field(default_factory=list)
 
 
+@dataclass
+class Steering:
+    """The annotations of a Service. At least one of `weights` and `failover` is set."""
+
+    weights: dict[str, int] = field(default_factory=dict)
+    failover: tuple[str, ...] = ()
+    min_ready: int = 0
+
+
 class Truth:
     """Services and links of each cluster, and when each last changed. A viewer is the importing cluster."""
 
@@ -31,6 +40,9 @@ class Truth:
         self.expiry = {}  # by viewer and peer: seconds until the peer's imports expire
         # (viewer, peer) pairs. A drained peer may or may not have endpoints, depending on the other peers.
         self.drained = set()
+        self.draining = {}  # by viewer and peer: the draining weight
+        self.steering = {}  # by cluster and Service; a Service that is created again has the same annotations
+        self.steered = set()  # the Services that have annotations in some cluster
         self.expired = set()  # (viewer, peer, replica of the viewer) for each expired link
         self.generations = {}
         self.segments = dict.fromkeys(self.clusters, "")

@@ -1,7 +1,7 @@
 """Actions of users, and of the administrators of clusters and links. They are registered in faults.py."""
 
 from tests.simulation.faults import NotNow, some, user_action
-from tests.simulation.truth import GLOBAL, LOCAL, SEGMENT, TAKEOVER
+from tests.simulation.truth import GLOBAL, LOCAL, SEGMENT, TAKEOVER, Steering
 
 NAMES = ("cart", "pay", "web")
 SHARED_NETWORK = "flat-net"
@@ -129,6 +129,19 @@ async def addresses(chaos, random):
 async def drain(chaos, random):
     viewer, peers = _links(chaos.world, random)
     chaos.world.drain(viewer, random.choice(peers), random.choice(("0", "60", "100", "100")))
+
+
+def steer(world, random):
+    """Annotate about half of all Services. Some seeds do this before each phase."""
+    clusters = list(world.clusters)
+    for cluster, services in world.truth.services.items():
+        for name in [each for each in sorted(services) if random.random() < 0.5]:
+            first, second = random.sample(clusters, 2)
+            weights = random.choice(
+                ({}, {first: 90, second: 10}, {first: 0, second: 1}, dict.fromkeys(clusters, 1))
+            )
+            failover = tuple(random.sample(clusters, random.randint(0 if weights else 1, 2)))
+            world.steer(cluster, name, Steering(weights, failover, random.choice((0, 0, 3))))
 
 
 def _reroute_later(chaos, random, cluster):

@@ -22,7 +22,6 @@ class Users:
         self.inherited = set()  # clusters whose old address now belongs to another cluster
         self.inherited_at = -1.0  # when the last link to such an old address was corrected
         self._dead = {}  # by viewer and peer: addresses at which nobody answers
-        self._weights = {}  # draining weights, by viewer and peer
         self.policies = {name: set() for name in truth.clusters}
 
     # -- Services ----------------------------------------------------------------------------------------
@@ -38,8 +37,20 @@ class Users:
         service.generation = self.truth.generations[name] = self.truth.generations.get(name, 0) + 1
         self.note(cluster, f"write Service {name}: {service.scope}, generation {service.generation}")
         ports = (80, 8000 + service.generation)
-        self.clusters[cluster].apply(objects.service(name, _LABELS.get(service.scope, {}), ports=ports))
+        labels, steering = _LABELS.get(service.scope, {}), self.truth.steering.get((cluster, name))
+        annotations = steering and {
+            "peering.peerd.io/weights": ",".join(f"{each}={n}" for each, n in steering.weights.items()),
+            "peering.peerd.io/failover": ",".join(steering.failover),
+            "peering.peerd.io/min-ready": str(steering.min_ready),
+        }
+        self.clusters[cluster].apply(objects.service(name, labels, ports=ports, annotations=annotations))
         self.truth.touch(cluster, [name], self.loop.time())
+
+    def steer(self, cluster, name, steering):
+        self.truth.steering[cluster, name] = steering
+        self.truth.steered.add(name)
+        self.note(cluster, f"annotate Service {name}: {steering}")
+        self.next_generation(cluster, name)
 
     def delete_service(self, cluster, name):
         for pod in list(self.truth.services[cluster][name].pods):
@@ -136,7 +147,7 @@ class Users:
 
     def drain(self, viewer, peer, weight):
         """Set the draining weight on the Gateway for *peer*. The peer's traffic drops by *weight* % (D47)."""
-        self._weights[viewer, peer] = weight
+        self.truth.draining[viewer, peer] = int(weight)
         (self.truth.drained.discard if weight == "0" else self.truth.drained.add)((viewer, peer))
         self._edit_gateway(viewer, peer, f"it drains {peer} by {weight} %")
 
@@ -173,7 +184,7 @@ class Users:
             labels={"topology.istio.io/cluster": cluster} if cluster else {},
             annotations={
                 "peering.peerd.io/expire-after": str(self.truth.expiry[viewer, peer]),
-                "solo.io/draining-weight": self._weights.get((viewer, peer), ""),
+                "solo.io/draining-weight": str(self.truth.draining.get((viewer, peer), "")),
             },
         )
         self.clusters[viewer].apply(gateway)

@@ -14,6 +14,7 @@ from tests.simulation.event_checks import EventChecks
 from tests.simulation.gateway_checks import GatewayChecks
 from tests.simulation.peer_checks import PeerChecks
 from tests.simulation.replica import WRITE_LAG
+from tests.simulation.share_checks import ShareChecks
 from tests.simulation.work_checks import WorkChecks
 
 
@@ -25,6 +26,7 @@ class Validators:
         self.peers = PeerChecks(*run)
         self.clients = ClientChecks(*run)
         self.calls = CallChecks(fabric, *run)
+        self.shares = ShareChecks(*run)
         self.gateways = GatewayChecks(*run)
         self.events = EventChecks(*run)
         self.work = WorkChecks(*run)

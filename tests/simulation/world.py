@@ -153,6 +153,7 @@ class World(Users):
         now = self.loop.time()
         self.truth.look(now)
         self.validators.quiet(now)
+        self.validators.shares.look(self.ztunnels)
         self.note("world", f"quiet: all views equal after {now - began:.0f} s")
 
     def _differences(self):

@@ -175,6 +175,10 @@ A peer names services as <name>.<namespace>.<domain>:
 A peer gets an alias only:
   - tests/unit/derive/test_aliases.py::test_a_peers_alias_is_accepted_only_if_one_of_our_templates_can_make_it
   - tests/unit/derive/test_peers_claims.py::test_a_peer_with_an_older_service_gets_no_alias_of_ours
+A peer's annotations steer:
+  - tests/unit/derive/test_steering.py::test_a_peer_takes_no_calls_from_our_ready_pods
+  - tests/unit/derive/test_steering.py::test_our_service_namespace_or_link_may_allow_it
+  - tests/unit/derive/test_steering.py::test_a_link_allows_only_its_own_peer
 A peer can export only identities:
   - tests/unit/derive/test_global_services.py::test_identities_outside_the_peers_trust_domain_are_refused
 The creation time that a peer:

@@ -136,6 +136,7 @@ class GlobalServices:
         narrowed = NarrowImports(engine, imports=accepted.table, scoped=scoped.table)
         # By the Gateway's key and the service's `<namespace>/<name>`.
         self.imports = engine.union("imports and narrow imports", accepted.table, narrowed.table)
+        self.flat_endpoints = accepted.endpoints  # by the keys of `imports`
         # This view hides the most frequent changes of an import, for example when the number of endpoints
         # changes or the peer becomes stale.
         described = engine.view("descriptions of imports", self.imports, same_description)

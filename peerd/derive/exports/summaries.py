@@ -157,6 +157,7 @@ class Summaries:
             ip_family=definition.ip_family,
             cluster_name=narrowed.cluster,
             pods=tuple(self._named_pods(ctx, narrowed)),
+            steering=scoped.steering,
         )
 
     def _named_pods(self, ctx: Context, narrowed: Narrowed) -> Iterable[NamedPod]:

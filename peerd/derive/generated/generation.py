@@ -4,6 +4,7 @@ from typing import Any
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.generated.istiod_limits import check_flags, check_takeover
+from peerd.derive.generated.istiod_weights import IstiodWeights
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
 from peerd.derive.generated.service_entries import GeneratedServices
@@ -14,7 +15,9 @@ from peerd.derive.incremental.engine import Collection, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.names.segments import Segments
+from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.weights import Weights
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
@@ -47,6 +50,8 @@ class Generation:
         remote: Collection[str, Workload],
         flat: Collection[str, Workload],
         routing: Routing,
+        wishes: Collection[str, Wish],
+        weights: Weights,
     ) -> None:
         services = GeneratedServices(
             engine,
@@ -58,6 +63,7 @@ class Generation:
             global_services=global_services,
             hostnames=hostnames,
             placement=placement,
+            weighted=weights.plans,
         )
         generate = settings.generate
         imports = ServiceImports(
@@ -66,7 +72,16 @@ class Generation:
         self.tables: list[Collection[str, Any]] = [services.table, imports.table]
         self.diagnostics: list[Collection[str, Diagnostic]] = []
         if generate.for_istiod:
-            endpoints = [remote, flat]
+            weighted = IstiodWeights(
+                engine,
+                cluster=settings.cluster_id,
+                generate=generate,
+                global_services=global_services,
+                placement=placement,
+                wishes=wishes,
+                weights=weights,
+            )
+            endpoints: list[Collection[str, Workload]] = [weighted.workloads, remote, flat]
             if generate is Generate.SPLIT:  # in other modes, ztunnels would get these endpoints too
                 sidecars = RemoteSidecars(
                     engine, mesh=mesh, global_services=global_services, gateways=gateways, routing=routing
@@ -82,6 +97,7 @@ class Generation:
             self.tables.append(workloads.table)
             self.diagnostics += [
                 services.diagnostics,
+                weighted.diagnostics,
                 engine.derive_many(
                     "istiod's flags", flags, lambda _ctx, _key, istiod: check_flags(istiod, generate)
                 ),

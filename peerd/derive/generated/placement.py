@@ -94,6 +94,14 @@ class Placement:
         """Return whether istiod gives the global name of our *service* the endpoints of this cluster."""
         return bool(self.of(ctx, service, own=True).selector)
 
+    def same_selector(self, ctx: Context, service: str) -> str:
+        """Return another global Service that may share its WorkloadEntries with *service*, or empty."""
+        own = ctx.get(self._selections, service)
+        if own is None:
+            return ""
+        others = self._by_selector.find(ctx, own.namespace, dict(own.selector))
+        return min((each.key for each in others if each != own and each.selector == own.selector), default="")
+
     def _istiod_flags(self, ctx: Context) -> IstiodFlags:
         if not self._settings.generate.for_istiod:
             return IstiodFlags(True)

@@ -25,6 +25,7 @@ from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed, warning
+from peerd.derive.routing.shares import Plan
 from peerd.model.address import AppProtocol
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
@@ -102,6 +103,7 @@ class GeneratedServices:
         global_services: GlobalServices,
         hostnames: Hostnames,
         placement: Placement,
+        weighted: Collection[str, Plan],
     ) -> None:
         self._settings = settings
         self._mesh = mesh
@@ -111,6 +113,7 @@ class GeneratedServices:
         self._global_services = global_services
         self._hostnames = hostnames
         self._placement = placement
+        self._weighted = weighted
         hosts = engine.derive("generated hosts", global_services.names, self._host, joined=(hostnames.table,))
         by_service = engine.index("generated hosts by service", hosts, lambda _key, host: (host.service,))
         groups = engine.derive("generated groups", by_service, self._group)
@@ -204,6 +207,8 @@ class GeneratedServices:
         """Every entry gets this annotation, because otherwise the Namespace's value would apply."""
         if own is not None and own.service.load_balancing == LOCAL_NODE:
             return "PreferSameNode"
+        if self._settings.generate.for_istiod and ctx.get(self._weighted, name.key) is not None:
+            return "Any"  # a preference would come before the weights
         return _DISTRIBUTIONS.get(self._global_services.distribution(ctx, name).lower(), "PreferClose")
 
     def _waypoint(

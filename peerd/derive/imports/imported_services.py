@@ -19,7 +19,7 @@ from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed, warning
-from peerd.model.address import IPFamilies, Locality, ServicePorts, Workload
+from peerd.model.address import IPFamilies, Locality, ServicePorts, Workload, WorkloadStatus
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, FederationScope, Freshness, PeerView, Segment
 from peerd.model.identity import parse_spiffe_id
@@ -111,6 +111,7 @@ class Origin(Record, frozen=True):
     gateway_health: Health = Health.GOOD
     pod_health: Health = Health.GOOD  # only for a peer on our network
     admission: Admission = Admission()
+    allow_steering: str = ""  # the annotation of the Gateway
 
 
 class Import(Record, frozen=True):
@@ -183,9 +184,10 @@ class Imports:
         self._received = imports
         self._own_templates = (TEMPLATE,) if settings.service_exports else ()
         self._links = Links(engine, gateways=gateways, views=views)
-        self._endpoints = engine.aggregate("endpoints of imports", (endpoints,), _imports_of)
         self._admissions = admissions
         joined = (views, gateways.health, admissions)
+        # The number of a peer's endpoints on our network, and the capacity of those that are ready.
+        self.endpoints = engine.aggregate("endpoints of imports", (endpoints,), _imports_of)
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
         self._sources = engine.gradual("sources as imports see them", sources, _same_permissions, self._cost)
         self.table = engine.derive("imports", imports, self._import)
@@ -213,8 +215,8 @@ class Imports:
 
     def _cost(self, _source: Source, key: tuple[str, str]) -> int:
         """On our own network, each endpoint of an import is a Workload that changes with the import."""
-        endpoints = self._endpoints.values.get(key)
-        return 1 if endpoints is None else endpoints.amount
+        endpoints = self.endpoints.values.get(key)
+        return 1 if endpoints is None else endpoints.records
 
     def _import(self, ctx: Context, key: tuple[str, str], service: FederatedService) -> Import | None:
         """Return the import, unless the same service comes through a preferred link."""
@@ -266,6 +268,7 @@ def source_of(
         same_names=info.segment_domain == segment.domain,
         locality=shared(Locality(region, zone, subzone)),
         sidecar_port=info.sidecar_port,
+        allow_steering=annotations.allow_steering,
     )
     return Source(
         preferred=preferred,
@@ -344,6 +347,8 @@ def definition_of(imported: Import) -> Definition:
         headless=service.headless,
         affinity_seconds=service.affinity_seconds,
         ip_family=imported.ip_family,
+        steering=service.steering,
+        allow_steering=imported.origin.allow_steering,
     )
 
 
@@ -361,4 +366,5 @@ def import_key(peer: str, entry: ServicePorts) -> tuple[str, str]:
 
 
 def _imports_of(key: tuple[str, str], endpoint: Workload) -> Iterable[tuple[tuple[str, str], int]]:
-    return [(import_key(key[0], entry), 1) for entry in endpoint.services]
+    ready = endpoint.weight if endpoint.status is WorkloadStatus.HEALTHY else 0
+    return [(import_key(key[0], entry), ready) for entry in endpoint.services]

@@ -39,6 +39,7 @@ from peerd.derive.incremental.graph import (
     Index,
     Input,
     Memo,
+    PartialIndex,
     Total,
     Union,
     View,
@@ -138,6 +139,17 @@ class Engine:
         Records from different sources must have different keys if they are in the same group.
         """
         return Index(self, name, (source,) if isinstance(source, Collection) else source, keys)
+
+    def index_of(
+        self,
+        name: str,
+        sources: Sequence[Collection[Any, V]],
+        keys: Callable[[Any, V], Iterable[K2]],
+        *,
+        wanted: Collection[K2, Any],
+    ) -> Index[K2, V]:
+        """Make an index of only those groups whose keys are in *wanted*. Use it if few groups are needed."""
+        return PartialIndex(self, name, sources, keys, wanted)
 
     def union(self, name: str, *sources: Collection[K, V]) -> Union[K, V]:
         """Join all records of *sources*. If two sources have the same key, the earlier source wins."""

@@ -190,6 +190,57 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
             self.set(key, tuple(members.records) or None)
 
 
+class PartialIndex(Index[K2, V]):
+    """An index that has only the groups whose keys are in *wanted*. Other records cost no memory.
+
+    When keys become wanted, all sources are read once, in one step.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        name: str,
+        sources: Sequence[Collection[Any, V]],
+        keys: Callable[[Any, V], Iterable[K2]],
+        wanted: Collection[K2, Any],
+    ) -> None:
+        super().__init__(engine, name, sources, self._kept_keys)
+        self._sources = tuple(sources)
+        self._all_keys = keys
+        self._kept: set[K2] = set()
+        self._new: set[K2] = set()
+        wanted.listen(self._wanted_changed)
+
+    def _kept_keys(self, key: Any, record: V) -> Iterable[K2]:
+        return [group for group in self._all_keys(key, record) if group in self._kept]
+
+    def _changed(self, key: Any, old: V | None, new: V | None) -> None:
+        if self._kept:
+            super()._changed(key, old, new)
+
+    def _wanted_changed(self, group: K2, old: Any, new: Any) -> None:
+        if old is None:
+            self._new.add(group)
+            self.dirty[group] = None
+        elif new is None:
+            self._new.discard(group)
+            self._kept.discard(group)
+            self._groups.pop(group, None)
+            self.dirty[group] = None
+
+    def run(self, key: Any) -> None:
+        if self._new:
+            for source in self._sources:
+                for member, record in source.values.items():
+                    for group in self._all_keys(member, record):
+                        if group in self._new:
+                            self._join(group, member, record)
+            self._kept |= self._new
+            self._new.clear()
+            self.dirty.clear()  # the new groups are among the keys that are being run
+        super().run(key)
+
+
 class _Members:
     """The records of one group of an index. They stay in key order, so that no batch has to sort them."""
 

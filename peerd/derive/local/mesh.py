@@ -13,8 +13,9 @@ from peerd.derive.problems import error, keyed, name_of, warning
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.kube.core import ConfigMap, Namespace
+from peerd.model.kube.meta import Annotations
 from peerd.model.mesh import MeshConfig, Settings
-from peerd.model.record import Record
+from peerd.model.record import Record, shared
 
 # A table that holds only one record uses this key.
 ONLY = ""
@@ -34,6 +35,7 @@ class NamespaceFacts(Record, frozen=True):
     cluster_names: str = ""
     # The Namespace is being deleted and accepts no new objects.
     terminating: bool = False
+    annotations: Annotations = Annotations()
 
 
 def namespace_facts(namespace: Namespace) -> NamespaceFacts:
@@ -45,6 +47,7 @@ def namespace_facts(namespace: Namespace) -> NamespaceFacts:
         canary_weight=meta.annotations.waypoint_canary_weight,
         cluster_names=meta.annotations.cluster_names,
         terminating=bool(meta.deletion_timestamp),
+        annotations=shared(meta.annotations),
     )
 
 

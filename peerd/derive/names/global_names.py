@@ -25,6 +25,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedPort, FederationScope
 from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record, shared
+from peerd.model.steering import Steering
 
 PREFER_NETWORK = LoadBalancing((Scope.NETWORK,), Mode.FAILOVER)
 PREFER_REGION = LoadBalancing((Scope.REGION,), Mode.FAILOVER)
@@ -94,6 +95,9 @@ class Definition(Record, frozen=True):
     headless: bool = False
     affinity_seconds: int = 0
     ip_family: IPFamilies = IPFamilies.AUTOMATIC  # set only if ztunnels dial the endpoints themselves
+    # Only for a peer:
+    steering: Steering | None = None
+    allow_steering: str = ""  # the annotation of our link
 
 
 class GlobalName(Record, frozen=True):

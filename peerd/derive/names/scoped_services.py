@@ -23,10 +23,11 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedPort, FederationScope
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
-from peerd.model.kube.meta import ObjectMeta
+from peerd.model.kube.meta import Annotations, ObjectMeta
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
+from peerd.model.steering import Steering, read_steering
 
 _SCOPE_FIELD = f"metadata.labels[{SCOPE}]"
 _AFFINITY_SECONDS = 10_800  # the default of Kubernetes
@@ -45,6 +46,7 @@ class ScopedService(Record, frozen=True):
     requests_takeover: bool = False
     aliases: tuple[str, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
+    steering: Steering | None = None  # to export
 
 
 class ScopedServices:
@@ -167,6 +169,7 @@ class ScopedServices:
             requests_takeover,
             aliases,
             tuple(diagnostics),
+            steering=_steering(meta.known, namespace),
         )
 
     def _entry(self, ctx: Context, key: str, entry: ServiceEntry) -> ScopedService | None:
@@ -210,7 +213,12 @@ class ScopedServices:
             return ScopedService(info, Reach(), None, diagnostics=tuple(diagnostics)) if diagnostics else None
         # A ServiceEntry is never taken over: only Services have local names.
         return ScopedService(
-            info, Reach(scope), definition, _waypoint_name(info), diagnostics=tuple(diagnostics)
+            info,
+            Reach(scope),
+            definition,
+            _waypoint_name(info),
+            diagnostics=tuple(diagnostics),
+            steering=_steering(meta.annotations, ctx.get(self._namespaces, meta.namespace)),
         )
 
     def _definition(
@@ -238,6 +246,10 @@ class ScopedServices:
             created=meta.creation_timestamp,
             source=source,
         )
+
+
+def _steering(annotations: Annotations, namespace: NamespaceFacts | None) -> Steering | None:
+    return read_steering(annotations, *(() if namespace is None else (namespace.annotations,)))
 
 
 def _as_exported(definition: Definition, service: Service) -> Definition:

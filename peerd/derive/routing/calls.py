@@ -1,4 +1,4 @@
-"""Connects the collections that decide where the calls of global names go. The rules are in routing.py."""
+"""Connects the collections that decide where the calls of global names go. The rules are in decision.py."""
 
 from collections.abc import Callable
 
@@ -8,6 +8,7 @@ from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.detours import Detours
 from peerd.derive.routing.drained_exports import DrainedExports
@@ -32,16 +33,19 @@ class Calls:
         gateways: NetworkGateways,
         exports: Summaries,
         own_draining: Collection[str, int],
+        wishes: Collection[str, Wish],
         for_machines: Collection[str, Service],
         istiod_has_ours: Callable[[Context, str], bool],
     ) -> None:
         beside = settings.generate is Generate.BESIDE
         self.routing = routing = Routing(
             engine,
+            cluster=settings.cluster_id,
             global_services=names,
             exports=exports,
             hostnames=hostnames,
             answering=gateways.answering,
+            wishes=wishes,
             is_usable=istiod_has_ours if beside else None,
         )
         self.detours = detours = Detours(

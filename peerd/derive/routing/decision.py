@@ -3,6 +3,8 @@
 Each cluster that has ready endpoints for a name gets a rank (`rank_of`). Only the clusters of the best rank
 get new connections, so a name never loses its last way. Our own endpoints always have the best rank. Within a
 rank, draining may reduce a cluster's share. Among the endpoints that remain, ztunnel prefers the nearest.
+
+If the service has annotations that steer its calls, they decide among the clusters that remain (shares.py).
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -14,9 +16,15 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.model.address import ServicePorts
+from peerd.derive.names.global_names import GlobalName, global_load_balancing
+from peerd.derive.problems import keyed, warning
+from peerd.derive.routing.annotations import Wish
+from peerd.derive.routing.shares import Candidate, Plan, plan
+from peerd.model.address import Mode, Scope, ServicePorts
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedService, count_healthy
 from peerd.model.routing import WHOLE, Health, Reason, Route
+from peerd.model.steering import Steering
 
 FINER = 100
 """The scale of a name's remote weights while a peer that serves the name is partly drained.
@@ -62,6 +70,10 @@ def detour_key(key: str) -> str:
     return key.replace("/", "/_waypoints.", 1)
 
 
+def is_detour(key: str) -> bool:
+    return "/_" in key
+
+
 class Ranks:
     """The capacity of all imports, by the resource name of a name and by rank."""
 
@@ -92,27 +104,28 @@ class Ranks:
         """Return whether a peer of one of the *ranks* has endpoints for a name."""
         return any(ctx.get(self._present, (key, rank)) is not None for rank in ranks)
 
-    def _sums(self, imported: Import) -> _Sums:
-        rank, capacity = rank_of(imported), count_healthy(self.offered(imported.service))
-        return (
-            ()
-            if rank is None or self.refusal(imported)
-            else [((key, rank), capacity) for key in _keys(imported)]
-        )
-
     def _capacity(self, _key: tuple[str, str], imported: Import) -> _Sums:
-        return [(place, capacity) for place, capacity in self._sums(imported) if capacity]
+        capacity = self._ready(imported)
+        return self._count(imported, rank_of(imported), capacity) if capacity else ()
 
     def _reduced(self, _key: tuple[str, str], imported: Import) -> _Sums:
-        return self._sums(imported) if 0 < imported.origin.share < WHOLE else ()
+        is_reduced = 0 < imported.origin.share < WHOLE
+        return self._count(imported, rank_of(imported), self._ready(imported)) if is_reduced else ()
 
-    def _taken(self, key: tuple[str, str], imported: Import) -> _Sums:
+    def _taken(self, _key: tuple[str, str], imported: Import) -> _Sums:
         """Count the lost capacity under the rank that the peer would have without draining."""
         lost = WHOLE - imported.origin.share
-        if not lost or imported.health not in _RANK_OF_HEALTH:
+        rank = _RANK_OF_HEALTH.get(imported.health)
+        return self._count(imported, rank, lost * self._ready(imported)) if lost else ()
+
+    def _count(self, imported: Import, rank: int | None, amount: int) -> _Sums:
+        """Add *amount* to the sum of *rank*, for each name of the import."""
+        if rank is None or self.refusal(imported):
             return ()
-        rank = _RANK_OF_HEALTH[imported.health]
-        return [((name, rank), capacity * lost) for (name, _), capacity in self._capacity(key, imported)]
+        return [((key, rank), amount) for key in _keys(imported)]
+
+    def _ready(self, imported: Import) -> int:
+        return count_healthy(self.offered(imported.service))
 
 
 class Routing:
@@ -121,18 +134,23 @@ class Routing:
     Args:
         answering: has a record while any peer answers our probes.
         is_usable: says whether callers get our own endpoints of a service. By default they do.
+
+    `plans` says what the annotations make of each name that they steer.
     """
 
     def __init__(
         self,
         engine: Engine,
         *,
+        cluster: str,
         global_services: GlobalServices,
         exports: Summaries,
         hostnames: Hostnames,
         answering: Collection[str, Total],
+        wishes: Collection[str, Wish],
         is_usable: Callable[[Context, str], bool] | None = None,
     ) -> None:
+        self._cluster = cluster
         self._global_services = global_services
         self._exports = exports
         self._hostnames = hostnames
@@ -140,6 +158,8 @@ class Routing:
         self._is_usable = is_usable
         self.ranks = Ranks(engine, global_services, lambda service: service.capacity)
         self._own = engine.memo("our own part in names", self._find_own)
+        self.plans = engine.derive_many("plans of steered names", wishes, self._plans)
+        self.diagnostics = engine.derive_many("steering that has no effect", wishes, self._check)
 
     def own(self, ctx: Context, service: str, key: str) -> Reason:
         """Return our own state: SERVING, NO_ENDPOINTS or WAYPOINT_DOWN. *service* is `<namespace>/<name>`."""
@@ -153,7 +173,13 @@ class Routing:
 
     def route(self, ctx: Context, imported: Import, key: str, ranks: Ranks | None = None) -> Route:
         """Return the route of an import for the name *key*. *ranks* are for other callers than ztunnels."""
-        ranks = ranks or self.ranks
+        steered = ctx.get(self.plans, key) if ranks is None else None
+        if steered is not None and imported.origin.peer in steered.routes:
+            return steered.routes[imported.origin.peer].route
+        return self._usual(ctx, imported, key, ranks or self.ranks)
+
+    def _usual(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> Route:
+        """Return the route that the import has without annotations."""
         route = self._by_rank(ctx, imported, key, ranks)
         if count_healthy(ranks.offered(imported.service)):
             return route
@@ -216,6 +242,75 @@ class Routing:
             share = _of_all_requests(share, untouched, 0 if taken is None else taken.amount)
         return share, 1 if local else FINER
 
+    def _plans(self, ctx: Context, key: str, wish: Wish) -> dict[str, Plan]:
+        name = ctx.get(self._global_services.names, key)
+        if name is None or not name.peers:
+            return {}
+        own, info = self.own(ctx, wish.service, key), self._local(ctx, wish.service, key)
+        if info is not None and _stays_on_node(info):
+            return {}
+        keys = (key, detour_key(key)) if own is Reason.WAYPOINT_DOWN else (key,)
+        candidates = list(self._candidates(ctx, name, keys[-1]))
+        steering = wish.steering
+        if info is not None and own is Reason.SERVING:
+            if info.service.has_waypoint:
+                # Our waypoint would also send on the calls that peers have steered to us, maybe in a circle.
+                steering = Steering(steering.failover)
+            if not wish.binds_us or steering == Steering():
+                return {}
+            ports = frozenset(port.service_port for port in info.service.ports)
+            ready = self._exports.count_endpoints(ctx, info.key)
+            candidates.insert(0, Candidate(self._cluster, "", ready, ports))
+        if not candidates:
+            return {}
+        return dict.fromkeys(keys, plan(wish.service, wish.author, steering, candidates))
+
+    def _candidates(self, ctx: Context, name: GlobalName, key: str) -> Iterator[Candidate]:
+        """Yield the peers that would get calls without annotations. *key* is the name's or its detour's."""
+        names = self._global_services
+        balancing = global_load_balancing(names.distribution(ctx, name))
+        prefers_network = balancing is not None and Scope.NETWORK in balancing.routing_preference
+        served = ctx.get(names.local_ports, name.key) or ctx.get(names.ports, name.key)
+        ports = frozenset(port.service_port for port in (() if served is None else served.ports))
+        for each in ctx.find(names.definitions, name.key):
+            imported = ctx.get(names.imports, (each.peer, f"{each.namespace}/{each.name}"))
+            if imported is None or (key != name.key and not imported.service.waypoint):
+                continue
+            usual = self._usual(ctx, imported, key, self.ranks)
+            ready = self._ready(ctx, imported)
+            if usual.is_called and ready:
+                yield Candidate(
+                    cluster=each.cluster,
+                    peer=each.peer,
+                    ready=ready,
+                    ports=ports.intersection(port.number for port in imported.service.ports),
+                    near=imported.is_direct or not prefers_network,
+                    undrained=imported.origin.share or WHOLE,  # a last way is used although it is drained
+                    usual=usual,
+                )
+
+    def _ready(self, ctx: Context, imported: Import) -> int:
+        """On our own network, only the endpoints that have arrived can take calls."""
+        if not imported.is_direct:
+            return count_healthy(imported.service.capacity)
+        key = imported.origin.peer, imported.service.resource_name
+        arrived = ctx.get(self._global_services.flat_endpoints, key)
+        return 0 if arrived is None else arrived.amount
+
+    def _check(self, ctx: Context, key: str, wish: Wish) -> dict[str, Diagnostic]:
+        info, steering = self._local(ctx, wish.service, key), wish.steering
+        if info is None or not wish.binds_us:
+            return {}
+        if _stays_on_node(info):
+            text = "has no effect: internalTrafficPolicy keeps calls on the node"
+            fix = "remove one of the two"
+        elif info.service.has_waypoint and (steering.weights or steering.min_ready):
+            text = "takes no calls from ready Pods of this cluster, because the Service has a waypoint here"
+            fix = "steer from clusters that only call the service, or remove the waypoint"
+        else:
+            return {}
+        return keyed((warning(f"{info.source}/{wish.service}", steering.field, text, fix),), "steering own")
+
     def _find_own(self, ctx: Context, place: tuple[str, str]) -> Reason:
         info = self._local(ctx, *place)
         if info is None:
@@ -235,6 +330,11 @@ class Routing:
         if scoped is None or scoped.definition is None:
             return None
         return scoped.info if key.partition("/")[2] in {scoped.definition.host, *scoped.aliases} else None
+
+
+def _stays_on_node(info: ServiceInfo) -> bool:
+    balancing = info.service.load_balancing
+    return balancing is not None and balancing.mode is Mode.STRICT
 
 
 def _renamed(imported: Import | None, key: str) -> Import | None:

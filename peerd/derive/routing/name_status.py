@@ -49,7 +49,7 @@ class NameStatus:
         owners = engine.derive("owners of unreachable endpoints", sums, _owner)
         self._unreachable = engine.index("unreachable owners", owners, lambda key, _each: (key[0],))
         self.table = engine.derive(
-            "status of names", global_services.definitions, self._status, joined=(unusual,)
+            "status of names", global_services.definitions, self._status, joined=(unusual, routing.plans)
         )
 
     def _status(self, ctx: Context, key: str, definitions: tuple[Definition, ...]) -> FederatedName:
@@ -62,13 +62,14 @@ class NameStatus:
         unreachable: tuple[tuple[str, bool], ...] = ()
         if scoped is not None and scoped.info.service.waypoint is None:
             unreachable = ctx.find(self._unreachable, scoped.info.key)
-        routes = ctx.same(self._unusual) or ()
+        routes, plan = ctx.same(self._unusual) or (), ctx.same(self._routing.plans)
+        is_passed_over = any(not each.peer and not each.route.is_called for each in routes)
         left_out = {each.cluster for each in routes if each.peer and not each.route.is_called}
         called = [cluster for cluster in clusters if cluster not in left_out]
-        # Faults come first, so that a long list still shows them.
+        # Faults come first, and then parts, so that a long list still shows them.
         unusual = sorted(
-            (each for each in routes if each.route.reason is not Reason.SERVING),
-            key=lambda each: (each.route.effect is Effect.NONE, each.cluster),
+            (each for each in routes if each.route.reason is not Reason.SERVING or each.route.part),
+            key=lambda each: (each.route.effect is Effect.NONE, not each.route.part, each.cluster),
         )
         return FederatedName(
             service=service,
@@ -79,11 +80,14 @@ class NameStatus:
             outside=_names(unreachable, sidecar=False),
             sidecars=_names(unreachable, sidecar=True),
             passthrough=(ctx.get(self._sidecar_port, ONLY) or 0) > 0,
-            here=bool(clusters) and self._routing.own(ctx, service, key) is Reason.SERVING,
+            here=bool(clusters)
+            and not is_passed_over
+            and self._routing.own(ctx, service, key) is Reason.SERVING,
             called=tuple(called[: STATUS_NAMES.value]),
             more_called=max(0, len(called) - STATUS_NAMES.value),
             unusual=tuple(unusual[: STATUS_NAMES.value]),
             effect=effect_of(routes),
+            steered_by="" if plan is None else plan.author,
         )
 
 

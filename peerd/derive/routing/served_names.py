@@ -13,6 +13,7 @@ from peerd.derive.incremental.engine import Collection
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
+from peerd.derive.routing.shares import Plan
 from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
 from peerd.model.routing import WHOLE, ClusterRoute, Effect, Route, effect_of
 
@@ -30,7 +31,9 @@ class ServedNames:
         global_services: GlobalServices,
         exports: Collection[str, FederatedService],
         hostnames: Hostnames,
+        *,
         unusual: Collection[str, tuple[ClusterRoute, ...]],
+        plans: Collection[str, Plan],
     ) -> None:
         self._cluster = cluster
         self._names = global_services.names.values
@@ -39,6 +42,7 @@ class ServedNames:
         self._exports = exports.values
         self._hostnames = hostnames.table.values
         self._unusual = unusual.values
+        self._plans = plans.values
 
     def keys(self) -> list[str]:
         """Return `<namespace>/<host>` of all names, sorted."""
@@ -54,7 +58,7 @@ class ServedNames:
         name, definitions = self._names.get(key), self._definitions.get(key, ())
         if name is None:
             return None
-        unusual = self._unusual.get(key, ())
+        unusual, plan = self._unusual.get(key, ()), self._plans.get(key)
         routes = {each.peer: each.route for each in unusual}
         clusters = (*self._own(key, name), *sorted(map(self._peer, filter(_of_peer, definitions))))
         return ServedName(
@@ -64,6 +68,7 @@ class ServedNames:
             clusters=tuple(_routed(each, routes.get(each.gateway)) for each in clusters),
             conflict=" | ".join(conflict.message for conflict in conflicts_of(definitions)),
             effect=effect_of(unusual),
+            steered_by="" if plan is None else plan.author,
         )
 
     def _own(self, key: str, name: GlobalName) -> Iterator[ServingCluster]:
@@ -87,7 +92,7 @@ def _routed(cluster: ServingCluster, route: Route | None) -> ServingCluster:
     if route is None:
         return cluster
     share = math.ceil(100 * route.share / WHOLE) if route.is_called else 0
-    return msgspec.structs.replace(cluster, share=share, reason=route.reason)
+    return msgspec.structs.replace(cluster, share=share, reason=route.reason, percent=route.percent)
 
 
 def _of_peer(definition: Definition) -> bool:

@@ -8,8 +8,9 @@ from collections.abc import Iterable
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine, Total
-from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.decision import Routing, is_detour
 from peerd.derive.routing.detours import Detours
+from peerd.derive.routing.shares import Plan
 from peerd.model.address import Service
 from peerd.model.federation import count_healthy
 from peerd.model.routing import WHOLE, Affected, ClusterRoute, Effect, Health, Reason, Route
@@ -34,17 +35,17 @@ class UnusualRoutes:
         self._routing = routing
         self._detours = detours
         unusual = engine.filter("unusual imports", (global_services.imports,), _is_unusual)
-        routes = (
+        routes = engine.union(
+            "unusual routes",
             engine.derive_many(
                 "routes of unusual imports", unusual, self._of_import, joined=(global_services.taken_over,)
             ),
             engine.derive_many("routes around our waypoints", detours.down, self._around_waypoint),
+            engine.derive_many("routes of steered names", routing.plans, _of_plan),
         )
-        self.by_name = engine.index(
-            "unusual routes by name", engine.union("unusual routes", *routes), lambda key, _route: (key[0],)
-        )
+        self.by_name = engine.index("unusual routes by name", routes, lambda key, _route: (key[0],))
         self.affected = engine.derive(
-            "names that links affect", engine.aggregate("effects of links", routes, _effects), _affected
+            "names that links affect", engine.aggregate("effects of links", (routes,), _effects), _affected
         )
 
     def _of_import(self, ctx: Context, _key: tuple[str, str], imported: Import) -> _Routes:
@@ -73,6 +74,11 @@ class UnusualRoutes:
                     route = self._routing.route(ctx, imported, detour.service)
                 routes[key, each.peer] = ClusterRoute(each.cluster, each.peer, route)
         return routes
+
+
+def _of_plan(_ctx: Context, key: str, plan: Plan) -> _Routes:
+    """The plan of a detour is shown under the name that it replaces."""
+    return {} if is_detour(key) else {(key, peer): each for peer, each in plan.routes.items()}
 
 
 def _is_unusual(imported: Import) -> bool:

@@ -30,6 +30,11 @@ class Annotations(Record, frozen=True):
     draining_weight: str = msgspec.field(name="solo.io/draining-weight", default="")
     data_plane: str = msgspec.field(name="peering.solo.io/data-plane-service-type", default="")
     cluster_names: str = msgspec.field(name="peering.peerd.io/cluster-names", default="")
+    # On Services and Namespaces (docs/steering.md). The last one is also read on istio-remote Gateways.
+    failover: str = msgspec.field(name="peering.peerd.io/failover", default="")
+    weights: str = msgspec.field(name="peering.peerd.io/weights", default="")
+    min_ready: str = msgspec.field(name="peering.peerd.io/min-ready", default="")
+    allow_steering: str = msgspec.field(name="peering.peerd.io/allow-steering", default="")
     # peerd's own annotations, on istio-remote Gateways (docs/peering.md).
     peer_service_account: str = msgspec.field(name="peering.peerd.io/service-account", default="")
     peer_namespace: str = msgspec.field(name="peering.peerd.io/system-namespace", default="")

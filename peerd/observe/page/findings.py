@@ -255,7 +255,9 @@ def traffic(answer: Traffic) -> Finding | None:
 # -- global names ----------------------------------------------------------------------------------------
 
 
-_NO_FAULTS = frozenset({Reason.SERVING, Reason.DRAINED, Reason.NO_ENDPOINTS})
+_NO_FAULTS = frozenset(
+    {Reason.SERVING, Reason.DRAINED, Reason.NO_ENDPOINTS, Reason.STANDBY, Reason.NO_WEIGHT, Reason.FEW_READY}
+)
 
 
 def served_name(name: ServedName) -> tuple[Finding, ...]:

@@ -138,6 +138,8 @@ def _clusters(served: ServedName) -> Content:
 def _serving(cluster: ServingCluster) -> Sequence[Content]:
     number = "?" if cluster.healthy is None else f"{cluster.healthy:,}"
     marks = ["stale"] if cluster.stale else []
+    if cluster.percent:
+        marks.append(f"gets {cluster.percent:g} %")
     if cluster.reason not in {Reason.SERVING, Reason.NO_ENDPOINTS, Reason.STALE}:
         marks.append(cluster.reason.replace("-", " "))
     return name(cluster.cluster), " ", element("b", number), f" {', '.join(marks)}" if marks else ""

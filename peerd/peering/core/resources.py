@@ -31,6 +31,7 @@ from peerd.model.federation import (
     SharedView,
     Trust,
 )
+from peerd.model.kube.meta import Annotations
 from peerd.model.record import shared
 from peerd.model.resource import (
     FEDERATED_SERVICE,
@@ -41,6 +42,7 @@ from peerd.model.resource import (
     DecodeError,
     Resource,
 )
+from peerd.model.steering import read_steering
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
 PEER_INFO_NAME = "self"
@@ -95,6 +97,9 @@ def service_payload(service: FederatedService) -> bytes:
         capacity=[_encode_capacity(c, service.offered) for c in service.capacity if c.healthy],
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
     )
+    if service.steering is not None:
+        texts, summary = service.steering.annotations, message.summary
+        summary.failover, summary.weights, summary.min_ready = texts.failover, texts.weights, texts.min_ready
     return message.SerializeToString(deterministic=True)
 
 
@@ -129,6 +134,9 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         ip_family=_FAMILIES_BY_VALUE.get(summary.ip_family, IPFamilies.AUTOMATIC),
         cluster_name=summary.cluster_name,
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
+        steering=read_steering(
+            Annotations(failover=summary.failover, weights=summary.weights, min_ready=summary.min_ready)
+        ),
     )
 
 

@@ -2,9 +2,10 @@
 
 from peerd.model.address import Workload
 from tests.simulation.call_checks import BACK_WITHIN, LEFT_WITHIN, PODS_LEFT_WITHIN
-from tests.simulation.guarantees import DEAD_WAYS, HEALTHY_WAYS, LAST_WAY
+from tests.simulation.guarantees import DEAD_WAYS, HEALTHY_WAYS, LAST_WAY, SHARES
 from tests.simulation.scenarios import cut, mend, must, restart_without_disk, scenario, until, ztunnel
-from tests.simulation.truth import GLOBAL
+from tests.simulation.share_checks import are_near, shares
+from tests.simulation.truth import GLOBAL, Steering
 
 THREE = {"east": 1, "west": 1, "north": 1}
 NAME = "shop/cart.shop.mesh.internal"
@@ -121,3 +122,25 @@ async def flat(world):
     del world.fabric.blocked["north"]
     await until(world, lambda: called(world) == BOTH, BACK_WITHIN, "north gets calls again")
     await world.replicas["north"].start()
+
+
+@scenario("a service has weights", "its shares follow a fault and too few Pods, and outlive peerd", **THREE)
+async def weights(world):
+    async def expect(seconds, **expected):
+        await world.pass_time(seconds)
+        seen = shares(ztunnel(world, "zt-east"), "east-net", "web.shop.mesh.internal")
+        must(SHARES, are_near(seen, expected), f"the shares are {seen}, not {expected}")
+
+    world.steer("east", "web", Steering({"east": 20, "west": 30, "north": 50}, min_ready=2))
+    await expect(1, east=0.2, west=0.3, north=0.5)
+    world.fabric.blocked["north"] = "vanish"
+    await expect(LEFT_WITHIN["vanish"], east=0.4, west=0.6)
+    world.scale("west", "web", 1)
+    await expect(2, east=0.7, west=0.3)
+    del world.fabric.blocked["north"]
+    world.scale("west", "web", 6)
+    await expect(30, east=0.2, west=0.3, north=0.5)
+    await world.replicas["east"].stop()
+    await world.replicas["east"].start()
+    for _ in range(20):
+        await expect(0.5, east=0.2, west=0.3, north=0.5)

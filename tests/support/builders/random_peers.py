@@ -27,6 +27,7 @@ from peerd.model.federation import (
     Takeover,
 )
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.steering import Steering
 from tests.support.builders.random_objects import ROOT, change, names, one_of, spaces
 
 DOMAINS = ("mesh.internal", "mesh.acme")
@@ -61,6 +62,7 @@ def _federated(draw, domain="", network=""):
         capacity=(Capacity(place, Locality("r", "z1"), healthy),) if healthy else (),
         waypoint=draw(one_of("", "", f"{space}/gate")),
         created=draw(_CREATED),
+        steering=draw(one_of(None, None, Steering(weights=(("west", 3), ("north", 1)), min_ready=2))),
     )
 
 
@@ -114,6 +116,7 @@ _NOTES = one_of(
     {"gateway.istio.io/trust-domain": "other.local"},
     {"solo.io/draining-weight": "100"},
     {"solo.io/draining-weight": "60"},
+    {"peering.peerd.io/allow-steering": "true"},
 )
 
 

@@ -372,3 +372,17 @@ def test_a_view_reports_only_changes_of_its_part(engine):
     assert names.values["a"] == ("Ada", 2)
     assert run(engine, (people, "a", ("Eve", 2)), (people, "b", None)) == 1
     assert seen.values == {"a": "Eve"}
+
+
+@given(
+    st.lists(st.lists(st.tuples(st.booleans(), st.integers(0, 3), st.none() | st.integers(0, 3)), max_size=5))
+)
+def test_a_partial_index_has_the_wanted_groups_of_a_whole_index(batches):
+    engine = Engine()
+    pods, wanted = engine.input("pods"), engine.input("wanted")
+    whole = engine.index("whole", pods, lambda _key, node: (node,))
+    partial = engine.index_of("partial", (pods,), lambda _key, node: (node,), wanted=wanted)
+    for batch in batches:
+        run(engine, *((pods if is_pod else wanted, key, value) for is_pod, key, value in batch))
+        assert partial.values == {key: group for key, group in whole.values.items() if key in wanted.values}
+        assert engine.idle

@@ -30,7 +30,7 @@ class Names:
 def test_a_small_mesh_is_one_page():
     page = names_page(Names(), {})
     assert (page["total"], page["next"], len(page["names"])) == (10, "", 10)
-    usual = {"share": 100, "reason": "serving"}
+    usual = {"share": 100, "reason": "serving", "percent": None}
     assert msgspec.json.decode(msgspec.json.encode(page["names"][3])) == {
         "name": "s3",
         "namespace": "shop",
@@ -41,6 +41,7 @@ def test_a_small_mesh_is_one_page():
         ],
         "conflict": "",
         "effect": "none",
+        "steered_by": "",
     }
 
 

@@ -18,6 +18,7 @@ import tempfile
 import threading
 import time
 import traceback
+from collections import Counter
 from pathlib import Path
 
 from tests.support.builders import kube_objects
@@ -122,6 +123,18 @@ class AmbientPod:
         """Send a GET request with curl. Return the answer, or the reason for the failure."""
         done = self.run("curl", "--silent", "--show-error", "--max-time", "10", "--fail", *options, url)
         return done.stdout if done.returncode == 0 else f"failed: {done.stderr.strip()}"
+
+    def expect_shares(self, url: str, expected: dict[str, int], *options: str) -> None:
+        """Wait until new connections get the *expected* answers, each within 6 points of its percentage."""
+        command = ("curl", "--silent", "--header", "Connection: close", "--write-out", "\\n", *options)
+        end = time.monotonic() + 180
+        while True:
+            answers = Counter(self.run(*command, *[url] * 200, seconds=180).stdout.splitlines())
+            seen = {answer: times / 2 for answer, times in answers.items()}
+            if seen.keys() == expected.keys() and all(abs(seen[each] - expected[each]) <= 6 for each in seen):
+                print(seen)
+                return
+            assert time.monotonic() < end, f"the shares are {seen}, not {expected}"
 
 
 class Ambient:

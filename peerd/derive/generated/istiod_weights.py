@@ -1,0 +1,113 @@
+"""The parts of a weighted name for the proxies of an istiod, and what they cannot do (docs/steering.md).
+
+istiod gives each of our Pods the weight 1. So the weights of the WorkloadEntries are chosen relative to ours.
+"""
+
+from collections.abc import Iterator
+
+import msgspec
+
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.generated.placement import Placement
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.problems import keyed, warning
+from peerd.derive.routing.annotations import Wish
+from peerd.derive.routing.shares import Plan
+from peerd.derive.routing.weights import Weights, spread
+from peerd.model.address import Workload
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.generated import Generate
+
+# The weight of all remote endpoints if ours get no calls. istiod multiplies it, and Envoy allows 32 bits.
+_MOST = 1_000_000
+_TOLERANCE = 0.03
+
+
+class IstiodWeights:
+    """`workloads` replace the remote Workloads of weighted names, by uid."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        cluster: str,
+        generate: Generate,
+        global_services: GlobalServices,
+        placement: Placement,
+        wishes: Collection[str, Wish],
+        weights: Weights,
+    ) -> None:
+        self._cluster = cluster
+        self._generate = generate
+        self._global_services = global_services
+        self._placement = placement
+        self._wishes = wishes
+        self._weights = weights
+        self.workloads = engine.derive_many("workloads with istiod's weights", weights.plans, self._workloads)
+        self.diagnostics = engine.derive_many(
+            "steering that istiod cannot do", wishes, self._check, joined=(weights.plans,)
+        )
+
+    def _totals(self, plan: Plan, endpoints: dict[str, list[Workload]]) -> dict[str, int]:
+        """Return the weight of all endpoints of each cluster. A small part may be rounded to 0."""
+        parts = {each.cluster: each.route.part or 0 for each in plan.routes.values()}
+        ours = sum(each.weight for each in endpoints.get(self._cluster, ()))
+        whole = min(_MOST, ours / parts[self._cluster]) if ours and parts.get(self._cluster) else _MOST
+        totals = {cluster: round(whole * part) for cluster, part in parts.items()}
+        return totals | {self._cluster: ours} if self._cluster in totals else totals
+
+    def _workloads(self, ctx: Context, key: str, plan: Plan) -> dict[str, Workload]:
+        endpoints = self._weights.endpoints(ctx, key)
+        return {
+            workload.uid: msgspec.structs.replace(workload, capacity=weight)
+            if weight
+            else self._without(ctx, workload, plan.service)
+            for cluster, total in self._totals(plan, endpoints).items()
+            if cluster != self._cluster
+            for workload, weight in spread(total, endpoints.get(cluster, ()))
+        }
+
+    def _without(self, ctx: Context, workload: Workload, service: str) -> Workload:
+        """Take a Workload out of all names of *service*, because they may share one ServiceEntry."""
+        rest = (entry for entry in workload.services if self._service_of(ctx, entry.service) != service)
+        return msgspec.structs.replace(workload, services=tuple(rest))
+
+    def _service_of(self, ctx: Context, key: str) -> str:
+        name = ctx.get(self._global_services.names, key)
+        return "" if name is None else f"{name.namespace}/{name.name}"
+
+    def _check(self, ctx: Context, _key: str, wish: Wish) -> dict[str, Diagnostic]:
+        scoped = ctx.get(self._global_services.scoped, wish.service)
+        where = f"{'Service' if scoped is None else scoped.info.source}/{wish.service}"
+        callers = "ingress gateways and waypoints" if self._generate is Generate.SPLIT else "its proxies"
+        problems: dict[str, Diagnostic] = {}
+        for topic, text, fix in self._problems(ctx, wish):
+            problem = warning(where, wish.steering.field, f"istiod cannot steer {callers} so: {text}", fix)
+            problems |= keyed((problem,), f"steering {topic}")
+        return problems
+
+    def _problems(self, ctx: Context, wish: Wish) -> Iterator[tuple[str, str, str]]:
+        if other := self._placement.same_selector(ctx, wish.service):
+            text = f"Service {other} has the same selector, so the annotations of the older apply to both"
+            yield "selector", text, "give both the same annotations, or make only one of them global"
+        for each in ctx.find(self._global_services.definitions, wish.key):
+            imported = ctx.get(self._global_services.imports, (each.peer, wish.service))
+            if imported is not None and imported.service.sidecars and self._generate is Generate.SPLIT:
+                text = "the annotations do not apply to Pods with a sidecar in other clusters"
+                yield "sidecars", text, "move these Pods to ambient mode"
+                break
+        plan = ctx.same(self._weights.plans)
+        if plan is None:
+            return
+        endpoints = self._weights.endpoints(ctx, wish.key)
+        totals = self._totals(plan, endpoints)
+        whole = sum(totals.values())
+        errors = (abs(totals[each.cluster] / whole - (each.route.part or 0)) for each in plan.routes.values())
+        if whole and max(errors) > _TOLERANCE:
+            text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
+            yield "coarse", text, "run more Pods here, or choose shares that are multiples of one Pod's share"
+        remote = (each for cluster in endpoints.keys() - {self._cluster} for each in endpoints[cluster])
+        names = {entry.service for workload in remote if workload.addresses for entry in workload.services}
+        if others := {self._service_of(ctx, name) for name in sorted(names)} - {wish.service}:
+            text = f"Pods of other clusters also serve {min(others)}, and have one weight for both"
+            yield "overlap", text, "give each Service Pods of its own"

@@ -1,0 +1,166 @@
+"""Whose annotations steer the calls of a name, and what is wrong with ours (docs/steering.md)."""
+
+from collections.abc import Iterable, Iterator
+
+from peerd.derive import labels
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import NamespaceFacts
+from peerd.derive.names.global_names import Definition
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.problems import keyed, warning
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import PeerView
+from peerd.model.kube.core import Service
+from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.istio import ServiceEntry
+from peerd.model.kube.meta import Annotations, oldest_first
+from peerd.model.record import Record
+from peerd.model.steering import (
+    ALLOW_STEERING,
+    FAILOVER,
+    MIN_READY,
+    WEIGHTS,
+    Steering,
+    annotation_field,
+    mistakes,
+    read_steering,
+)
+
+_NAMES = frozenset({FAILOVER, WEIGHTS, MIN_READY, ALLOW_STEERING})
+
+
+class Wish(Record, frozen=True):
+    """The annotations that count for one name."""
+
+    key: str  # the resource name of the name
+    service: str  # `<namespace>/<name>`
+    steering: Steering
+    author: str  # the cluster that has the annotations
+    binds_us: bool = True  # they may take calls from our ready Pods
+
+
+class _Annotated(Record, frozen=True):
+    kind: str
+    annotations: Annotations
+
+
+class Wishes:
+    """`table` has a Wish for each name that is steered, by the name's resource name."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        cluster: str,
+        global_services: GlobalServices,
+        services: Collection[str, Service],
+        entries: Collection[str, ServiceEntry],
+        namespaces: Collection[str, NamespaceFacts],
+        links: Collection[str, Gateway],
+        views: Collection[str, PeerView],
+    ) -> None:
+        self._cluster = cluster
+        self._global_services = global_services
+        # Few objects have the annotations. The filters keep the changes of all others away from the names.
+        of_services = engine.derive(
+            "steering of services",
+            engine.filter("services that steer", (services,), _service_steers),
+            lambda _ctx, _key, service: _Annotated("Service", service.metadata.known),
+        )
+        of_entries = engine.derive(
+            "steering of entries",
+            engine.filter("entries that steer", (entries,), lambda each: _steers(each.metadata.annotations)),
+            lambda _ctx, _key, entry: _Annotated("ServiceEntry", entry.metadata.annotations),
+        )
+        self._of_objects = engine.union("steering of objects", of_services, of_entries)
+        self._of_namespaces = engine.derive(
+            "steering of namespaces",
+            engine.filter("namespaces that steer", (namespaces,), lambda each: _steers(each.annotations)),
+            lambda _ctx, _key, facts: _Annotated("Namespace", facts.annotations),
+        )
+        self.table = engine.derive("wishes of names", global_services.definitions, self._wish)
+        self._by_service = engine.index("wishes of services", self.table, lambda _key, wish: (wish.service,))
+        self._linked = (
+            engine.aggregate("clusters that links name", (links,), _cluster_of_link),
+            engine.aggregate("clusters that peers name", (views,), _cluster_of_peer),
+        )
+        self.diagnostics = tuple(
+            engine.derive_many(f"mistakes in {table.name}", table, self._check)
+            for table in (of_services, of_entries, self._of_namespaces)
+        )
+
+    def _wish(self, ctx: Context, key: str, definitions: tuple[Definition, ...]) -> Wish | None:
+        """Ours count if we have any. Otherwise those of one peer do: one that we allow, then the oldest."""
+        namespace = definitions[0].namespace
+        service = f"{namespace}/{definitions[0].name}"
+        if is_narrow(service):
+            return None  # it leads to one cluster
+        objects = ctx.get(self._of_objects, service), ctx.get(self._of_namespaces, namespace)
+        ours = [each.annotations for each in objects if each is not None]
+        if steering := read_steering(*ours):
+            return Wish(key, service, steering, self._cluster)
+        allowed = next((each.allow_steering for each in ours if each.allow_steering in {"true", "false"}), "")
+        offers = [
+            ((permission != "true", oldest_first(each.created), each.cluster), each.steering)
+            for each in definitions
+            if each.steering is not None and (permission := allowed or each.allow_steering) != "false"
+        ]
+        if not offers:
+            return None
+        (is_limited, _, author), steering = min(offers, key=lambda offer: offer[0])
+        return Wish(key, service, steering, author, binds_us=not is_limited)
+
+    def _check(self, ctx: Context, key: str, annotated: _Annotated) -> dict[str, Diagnostic]:
+        where = f"{annotated.kind}/{key}"
+        problems = [
+            warning(where, annotation_field(name), f"is ignored: {text}", f'write a value like "{example}"')
+            for name, text, example in mistakes(annotated.annotations)
+        ]
+        if steering := read_steering(annotated.annotations):
+            if annotated.kind != "Namespace":
+                problems += self._check_service(ctx, where, key, steering)
+            problems += self._check_links(ctx, where, steering)
+        return keyed(problems, "steering")
+
+    def _check_links(self, ctx: Context, where: str, steering: Steering) -> Iterator[Diagnostic]:
+        for name, clusters in ((FAILOVER, steering.failover), (WEIGHTS, dict(steering.weights))):
+            unknown = [
+                each
+                for each in clusters
+                if each != self._cluster and all(ctx.get(table, each) is None for table in self._linked)
+            ]
+            if unknown:
+                text = f"no link leads to {', '.join(map(repr, unknown))}, so calls go to the other clusters"
+                fix = f"write cluster ids exactly as the links have them; this cluster is {self._cluster!r}"
+                yield warning(where, annotation_field(name), text, fix)
+
+    def _check_service(self, ctx: Context, where: str, key: str, steering: Steering) -> Iterator[Diagnostic]:
+        wishes = ctx.find(self._by_service, key)
+        if not wishes:
+            text = "has no effect, because no cluster has made this service global"
+            yield warning(where, steering.field, text, "label it solo.io/service-scope=global")
+            return
+        definitions = self._global_services.definitions
+        serving = {each.cluster for wish in wishes for each in ctx.find(definitions, wish.key)}
+        absent = [cluster for cluster, weight in steering.weights if weight and cluster not in serving]
+        if absent:
+            text = f"the service is not global in {', '.join(map(repr, absent))}, so other clusters get more"
+            fix = "label the Service there solo.io/service-scope=global, or remove the weight"
+            yield warning(where, annotation_field(WEIGHTS), text, fix)
+
+
+def _steers(annotations: Annotations) -> bool:
+    return any((annotations.failover, annotations.weights, annotations.min_ready, annotations.allow_steering))
+
+
+def _service_steers(service: Service) -> bool:
+    return not _NAMES.isdisjoint(service.metadata.annotations)
+
+
+def _cluster_of_link(_key: str, link: Gateway) -> Iterable[tuple[str, int]]:
+    return ((link.metadata.labels.get(labels.CLUSTER, ""), 1),)
+
+
+def _cluster_of_peer(_key: str, view: PeerView) -> Iterable[tuple[str, int]]:
+    return () if view.info is None else ((view.info.cluster, 1),)

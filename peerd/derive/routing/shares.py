@@ -1,0 +1,125 @@
+"""How the annotations of a service share its calls among the clusters that could get them (docs/steering.md).
+
+The clusters stand in groups, one behind the other. All calls are offered to the first group. A cluster that
+is drained or has too few Pods keeps only some of the calls that it is offered. The rest goes to the others of
+its group, or else to the next group.
+"""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from peerd.model.record import Record
+from peerd.model.routing import WHOLE, ClusterRoute, Reason, Route
+from peerd.model.steering import Steering
+
+
+class Candidate(Record, frozen=True):
+    """A cluster that has ready endpoints for a name, and that no healthier cluster replaces."""
+
+    cluster: str
+    peer: str  # the key of the istio-remote Gateway; empty for this cluster
+    ready: int
+    ports: frozenset[int]  # those ports of the name that it has
+    near: bool = True  # false if the traffic distribution prefers our network, and this is another one
+    undrained: int = WHOLE
+    usual: Route = Route()  # its route without annotations
+
+
+class Plan(Record, frozen=True):
+    """Where the annotations send the calls of one name."""
+
+    service: str  # `<namespace>/<name>`
+    author: str  # the cluster whose annotations count
+    routes: dict[str, ClusterRoute]  # of the candidates, by peer
+    # It is not enough to leave clusters out. The endpoints need weights, and no preference may come first.
+    weighted: bool
+
+
+class _Group(Record, frozen=True):
+    members: tuple[Candidate, ...]
+    weights: tuple[int, ...] = ()  # empty: the members count as one cluster, and share calls by their size
+
+
+def plan(service: str, author: str, steering: Steering, candidates: Sequence[Candidate]) -> Plan:
+    """*candidates* must not be empty."""
+    groups = _groups(steering, candidates)
+    parts, short = _share_out(groups, steering.min_ready)
+    called = [each for each in candidates if each.peer in parts]
+    waiting = [each for each in candidates if each.peer not in parts]
+    # Our Pods cannot leave the name, because ztunnel looks up their named ports there when a peer calls. A
+    # peer cannot leave if a port would lose its last endpoint.
+    ports = frozenset[int]().union(*(each.ports for each in called))
+    staying = {each.peer for each in waiting if not each.peer or each.ports - ports}
+    behind = [each for each in waiting if not each.near] if all(each.near for each in called) else []
+    weighted = not _shares_by_itself(called, groups[0]) or bool(staying - {each.peer for each in behind})
+    if not weighted:
+        # The preference keeps calls away from these. So the next can be in place before it is needed.
+        staying |= _share_out(_groups(steering, behind), steering.min_ready)[0].keys()
+
+    routes = {}
+    for each in called:
+        reason = Reason.FEW_READY if each.peer in short else Reason.SERVING
+        part = parts[each.peer] if weighted or len(called) == 1 else None
+        routes[each.peer] = _route(each, reason, WHOLE, part)
+    for each in waiting:
+        reason = Reason.NO_WEIGHT if groups[0].weights else Reason.STANDBY
+        routes[each.peer] = _route(each, reason, WHOLE if each.peer in staying else 0, 0)
+    return Plan(service, author, routes, weighted)
+
+
+def _groups(steering: Steering, candidates: Sequence[Candidate]) -> list[_Group]:
+    """Return the groups in their order. None of them is empty."""
+    weights = dict(steering.weights)
+    first = tuple(each for each in candidates if weights.get(each.cluster))
+    groups = [_Group(first, tuple(weights[each.cluster] for each in first))]
+    rest = {each.cluster: each for each in candidates if not weights.get(each.cluster)}
+    if steering.failover or steering.weights:
+        own = [each.cluster for each in rest.values() if not each.peer]
+        groups += [_Group((rest.pop(cluster),)) for cluster in (*own, *steering.failover) if cluster in rest]
+    groups += [_Group(tuple(each for each in rest.values() if each.near is near)) for near in (True, False)]
+    return [group for group in groups if group.members]
+
+
+def _share_out(groups: Sequence[_Group], min_ready: int) -> tuple[dict[str, float], set[str]]:
+    """Return the part of each cluster that gets calls, and which of them have too few Pods; both by peer."""
+    parts: dict[str, float] = {}
+    short = set()
+    offered = 1.0
+    for group in groups:
+        weights = group.weights or tuple(each.ready for each in group.members)
+        total = sum(weights)
+        able = {}  # the weights of the members that keep all they are offered
+        for member, weight in zip(group.members, weights, strict=True):
+            ready = member.ready if group.weights else total
+            keeps = member.undrained / WHOLE
+            if ready < min_ready:
+                keeps *= ready / min_ready
+                short.add(member.peer)
+            parts[member.peer] = offered * keeps * weight / total
+            if keeps == 1:
+                able[member.peer] = weight
+        offered = 1 - sum(parts.values())
+        if able:
+            total = sum(able.values())
+            return parts | {peer: parts[peer] + offered * able[peer] / total for peer in able}, short
+    # No cluster is left for the rest, so all get more than they should.
+    taken = sum(parts.values())
+    return {peer: part / taken for peer, part in parts.items()}, short
+
+
+def _shares_by_itself(called: Sequence[Candidate], first: _Group) -> bool:
+    """Return whether ztunnel gives each cluster its part if the endpoints have their usual weights."""
+    if len(called) == 1:
+        return True
+    is_one_pool = not first.weights and len(called) == len(first.members)
+    return is_one_pool and all(each.undrained == WHOLE for each in called)
+
+
+def _route(candidate: Candidate, reason: Reason, share: int, part: float | None) -> ClusterRoute:
+    """A fault or draining says more than the annotations do, so it stays the reason."""
+    usual = candidate.usual
+    if usual.reason is not Reason.SERVING:
+        reason = usual.reason
+    route = msgspec.structs.replace(usual, reason=reason, share=share, scale=1, part=part)
+    return ClusterRoute(candidate.cluster, candidate.peer, route)

@@ -1,0 +1,115 @@
+"""Makes ztunnels give each cluster its part of a name's calls, whatever the number of its endpoints.
+
+In ztunnel a weight belongs to a Workload, and a Pod may serve many names. So each endpoint of a weighted name
+gets a copy that serves only this name. The copies are so heavy that the endpoints themselves no longer count.
+The endpoints stay in the name, because ztunnel looks up their named ports there when a peer calls.
+"""
+
+from collections.abc import Iterable, Sequence
+from itertools import accumulate, pairwise
+
+import msgspec
+
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.routing.shares import Plan
+from peerd.model.address import (
+    HealthPolicy,
+    LoadBalancing,
+    Mode,
+    NetworkMode,
+    Service,
+    Workload,
+    WorkloadStatus,
+)
+
+_ALL_COPIES = 4_000_000_000  # the weight of all copies of a name; one weight must fit into 32 bits
+_BITS = 8  # of a large weight
+
+
+class Weights:
+    """`copies` are Workloads by uid. `services` replace the Services of the names that are weighted."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        cluster: str,
+        plans: Collection[str, Plan],
+        services: Collection[str, Service],
+        workloads: Sequence[Collection[str, Workload]],
+    ) -> None:
+        self._cluster = cluster
+        self._usual = services
+        self.plans = engine.filter("weighted plans", (plans,), lambda plan: plan.weighted)
+        self._endpoints = engine.index_of("endpoints of steered names", workloads, _names_of, wanted=plans)
+        self.services = engine.derive("weighted services", self.plans, self._service, joined=(services,))
+        self.copies = engine.derive_many("weighted copies", self.services, self._copies, joined=(self.plans,))
+
+    def endpoints(self, ctx: Context, key: str, *, only_ready: bool = True) -> dict[str, list[Workload]]:
+        """Return the Workloads of a steered name, by cluster."""
+        clusters: dict[str, list[Workload]] = {}
+        for workload in ctx.find(self._endpoints, key):
+            if workload.status is WorkloadStatus.HEALTHY or not only_ready:
+                clusters.setdefault(workload.cluster_id, []).append(workload)
+        return clusters
+
+    def _service(self, ctx: Context, _key: str, _plan: Plan) -> Service | None:
+        """Ztunnel applies a preference before the weights, so the Service must have none."""
+        service = ctx.same(self._usual)
+        balancing = None if service is None else service.load_balancing
+        if service is None or balancing is None or balancing.mode is not Mode.FAILOVER:
+            return service
+        rest = LoadBalancing(health_policy=balancing.health_policy)
+        return msgspec.structs.replace(service, load_balancing=None if rest == LoadBalancing() else rest)
+
+    def _copies(self, ctx: Context, key: str, service: Service) -> dict[str, Workload]:
+        plan = ctx.same(self.plans)
+        if plan is None:
+            return {}
+        policy = (service.load_balancing or LoadBalancing()).health_policy
+        endpoints = self.endpoints(ctx, key, only_ready=policy is HealthPolicy.ONLY_HEALTHY)
+        copies = (
+            self._copy(workload, key, weight)
+            for each in plan.routes.values()
+            if each.route.part
+            for workload, weight in spread(_ALL_COPIES * each.route.part, endpoints.get(each.cluster, ()))
+            if weight
+        )
+        return {copy.uid: copy for copy in copies}
+
+    def _copy(self, workload: Workload, key: str, weight: int) -> Workload:
+        """Return a Workload that ztunnel can only choose as an endpoint of the name *key*.
+
+        ztunnel finds the Workload of a caller or callee by name and node, or by address. It must never find
+        the copy. The uid starts like those of our Pods, so that a restart withholds no removal (D13).
+        """
+        return msgspec.structs.replace(
+            workload,
+            uid=f"{self._cluster}/weighted/{key}/{workload.uid}",
+            name=f"{workload.name}~weighted",
+            node="",
+            network_mode=NetworkMode.HOST_NETWORK,
+            authorization_policies=(),
+            services=tuple(entry for entry in workload.services if entry.service == key),
+            capacity=weight,
+        )
+
+
+def spread(total: float, workloads: Sequence[Workload]) -> list[tuple[Workload, int]]:
+    """Share the weight *total* among *workloads*, in proportion to their usual weights. Some may get 0."""
+    usual = [workload.weight for workload in workloads]
+    if not sum(usual):
+        return []
+    factor = total / sum(usual)
+    if factor >= 1 << _BITS:
+        # A rounded factor rarely changes when one of many Pods comes or goes. So the others are not resent.
+        step = 1 << (int(factor).bit_length() - _BITS)
+        weights = [round(factor / step) * step * each for each in usual]
+    else:
+        sums = (round(factor * each) for each in accumulate(usual, initial=0))
+        weights = [after - before for before, after in pairwise(sums)]
+    return list(zip(workloads, weights, strict=True))
+
+
+def _names_of(_uid: str, workload: Workload) -> Iterable[str]:
+    return [entry.service for entry in workload.services]

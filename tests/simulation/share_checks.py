@@ -1,0 +1,91 @@
+"""Checks each cluster's share of a steered name, against the rules of docs/steering.md."""
+
+from collections import Counter
+from fractions import Fraction
+
+from tests.simulation.checks import Checks
+from tests.simulation.guarantees import SHARES
+from tests.support.oracles.ztunnel_choice import Client, Ztunnel
+
+_TOLERANCE = 0.01
+
+
+def shares(client, network, host):
+    """Return the share of new connections that a ztunnel gives to each cluster."""
+    caller, seen = Client(network=network, cluster=client.cluster), Counter()
+    for target in Ztunnel(client.addresses.values()).request(caller, host, 80):
+        seen[target.workload.cluster_id] += target.share
+    return seen
+
+
+def are_near(seen, expected):
+    return all(abs(seen.get(each, 0) - expected.get(each, 0)) <= _TOLERANCE for each in {*seen, *expected})
+
+
+class ShareChecks(Checks):
+    def look(self, clients):
+        """Call this at a quiet moment, when every way works."""
+        for client in clients:
+            network = self.replicas[client.at].cluster.network
+            for name in () if client.on_demand else sorted(self.truth.steered):
+                if expected := self._expected(client.cluster, name):
+                    seen = shares(client, network, f"{name}.shop.{self.truth.domain(client.cluster)}")
+                    problem = f"{client.name} shares {name} as {_text(seen)}, not as {_text(expected)}"
+                    self.check(SHARES, are_near(seen, expected), problem)
+
+    def _expected(self, viewer, name):
+        """Return nothing if no annotation decides."""
+        truth = self.truth
+        exporters = [
+            each for each in truth.exporters(viewer, name) if truth.domain(each) == truth.domain(viewer)
+        ]
+        pods = {each: count for each in exporters if (count := self._reachable_pods(viewer, each, name))}
+        steering = truth.steering.get((viewer, name)) if name in truth.services[viewer] else None
+        if steering is None and viewer not in pods:
+            # All Services have the same age, so the first cluster in the alphabet counts as the oldest.
+            theirs = (truth.steering.get((each, name)) for each in sorted(exporters))
+            steering = next(filter(None, theirs), None)
+        if steering is None or not pods:
+            return {}
+        left = {each: 1 - Fraction(truth.draining.get((viewer, each), 0), 100) for each in pods}
+        left = {each: part for each, part in left.items() if part} or dict.fromkeys(pods, 1)
+        return _share(self._groups(viewer, steering, {each: pods[each] for each in left}), left, steering)
+
+    def _reachable_pods(self, viewer, cluster, name):
+        """The first version of peerd sends no Pods to a cluster on its network."""
+        here, there = self._cluster(viewer), self._cluster(cluster)
+        is_hidden = there is not here and there.older and there.network == here.network
+        return 0 if is_hidden else len(self.truth.services[cluster][name].pods)
+
+    def _groups(self, viewer, steering, pods):
+        """Yield the clusters that are asked together, each with its weight and the Pods that count for it."""
+        yield {each: (steering.weights[each], pods[each]) for each in pods if steering.weights.get(each)}
+        rest = {each: count for each, count in pods.items() if not steering.weights.get(each)}
+        for each in (viewer, *steering.failover):
+            if each in rest:
+                yield {each: (1, rest.pop(each))}
+        near = [each for each in rest if self._cluster(each).network == self._cluster(viewer).network]
+        for pool in (near, [each for each in rest if each not in near]):
+            yield {each: (rest[each], sum(map(rest.get, pool))) for each in pool}
+
+    def _cluster(self, name):
+        return next(each.cluster for each in self.replicas.values() if each.cluster.name == name)
+
+
+def _share(groups, undrained, steering):
+    got = Counter()
+    for group in groups:
+        keeps = {
+            each: undrained[each] * min(1, Fraction(pods, steering.min_ready or 1))
+            for each, (_, pods) in group.items()
+        }
+        # Offer what is left to the whole group, and then once more to those that kept all of their part.
+        for asked in (list(group), [each for each in group if keeps[each] == 1]):
+            offered, total = 1 - got.total(), sum(group[each][0] for each in asked)
+            for each in asked:
+                got[each] += offered * keeps[each] * Fraction(group[each][0], total)
+    return {each: part / got.total() for each, part in got.items()}
+
+
+def _text(parts):
+    return {cluster: round(float(part), 3) for cluster, part in sorted(parts.items())}
