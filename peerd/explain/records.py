@@ -25,6 +25,7 @@ from peerd.model.address import (
 )
 from peerd.model.authorization import Authorization
 from peerd.model.identity import SpiffeId
+from peerd.model.steering import copy_of
 from peerd.model.ztunnel_features import release_of
 
 Chosen = dict[Workload, Fraction]
@@ -43,7 +44,7 @@ def identity_of(workload: Workload) -> SpiffeId:
 
 
 def by_weight(workloads: Iterable[Workload], share: Fraction) -> Chosen:
-    weights = {each: 1 if each.capacity is None else each.capacity for each in workloads}
+    weights = {each: each.weight for each in workloads}
     total = sum(weights.values())
     return {each: share * weight / total for each, weight in weights.items() if weight}
 
@@ -72,9 +73,12 @@ class Records:
         self.policies = tuple(policies)
         self.services: dict[str, Service] = {}
         self.workloads: dict[str, Workload] = {}
+        self._copies: dict[tuple[str, str], int] = {}  # their weights, by service and the original's uid
         for record in records:
             if isinstance(record, Service):
                 self.services[record.resource_name] = record
+            elif original := copy_of(record.uid, cluster.cluster):
+                self._copies[original] = record.weight
             else:
                 self.workloads[record.uid] = record
         self._cluster = cluster
@@ -152,6 +156,14 @@ class Records:
             weighted = service.weighted_waypoints
             return {each.destination: Fraction(each.weight, total) for each in weighted if each.weight}
         return {} if service.waypoint is None else {service.waypoint: Fraction(1)}
+
+    def choose(self, service: str, endpoints: list[Workload], share: Fraction) -> Chosen:
+        """Like `by_weight`, but the endpoints of a steered *service* weigh as much as their copies."""
+        weights = {each: weight for each in endpoints if (weight := self._copies.get((service, each.uid)))}
+        total = sum(weights.values())
+        return {each: share * weight / total for each, weight in weights.items()} or by_weight(
+            endpoints, share
+        )
 
     def members(self, service: Service) -> list[Workload]:
         key = service.resource_name

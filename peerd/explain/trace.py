@@ -123,7 +123,7 @@ class _Trace:
         self, caller: Caller, service: Service, address: GatewayAddress, share: Fraction
     ) -> Iterator[Hop]:
         home = self._home
-        pods = by_weight(self._waypoint_pods(home, caller, address), share)
+        pods = home.records.choose(key_of(address), self._waypoint_pods(home, caller, address), share)
         own = {each: part for each, part in pods.items() if _is_own(each, home)}
         if own:
             yield from self._through(home, caller, service, own)
@@ -173,7 +173,8 @@ class _Trace:
             yield home.hop(Step.PODS, Result.UNKNOWN, text, share=share)
             return
         usable = [each for each in home.records.ready(service) if target_port(service, each, self._port)]
-        chosen = by_weight(home.records.nearest(service, usable, caller.workload), share)
+        nearest = home.records.nearest(service, usable, caller.workload)
+        chosen = home.records.choose(service.resource_name, nearest, share)
         if home.from_objects and (status := routed(service, home, has_own=bool(chosen))).message:
             yield from self._by_status(caller, service, status, share, chosen)
         elif chosen:

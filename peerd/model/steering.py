@@ -15,6 +15,7 @@ MIN_READY = "peering.peerd.io/min-ready"
 ALLOW_STEERING = "peering.peerd.io/allow-steering"
 
 _NONE = "none"  # cancels the annotation of the Namespace
+_COPY = "/weighted/"
 _LARGEST_NUMBER = 10_000
 _CLUSTER = re.compile(r"[^\s=;\"']{1,253}")
 _T = TypeVar("_T")
@@ -44,6 +45,22 @@ class Steering(Record, frozen=True):
 
 def annotation_field(annotation: str) -> str:
     return f"metadata.annotations[{annotation}]"
+
+
+def copy_uid(cluster: str, service: str, uid: str) -> str:
+    """Return the uid of the copy that carries a Workload's weight for one service (routing/weights.py).
+
+    It starts like those of our *cluster*'s Pods, so that a restart withholds no removal of it (D13).
+    """
+    return f"{cluster}{_COPY}{service}/{uid}"
+
+
+def copy_of(uid: str, cluster: str) -> tuple[str, str] | None:
+    """Return the service and the original's uid if *uid* is that of a copy."""
+    if not uid.startswith(cluster + _COPY):
+        return None
+    namespace, host, original = uid.removeprefix(cluster + _COPY).split("/", 2)
+    return f"{namespace}/{host}", original
 
 
 def read_steering(*objects: Annotations) -> Steering | None:

@@ -21,6 +21,7 @@ from peerd.model.address import (
     Workload,
     WorkloadStatus,
 )
+from peerd.model.steering import copy_uid
 
 _ALL_COPIES = 4_000_000_000  # the weight of all copies of a name; one weight must fit into 32 bits
 _BITS = 8  # of a large weight
@@ -81,11 +82,11 @@ class Weights:
         """Return a Workload that ztunnel can only choose as an endpoint of the name *key*.
 
         ztunnel finds the Workload of a caller or callee by name and node, or by address. It must never find
-        the copy. The uid starts like those of our Pods, so that a restart withholds no removal (D13).
+        the copy.
         """
         return msgspec.structs.replace(
             workload,
-            uid=f"{self._cluster}/weighted/{key}/{workload.uid}",
+            uid=copy_uid(self._cluster, key, workload.uid),
             name=f"{workload.name}~weighted",
             node="",
             network_mode=NetworkMode.HOST_NETWORK,

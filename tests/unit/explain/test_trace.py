@@ -335,3 +335,20 @@ def test_the_report_of_a_call_that_fails_in_one_of_two_clusters():
     assert lines[-1].startswith("About 25% of the calls fail at the policy in north: no rule of")
     tree = report.tree(explanation)
     assert (tree["success"], tree["cause"]["hop"], tree["cause"]["share"]) == (False, "policy", 0.25)
+
+
+def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
+    def explained(weights, *objects):
+        steered = service("reviews", GLOBAL, annotations={"peering.peerd.io/weights": weights})
+        return in_west(REVIEWS, server(), east=[steered, server(ip="10.0.0.2"), *objects]).explain(NAME)
+
+    def clusters(explanation):
+        (hop,) = (each for each in explanation.hops if each.destinations)
+        return {each.cluster: (round(100 * each.share), each.reason) for each in hop.destinations}
+
+    assert clusters(explained("east=90,west=10")) == {"east": (90, "serving"), "west": (10, "serving")}
+    deny = policy(source(namespaces=["shop"]), action="DENY", selector={"matchLabels": {"app": "reviews"}})
+    assert explained("east=90,west=10", deny).verdict.startswith("About 90% of the calls fail")
+    moved = explained("east=0,west=100", deny)
+    assert clusters(moved) == {"east": (0, "no-weight"), "west": (100, "serving")}
+    assert moved.verdict == "The call works, and is answered in west."
