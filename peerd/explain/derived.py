@@ -31,6 +31,7 @@ from peerd.xds.core.authorization import policy_payload
 _OWN_ID = re.compile(r"(\S+) \(this cluster\)")
 _CALLED = re.compile(r" go to ([^;]+)")
 _HERE = "this cluster"
+_STEERED = "the annotations in cluster"  # then the status lists only the clusters that get calls
 
 
 class Routed(Record, frozen=True):
@@ -156,7 +157,7 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
         called = () if match is None else _names(match[1])
         scopes = () if service.load_balancing is None else service.load_balancing.routing_preference
         here = _HERE in called
-        stays = has_own and here and scopes[:1] == (Scope.NETWORK,)
+        stays = has_own and here and scopes[:1] == (Scope.NETWORK,) and _STEERED not in status["message"]
         return Routed(
             status["message"] + ("; the name prefers the caller's network" if stays else ""),
             fault=status["reason"] == NO_WAY,

@@ -338,9 +338,11 @@ def test_the_report_of_a_call_that_fails_in_one_of_two_clusters():
 
 
 def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
-    def explained(weights, *objects):
+    def explained(weights, *objects, **options):
         steered = service("reviews", GLOBAL, annotations={"peering.peerd.io/weights": weights})
-        return in_west(REVIEWS, server(), east=[steered, server(ip="10.0.0.2"), *objects]).explain(NAME)
+        return in_west(REVIEWS, server(), east=[steered, server(ip="10.0.0.2"), *objects]).explain(
+            NAME, **options
+        )
 
     def clusters(explanation):
         (hop,) = (each for each in explanation.hops if each.destinations)
@@ -352,3 +354,5 @@ def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
     moved = explained("east=0,west=100", deny)
     assert clusters(moved) == {"east": (0, "no-weight"), "west": (100, "serving")}
     assert moved.verdict == "The call works, and is answered in west."
+    assert "east" in (verdict := explained("east=90,west=10", developer=True).verdict)
+    assert "west" in verdict
