@@ -354,5 +354,4 @@ def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
     moved = explained("east=0,west=100", deny)
     assert clusters(moved) == {"east": (0, "no-weight"), "west": (100, "serving")}
     assert moved.verdict == "The call works, and is answered in west."
-    assert "east" in (verdict := explained("east=90,west=10", developer=True).verdict)
-    assert "west" in verdict
+    assert {hop.cluster for hop in explained("east=90,west=10", developer=True).hops} >= {"east", "west"}
