@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from peerd.derive.names.narrow_names import CLUSTER_NAMES, NOT_MADE
 from peerd.derive.names.scope import SCOPE
 from peerd.explain.facts import Call, Tree, dig
 from peerd.explain.hops import Hop, Result, Step, listed
@@ -143,6 +144,9 @@ def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[_Caus
     for far in others:
         if far.records.service(call) is not None and (far.from_objects or _exports(far)):
             yield _not_imported(call, home, far)
+    for whole in (f"{name}.{namespace}{domain}" for domain in GLOBAL_DOMAINS):
+        if call.host.endswith(f".{whole}") and whole in home.served.nearby:
+            yield _no_narrow_name(call, call.host.removesuffix(f".{whole}"), (home, *others))
     for view in (*others, home):
         if (service := view.objects.get("Service", namespace, name)) is not None:
             yield _not_global(call, service, view)
@@ -153,6 +157,24 @@ def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[_Caus
         yield f"{text}, and the link to {listed(down)} is down", "run `peerd multicluster check`"
     look = "" if others else ", and add --contexts to look into its cluster"
     yield text, f"check that the Service has the label {SCOPE}=global{look}"
+
+
+def _no_narrow_name(call: Call, front: str, views: Sequence[View]) -> _Cause:
+    """The service is known, but not the name of one cluster or Pod. *front* is `[<hostname>.]<cluster>`."""
+    hostname, _, cluster = front.rpartition(".")
+    service = "Service/{}/{}".format(*service_of(call.host, call.namespace))
+    for view in views:
+        for problem in (
+            view.served.problems_of(service) if view.cluster in {cluster, views[0].cluster} else ()
+        ):
+            if NOT_MADE in problem.message:
+                return f"{service} in {view.cluster} reports: {problem.message}", problem.fix
+    if hostname:
+        fix = "check the cluster and the hostname; only Pods of a headless Service have names"
+        return f"{cluster} exports no Pod with the hostname {hostname}", fix
+    if call.host.endswith(GLOBAL_DOMAINS[1]):
+        return "the standard has no names for one cluster", f"use the domain {DEFAULT_DOMAIN}"
+    return f"{cluster} exports no name of its own", f"annotate the Service there with {CLUSTER_NAMES}=true"
 
 
 def _exports(view: View) -> bool:

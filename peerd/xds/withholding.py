@@ -67,7 +67,9 @@ class Withholding:
 
     def definition(self, _type_url: str, name: str) -> object:
         """Return the definition of a service, based only on this cluster's objects and not on peers."""
-        return self._world.global_services.scoped.values.get(_key(name))
+        services = self._world.global_services
+        known = services.names.values.get(name)  # a narrow name is more than the first part of its host
+        return services.scoped.values.get(_key(name) if known is None else f"{known.namespace}/{known.name}")
 
     def lingers(self, type_url: str, name: str) -> bool:
         """Return whether a removed service may still exist at a silent peer.
@@ -82,7 +84,8 @@ class Withholding:
         if name.endswith(tuple(f".{domain}" for domain in self._global_domains())):
             return True
         namespace, _, host = name.partition("/")
-        of_its_namespace = host.split(".")[1:2] == [namespace]  # `<name>.<namespace>.<some domain>`
+        # `<name>.<namespace>.<some domain>`, where the name of a Pod has three parts.
+        of_its_namespace = namespace in host.split(".")[1:4]
         return of_its_namespace and not name.endswith(self._local) and bool(self._unknown())
 
     def _shared(self, name: str) -> bool:

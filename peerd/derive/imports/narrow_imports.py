@@ -12,7 +12,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import USE_WAYPOINT
 from peerd.derive.names.alias_templates import is_label
-from peerd.derive.names.narrow_names import NO_LABEL, narrow_hosts, narrow_name
+from peerd.derive.names.narrow_names import NO_LABEL, NOT_MADE, narrow_hosts, narrow_name
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, warning
 from peerd.model.address import Locality
@@ -67,7 +67,7 @@ class NarrowImports:
             return keyed((warning(f"Gateway/{key[0]}", field, text, fix),), "narrow")
         own = ctx.get(self._scoped, key[1])
         if own is not None and own.definition is not None and own.info.service.has_waypoint:
-            text = "the names of single clusters and Pods do not work here: calls would bypass its waypoint"
+            text = f"names of other clusters and their Pods: {NOT_MADE} calls would bypass its waypoint"
             fix = f"if you need these names, remove the waypoint with the label {USE_WAYPOINT}=none"
             field = f"metadata.labels[{USE_WAYPOINT}]"
             return keyed((warning(f"{own.info.source}/{key[1]}", field, text, fix),), "narrow import")

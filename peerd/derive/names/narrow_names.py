@@ -31,6 +31,7 @@ from peerd.model.mesh import Settings
 from peerd.model.record import Record
 
 CLUSTER_NAMES = "peering.peerd.io/cluster-names"
+NOT_MADE = "not made, because"  # `peerd explain` finds the reason for a missing name by these words
 NO_LABEL = "is not a DNS label (lower-case letters, digits and dashes)"
 
 _CLUSTER_FIELD = f"metadata.annotations[{CLUSTER_NAMES}]"
@@ -83,18 +84,18 @@ class _Problem(Enum):
     """Why a name is missing or limited, and the fix."""
 
     WAYPOINT = (
-        "not made, because the policies of the waypoint would not cover such a name",
+        f"{NOT_MADE} the policies of the waypoint would not cover such a name",
         f"if you need the name, remove the waypoint with the label {labels.USE_WAYPOINT}=none",
     )
-    CLUSTER_ID = (f"not made, because the id of this cluster {NO_LABEL}", "give the cluster such an id")
-    HOSTNAME = (f"not made, because the Pod's hostname {NO_LABEL}", "correct spec.hostname")
-    LENGTH = (f"not made, because it would have more than {LONGEST_HOST} characters", "use shorter names")
+    CLUSTER_ID = (f"{NOT_MADE} the id of this cluster {NO_LABEL}", "give the cluster such an id")
+    HOSTNAME = (f"{NOT_MADE} the Pod's hostname {NO_LABEL}", "correct spec.hostname")
+    LENGTH = (f"{NOT_MADE} it would have more than {LONGEST_HOST} characters", "use shorter names")
     QUOTA = (
-        f"not made, because at most {POD_NAMES.value} Pods of a Service get a name",
+        f"{NOT_MADE} at most {POD_NAMES.value} Pods of a Service get a name",
         "divide the Pods among several headless Services",
     )
     NAMED_PORT = (
-        "not made, because istiod cannot find the endpoints of such a name, and so not their named ports",
+        f"{NOT_MADE} istiod cannot find the endpoints of such a name, and so not their named ports",
         "write each targetPort as a number, or run peerd with --mode=split",
     )
     NOT_HERE = (

@@ -175,6 +175,28 @@ def test_a_healthy_variant_works(objects):
     assert not mesh.explain(NAME, developer=True, hidden=["Namespace"]).fails
 
 
+HEADLESS = service("reviews", GLOBAL, clusterIP="None", publishNotReadyAddresses=True)
+MEMBER = changed(server(ready=False), "spec", hostname="reviews-0", subdomain="reviews")
+ASKS = {"peering.peerd.io/cluster-names": "true"}
+
+
+@pytest.mark.parametrize("developer", [False, True])
+@pytest.mark.parametrize(
+    ("objects", "front", "words"),
+    [
+        ([HEADLESS, MEMBER], "reviews-0.west", "works"),
+        ([service("reviews", GLOBAL, annotations=ASKS), server()], "west", "works"),
+        ([HEADLESS, MEMBER], "reviews-1.west", "west exports no Pod with the hostname reviews-1"),
+        ([HEADLESS, MEMBER], "west", "peering.peerd.io/cluster-names=true"),
+        ([changed(GUARDED, "metadata", annotations=ASKS), server(), *waypoint()], "west", "waypoint"),
+    ],
+)
+def test_the_name_of_one_cluster_or_pod_is_explained(objects, front, words, developer):
+    explanation = in_west(*objects).explain(f"{front}.{NAME}", developer=developer)
+    assert explanation.fails == (words != "works")
+    assert words == "works" or words in f"{explanation.verdict} {explanation.decisive.fix}"
+
+
 def test_without_contexts_knowledge_ends_at_the_gateway():
     explanation = in_west(REVIEWS, server(), policy()).explain(NAME, contexts=False)
     assert (outcome(explanation), explanation.fails) == ("unknown pods west", False)

@@ -55,6 +55,7 @@ def test_policies_are_never_withheld(name):
         (OWN_POD, False, False),
         (ENTRY, False, False),  # no peer can export such a name (D23)
         (SEGMENT, False, True),  # the domain of an unknown peer is unknown too
+        ("shop/db-0.west.db.shop.svc.clusterset.local", False, True),
         (LOCAL, False, True),  # an unknown peer may have taken over this name
         ("shop/reviews.shop.notmesh.internal", False, True),  # not the domain mesh.internal
     ],
@@ -120,6 +121,13 @@ def test_the_definition_of_a_name_depends_on_our_own_service():
     assert own.definition(ADDRESS, GLOBAL) == rule(TAKEOVER).definition(ADDRESS, GLOBAL)
     assert own.definition(ADDRESS, GLOBAL) != other.definition(ADDRESS, GLOBAL)
     assert rule().definition(ADDRESS, GLOBAL) is None
+
+
+def test_the_name_of_our_cluster_changes_with_our_own_service():
+    labels, asks = {"istio.io/global": "true"}, {"peering.peerd.io/cluster-names": "true"}
+    one, other = (rule(service("reviews", labels, annotations=asks, ports=(port,))) for port in (80, 90))
+    name = "shop/east.reviews.shop.mesh.internal"
+    assert one.definition(ADDRESS, name) != other.definition(ADDRESS, name)
 
 
 def test_a_namespace_can_have_the_name_of_our_cluster():
