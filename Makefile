@@ -57,7 +57,8 @@ test-newest: $(STAMP)  ## start what users install, on each Python here, with th
 
 test-ztunnel: $(STAMP) apiserver helm  ## call between two installed clusters through real ztunnels: ZTUNNEL=/path/to/ztunnel
 	PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) $(BIN)/pytest tests/e2e/test_real_ztunnel.py tests/e2e/test_machines_page.py \
-		tests/e2e/test_real_machine.py tests/e2e/test_real_older_ztunnel.py tests/e2e/test_real_trust_domains.py
+		tests/e2e/test_real_machine.py tests/e2e/test_real_older_ztunnel.py tests/e2e/test_real_trust_domains.py \
+		tests/e2e/test_real_exports.py
 
 test-istiod: $(STAMP) apiserver helm  ## the same with a real istiod in each cluster: ZTUNNEL=… ISTIO=/path/to/checkout
 	PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) PEERD_TEST_ISTIO=$(abspath $(ISTIO)) $(BIN)/pytest tests/integration/test_install.py \

@@ -53,6 +53,9 @@ POD_NAMES = Limit("pod_names", 256, "Pods",
     "Further Pods of the headless Service get no name; a problem names the Service. A peer's service with"
     " more is refused.",
     "Each name needs a ServiceEntry in every cluster, and must fit into the summary of the service.")
+LISTED_CLUSTERS = Limit("listed_clusters", 4_000, "clusters",
+    "The annotation counts as a mistake, and no cluster gets the services. A problem names the object.",
+    "Counts the entries of export-to or importers. Kubernetes allows 256 KiB of annotations.")
 MACHINE_NETWORKS = Limit("machine_networks", 16, "networks",
     "Machines in further networks cannot resolve global names.",
     "Each global name has an address for each network in which there are machines outside Kubernetes.")
@@ -459,6 +462,9 @@ GATEWAY_REVOKED = Limit("gateway_revoked", 10_000, "certificates",
     "Gateways refuse only the most recently revoked certificates. The log says so.",
     "Counts the serial numbers in revocation lists. A gateway compares all of them with each caller's"
     " certificate, which takes 5 ms.")
+GATEWAY_ISSUERS = Limit("gateway_issuers", 20_000, "certificates",
+    "A thread of the gateway forgets which CAs signed its callers' certificates, and checks them again.",
+    "The issuer of a certificate is verified once, not for each tunnel. No metric counts this limit.")
 
 # A gateway's Envoy enforces the following limits (peerd/gateway/envoy_*.py). Each names its metric.
 GATEWAY_CONNECTIONS = Limit("gateway_connections", 20_000, "connections",

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -13,13 +14,13 @@ from peerd.app.parts import Parts
 from peerd.derive.commit import Commit
 from peerd.identity.open_streams import OpenStreams
 from peerd.kube.lease import Permit
-from peerd.model.address import Workload, is_loopback, parse_ip
+from peerd.model.address import is_loopback, parse_ip
+from peerd.model.audience import EVERYBODY
 from peerd.model.changes import Change, PeerChange
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import (
     Answers,
-    FederatedService,
     HostPort,
     Member,
     PeerInfo,
@@ -46,6 +47,8 @@ from peerd.publish.import_snapshots import ImportSnapshots, build
 from peerd.transport.base import Handler
 from peerd.transport.tls import TlsSource
 from peerd.xds.connections import ConnectionRegistry
+
+_FOR_PEERS = ("importers", "exports", "flat_exports", "segment_flat_exports", "chosen_flat_exports")
 
 
 class Federation:
@@ -111,10 +114,9 @@ class Federation:
         self._unsynced: frozenset[ObjectKey] = frozenset()
         self._sources_synced = False
         self._exported: set[str] = set()
-        # These dicts collect all exports until `begin` is called.
-        self._exports: dict[str, FederatedService | None] = {}
-        self._flat_exports: dict[str, Workload | None] = {}
-        self._segment_flat_exports: dict[str, Workload | None] = {}
+        self.importers: tuple[str, ...] = (EVERYBODY,)
+        """The clusters that may import from this one."""
+        self._unsent: dict[str, dict[str, Any]] = {field: {} for field in _FOR_PEERS}  # until `begin`
         self._connections: _Connections | None = None
         self._automatic = config.links_itself
         self._introduction: Member | None = None
@@ -212,11 +214,9 @@ class Federation:
         exports = ExportAnnouncer(service.commit, parts.clock)
         self._connections = _Connections(dialer, authorizer, service, exports)
         service.commit_info(info)
-        exports.put(self._exports.items())
-        service.commit_workloads(self._flat_exports.items(), same_segment=False)
-        service.commit_workloads(self._segment_flat_exports.items(), same_segment=True)
-        for collected in (self._exports, self._flat_exports, self._segment_flat_exports):
-            collected.clear()
+        unsent: dict[str, Any] = {field: tuple(changes.items()) for field, changes in self._unsent.items()}
+        self._connections.export(Commit(0, **unsent))
+        self._unsent.clear()
         service.sources_synced()
         dialer.start()
         self._configure_connections(self._remotes.items())
@@ -259,27 +259,21 @@ class Federation:
             else:
                 self._remotes[name] = remote
         for name, exported in commit.exports:
-            (self._exported.discard if exported is None else self._exported.add)(name)
+            is_public = exported is not None and exported.audience is None
+            (self._exported.add if is_public else self._exported.discard)(name)
+        for _, importers in commit.importers:
+            self.importers = (EVERYBODY,) if importers is None else importers.names
         self._importer.set_network(commit.network)
         if self._connections is None:
-            self._exports.update(commit.exports)
-            self._flat_exports.update(commit.flat_exports)
-            self._segment_flat_exports.update(commit.segment_flat_exports)
+            for field, unsent in self._unsent.items():
+                unsent.update(getattr(commit, field))
             if self._sources_synced:
                 self._configure_importer(commit.peers)
             return
-        service = self._connections.service
         if info is not None and self.info is not None:
-            service.commit_info(self.info)
+            self._connections.service.commit_info(self.info)
             self._connections.dialer.update_hello(self.info.segment, self.info.network, self._introduction)
-        # Most commits change no export. Skip the calls below in that case, because each call would wake the
-        # streams of all peers.
-        if commit.exports:
-            self._connections.exports.put(commit.exports)
-        if commit.flat_exports:
-            service.commit_workloads(commit.flat_exports, same_segment=False)
-        if commit.segment_flat_exports:
-            service.commit_workloads(commit.segment_flat_exports, same_segment=True)
+        self._connections.export(commit)
         self._configure_connections(commit.peers)
 
     def learned(self, key: ObjectKey, answers: Answers) -> None:
@@ -351,7 +345,7 @@ class Federation:
 
     @property
     def exported(self) -> int:
-        """How many global names this cluster serves itself."""
+        """How many global names this cluster offers to all peers."""
         return len(self._exported)
 
     def announce_trust(self, trust: Trust) -> None:
@@ -439,3 +433,17 @@ class _Connections:
     authorizer: PeerAuthorizer
     service: PeerService
     exports: ExportAnnouncer
+
+    def export(self, commit: Commit) -> None:
+        """Most commits change no export. They make no call, which would wake the streams of all peers."""
+        for _, importers in commit.importers:
+            self.authorizer.set_importers(importers)
+            self.service.authorize_again(lambda _cluster, _identity: True)
+        if commit.exports:
+            self.exports.put(commit.exports)
+        if commit.flat_exports:
+            self.service.commit_workloads(commit.flat_exports, same_segment=False)
+        if commit.segment_flat_exports:
+            self.service.commit_workloads(commit.segment_flat_exports, same_segment=True)
+        if commit.chosen_flat_exports:
+            self.service.commit_chosen_workloads(commit.chosen_flat_exports)

@@ -36,7 +36,6 @@ from peerd.identity.debug_access import DebugAccess
 from peerd.identity.open_streams import OpenStreams
 from peerd.model.changes import Change, TrustChange
 from peerd.model.config import ServeConfig
-from peerd.model.federation import Trust
 from peerd.model.forms import ConfigError
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import (
@@ -87,7 +86,7 @@ class Peerd:
         self._tasks: list[asyncio.Task[None]] = []
         self._errors: asyncio.Queue[BaseException] = asyncio.Queue()  # the errors of failed tasks
         self._listeners = Listeners(config, parts.network)
-        self._trust: Trust | None = None
+        self._trust: TrustChange | None = None
         self._open_streams: list[OpenStreams] = []
 
         state = Path(config.state_dir)
@@ -485,11 +484,11 @@ class Peerd:
     def _update_trust(self) -> None:
         """Tell derivation and peers what this cluster trusts."""
         identity = self.identity
-        trust = identity.trust()
-        if trust != self._trust:
-            self._trust = trust
-            self.pipeline.submit([TrustChange(trust)])
-        self.federation.announce_trust(trust)
+        change = TrustChange(identity.trust(), identity.issuer())
+        if change != self._trust:
+            self._trust = change
+            self.pipeline.submit([change])
+        self.federation.announce_trust(change.trust)
         self.problems.replace("domains", identity.domains.diagnostics + identity.placeholders.diagnostics)
 
     async def _follow_certificates(self) -> None:
@@ -552,6 +551,7 @@ class Peerd:
             withheld=self.ads.withheld(),
             withheld_for=self._awaited_peers.peers,
             accepted_peers=self.federation.accepted_identities(),
+            importers=self.federation.importers,
             mode=self._config.mode,
             system_namespace=self._config.system_namespace,
             cluster_domain=self._config.cluster_domain,

@@ -56,6 +56,7 @@ def derivation_settings(config: ServeConfig) -> Settings:
         gateway_namespaces=config.gateway_namespaces,
         trusted_gateway_namespaces=config.trusted_gateway_namespaces,
         service_exports=config.service_exports,
+        has_namespaces=config.source.startswith("kube"),
     )
 
 

@@ -19,16 +19,20 @@ from peerd.cli.manifests import directory_option, show_file, wait_option
 from peerd.cli.parameters import Text
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
+from peerd.model.audience import IMPORTERS
 from peerd.operate.card import Card, read_card
 from peerd.operate.clusters import Cluster
 from peerd.operate.files import files
 from peerd.operate.link import Wanted, plan_links, wait, write
+from peerd.operate.links import read_side
+from peerd.operate.one_way import make_one_way
 from peerd.operate.trust import Consent
 
 _EXAMPLES = """\b
 Examples:
   peerd multicluster link --contexts east,west,north
   peerd multicluster link --from east --to west
+  peerd multicluster link --from east --to west --one-way
   peerd multicluster link --context east --peer west.yaml
   peerd multicluster link --contexts east,west --add-trust-domains
   peerd multicluster link --contexts east,west -o values --dir links
@@ -72,6 +76,12 @@ Examples:
     help="Trust the other cluster's root that has this key, as `peerd certs show` prints it. That root can"
     " then sign any identity that our ztunnels accept. May be repeated.",
 )
+@click.option(
+    "--one-way",
+    is_flag=True,
+    help="With --from and --to: forbid the reverse link, even if the other cluster creates it."
+    " Implies --pin.",
+)
 @click.option("--generate", is_flag=True, help="The same as `-o yaml`.")
 @click.option(
     "-o",
@@ -93,6 +103,7 @@ def link(
     pin: bool,
     add_trust_domains: bool,
     roots: tuple[str, ...],
+    one_way: bool,
     generate: bool,
     output: str | None,
     directory: Path | None,
@@ -107,6 +118,10 @@ def link(
     output = "yaml" if generate else output
     if directory and not output:
         fail("--dir: can be used only with -o yaml or -o values")
+    if one_way and not source:
+        fail("--one-way: needs --from and --to")
+    if one_way and output:
+        fail(f"--one-way: cannot be printed; write the annotation {IMPORTERS} into your own manifests")
     if output == "values" and (add_trust_domains or roots):
         fail(
             "-o values: prints links only; write trust domains and roots in trustedDomains of the chart peerd"
@@ -115,7 +130,7 @@ def link(
 
     async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
         attempt = partial(reported, codes)
-        wanted = Wanted(tuple(pairs), _read_cards(peers), namespace, pin, consent)
+        wanted = Wanted(tuple(pairs), _read_cards(peers), namespace, pin or one_way, consent)
         links = await plan_links(clusters, wanted, attempt)
         if output:
             for file in files(links, values=output == "values"):
@@ -124,6 +139,8 @@ def link(
         written = []
         for planned in links:
             with attempt():
+                if one_way:
+                    await make_one_way(planned.side, await read_side(clusters[1]), say)
                 await write(planned, say)
                 written.append(planned)
         with attempt():

@@ -1,6 +1,7 @@
 """The result of one run of derivation."""
 
 from peerd.model.address import Service, Workload
+from peerd.model.audience import Audience, ExportedWorkload
 from peerd.model.authorization import Authorization
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import (
@@ -39,6 +40,10 @@ class Commit(Record, frozen=True):
     flat_exports: tuple[tuple[str, Workload | None], ...] = ()
     # The same for peers in our own segment. It also has the endpoints of services with scope `segment`.
     segment_flat_exports: tuple[tuple[str, Workload | None], ...] = ()
+    # The endpoints that serve a name that only chosen clusters get. The two fields above lack such names.
+    chosen_flat_exports: tuple[tuple[str, ExportedWorkload | None], ...] = ()
+    # Who may import at all, under the empty key. Without that record, every cluster may.
+    importers: tuple[tuple[str, Audience | None], ...] = ()
     # This cluster's description for peers; None if unchanged. The lineage is added later, outside derivation.
     info: PeerInfo | None = None
 

@@ -108,6 +108,7 @@ class Inputs:
         self.istiod: Input[str, IstiodFlags] = engine.input("flags of istiod")
         self.istiod.common = True
         self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
+        self.own_issuer: Input[str, str] = engine.input("issuer of this cluster")
         # Kinds that enter unchanged.
         self._by_kind: dict[str, Input[str, Any]] = {
             "Gateway": self.gateways,
@@ -142,6 +143,7 @@ class Inputs:
                 yield self.istiod, ONLY, change.flags
             elif isinstance(change, TrustChange):
                 yield self.trust, ONLY, change.trust
+                yield self.own_issuer, ONLY, change.issuer
             elif isinstance(change, AllocationChange):
                 yield from self._allocation(change.host, change.allocation)
             else:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from peerd.limits import STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import KubeObject, ObjectKey
@@ -20,6 +21,13 @@ def error(obj: str, field: str, message: str, fix: str) -> Diagnostic:
 def warning(obj: str, field: str, message: str, fix: str) -> Diagnostic:
     """Return a warning about *field*: its value probably has an effect that the owner did not intend."""
     return Diagnostic(obj, field, message, fix, Severity.WARNING)
+
+
+def some_of(names: Iterable[str]) -> str:
+    """Return the first of the sorted *names*, for a message."""
+    ordered = sorted(names)
+    shown, more = ", ".join(ordered[: STATUS_NAMES.value]), len(ordered) - STATUS_NAMES.value
+    return f"{shown} and {more} more" if more > 0 else shown
 
 
 def keyed(diagnostics: Iterable[Diagnostic], topic: str = "") -> dict[str, Diagnostic]:

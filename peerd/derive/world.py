@@ -20,9 +20,11 @@ from typing import Any
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.commit import Commit
+from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.flat_exports import FlatExports
 from peerd.derive.exports.own_peer_info import OwnPeerInfo
 from peerd.derive.exports.summaries import Summaries
+from peerd.derive.exports.ways_round import WaysRound
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
@@ -131,7 +133,7 @@ class World:
             own=self.own_addresses,
             beside=settings.generate is Generate.BESIDE,
         )
-        peers = Peers(
+        self._peers = peers = Peers(
             engine,
             settings=settings,
             mesh=self.mesh,
@@ -282,12 +284,24 @@ class World:
 
     def _export(self) -> None:
         engine, settings, names = self.engine, self._settings, self.global_services
+        self._audiences = audiences = Audiences(
+            engine,
+            settings=settings,
+            mesh=self.mesh,
+            namespaces=self.inputs.namespaces,
+            peers=self._peers.table,
+            views=self.inputs.views,
+            own_issuer=self.inputs.own_issuer,
+            scoped=names.scoped,
+            sidecar_port=self._info.sidecar_port,
+        )
         self._exports = Summaries(
             engine,
             mesh=self.mesh,
             global_services=names,
             workloads=self.local_workloads,
             sidecar_port=self._info.sidecar_port,
+            audiences=audiences,
             waypoints_know_names=settings.generate.waypoints_know_names,
         )
         flat = FlatExports(
@@ -296,10 +310,13 @@ class World:
             domain=settings.domain,
             global_services=names,
             workloads=self.local_workloads,
+            audiences=audiences,
         )
         self._commit_as("flat_exports", flat.everybody)
         self._commit_as("segment_flat_exports", flat.segment)
-        self._report(self._exports.diagnostics)
+        self._commit_as("chosen_flat_exports", flat.chosen)
+        self._commit_as("importers", audiences.importers)
+        self._report(self._exports.diagnostics, *audiences.diagnostics)
 
     def _route(self) -> None:
         engine, settings, inputs, names = self.engine, self._settings, self.inputs, self.global_services
@@ -387,11 +404,19 @@ class World:
             workloads=self.local_workloads,
             without_ztunnel=self._exports.without_ztunnel,
         )
+        ways_round = WaysRound(
+            self.engine,
+            audiences=self._audiences,
+            global_services=self.global_services,
+            hostnames=self.hostnames,
+            summaries=self._exports,
+            members=own.members,
+        )
         self._commit_as("gateways", own.gateways)
         self._commit_as("gateway_listeners", own.listeners)
         self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters)
         self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints)
-        self._report(own.diagnostics)
+        self._report(own.diagnostics, ways_round.diagnostics)
 
     def _generate(self) -> None:
         """Status and generated objects. They exist only if peerd has a cluster to write to."""

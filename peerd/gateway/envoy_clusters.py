@@ -13,7 +13,7 @@ from google.protobuf.wrappers_pb2 import UInt32Value
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.limits import GATEWAY_TUNNELS
 from peerd.model.address import Locality
-from peerd.model.gateway_config import GatewayCluster, GatewayEndpoint, GatewayEndpoints
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, GatewayCluster, GatewayEndpoint, GatewayEndpoints
 from peerd.model.resource import CLUSTER, ENDPOINT, Resource
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
@@ -68,7 +68,7 @@ def encode_cluster(cluster: GatewayCluster) -> Resource:
     own = pb.Cluster(
         name=cluster.authority,
         # Without this field, Envoy uses the text before the first dot as the cluster's name in statistics.
-        alt_stat_name=cluster.authority.translate(_STATISTICS),
+        alt_stat_name=cluster.authority.removeprefix(CHOSEN_CLUSTERS).translate(_STATISTICS),
         eds_cluster_config=pb.Cluster.EdsClusterConfig(service_name=cluster.endpoints),
     )
     payload = _COMMON + own.SerializeToString(deterministic=True)

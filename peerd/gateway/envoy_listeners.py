@@ -1,14 +1,12 @@
-"""Listeners and the one route of an east-west gateway, as Envoy's messages (docs/gateway.md).
+"""The listeners of an east-west gateway, as Envoy's messages (docs/gateway.md).
 
 The listener `hbone` terminates TLS 1.3. Callers must belong to a trust domain in the gateway's trust file.
-The listener accepts only HTTP/2 CONNECT requests with a valid authority. It sends each request to the cluster
-that the authority names. Certificates and roots are files beside Envoy, and are never sent over xDS (decision
-D37).
+Its requests take the routes of envoy_routes.py. Certificates and roots are files beside Envoy, and are never
+sent over xDS (decision D37).
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
-from google.protobuf.any_pb2 import Any
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.protobuf.struct_pb2 import Struct
@@ -17,35 +15,22 @@ from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 from peerd import limits
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.envoy_clusters import ADS
+from peerd.gateway.envoy_packing import packed, resource
+from peerd.gateway.envoy_routes import LUA_FILTER, METADATA, ROUTE_NAME, SERIALS_HEADER
 from peerd.limits import Limit
-from peerd.model.gateway_config import ANY_IPV6, SIDECAR_CLUSTERS, GatewayListener, ListenerKind
-from peerd.model.resource import LISTENER, ROUTE, Resource
-from peerd.xds.core.protobuf import any_header, frame, version_of
+from peerd.model.gateway_config import ANY_IPV6, SIDECAR_CLUSTERS, TRUST_FILE, GatewayListener, ListenerKind
+from peerd.model.resource import LISTENER, Resource
 
-ROUTE_NAME = "hbone"
 PEERS_CLUSTER = "peerd-peers"
 """The bootstrap's cluster for peerd's peer port. CONNECT cannot select it: the name is not `host:port`."""
 
 IDENTITY_FILE = "sds/identity.yaml"
-TRUST_FILE = "sds/trust.yaml"
-"""Files with the gateway's certificate and the roots it trusts, relative to Envoy's working directory."""
+"""The file with the gateway's certificate, relative to Envoy's working directory."""
 
 IDENTITY_SECRET = "identity"  # noqa: S105 (a name)
 TRUST_SECRET = "trust"  # noqa: S105 (a name)
 
-AUTHORITY = "[a-z0-9][a-z0-9.-]*[.][a-z][a-z0-9-]*:[1-9][0-9]*"
-"""Matches `host:port`, where the host has several lower-case labels, no trailing dot, and is not an IP."""
-
-# Names of routes. They appear in the access log and say what happened to a request.
-EXPORTED, MALFORMED, NOT_CONNECT, REVOKED = "exported", "malformed-authority", "not-connect", "revoked"
-
-_SERIALS = "x-peerd-serials"
-"""This header has the serial numbers of the caller's certificate and its issuers. Only the route reads it."""
-
-_PREFIX = "type.googleapis.com/envoy."
 _NETWORK = "extensions.filters.network"
-_RETRY = "extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate"
-_RETRY_PRIORITY = "extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig"
 
 # Uses the same field names as ztunnel's log where possible.
 _TUNNEL_LOG: Mapping[str, str] = {
@@ -54,6 +39,7 @@ _TUNNEL_LOG: Mapping[str, str] = {
     "direction": "eastwest",
     "src.addr": "%DOWNSTREAM_REMOTE_ADDRESS%",
     "src.identity": "%DOWNSTREAM_PEER_URI_SAN%",
+    "src.issuer": f"%DYNAMIC_METADATA({METADATA}:issuer)%",
     "src.baggage": "%REQ(BAGGAGE)%",
     "dst.service": "%REQ(:AUTHORITY)%",
     "dst.hbone_addr": "%UPSTREAM_HOST%",
@@ -118,84 +104,7 @@ def encode_listener(listener: GatewayListener) -> Resource:
         per_connection_buffer_limit_bytes=_number(limits.GATEWAY_BUFFER_BYTES),
         access_log=[_log(_TLS_LOG, only=_REFUSED)],
     )
-    return _resource(listener.name, LISTENER, message, groups=(listener.group,))
-
-
-def encode_route(revoked: Iterable[str] = ()) -> Resource:
-    """Return the only route configuration. It lists the *revoked* serial numbers, but no services.
-
-    Envoy checks the route for each request, so a new list also applies to open connections.
-    """
-    refused = [
-        pb.Route(
-            name=REVOKED,
-            match=pb.RouteMatch(
-                connect_matcher=pb.RouteMatch.ConnectMatcher(),
-                headers=[
-                    pb.HeaderMatcher(name=_SERIALS, string_match=pb.StringMatcher(contains=f",{serial},"))
-                ],
-            ),
-            direct_response=pb.DirectResponseAction(status=403),
-        )
-        for serial in revoked
-    ]
-    exported = pb.Route(
-        name=EXPORTED,
-        match=pb.RouteMatch(
-            connect_matcher=pb.RouteMatch.ConnectMatcher(),
-            headers=[
-                pb.HeaderMatcher(
-                    name=":authority",
-                    string_match=pb.StringMatcher(safe_regex=pb.RegexMatcher(regex=AUTHORITY)),
-                )
-            ],
-        ),
-        route=pb.RouteAction(
-            cluster_header=":authority",
-            timeout=Duration(),  # tunnels have no time limit
-            upgrade_configs=[
-                pb.RouteAction.UpgradeConfig(
-                    upgrade_type="CONNECT", connect_config=pb.RouteAction.UpgradeConfig.ConnectConfig()
-                )
-            ],
-            # If Envoy could not connect to a Pod, it has sent nothing yet, so it can safely try another Pod.
-            retry_policy=pb.RetryPolicy(
-                retry_on="connect-failure",
-                num_retries=UInt32Value(value=3),
-                # If all Pods in one place are dead, the next retry goes to another place.
-                retry_priority=pb.Extension(
-                    name="envoy.retry_priorities.previous_priorities",
-                    typed_config=_any(_RETRY_PRIORITY, pb.PreviousPrioritiesConfig(update_frequency=1)),
-                ),
-                retry_host_predicate=[
-                    pb.Extension(name="envoy.retry_host_predicates.previous_hosts", typed_config=_any(_RETRY))
-                ],
-                host_selection_retry_max_attempts=10,
-                retry_back_off=pb.RetryPolicy.RetryBackOff(
-                    base_interval=Duration(nanos=25_000_000), max_interval=Duration(nanos=250_000_000)
-                ),
-            ),
-        ),
-    )
-    malformed = pb.Route(
-        name=MALFORMED,
-        match=pb.RouteMatch(connect_matcher=pb.RouteMatch.ConnectMatcher()),
-        direct_response=pb.DirectResponseAction(status=404),
-    )
-    not_connect = pb.Route(
-        name=NOT_CONNECT,
-        match=pb.RouteMatch(prefix="/"),
-        direct_response=pb.DirectResponseAction(status=405),
-    )
-    message = pb.RouteConfiguration(
-        name=ROUTE_NAME,
-        virtual_hosts=[
-            pb.VirtualHost(
-                name=ROUTE_NAME, domains=["*"], routes=[*refused, exported, malformed, not_connect]
-            )
-        ],
-    )
-    return _resource(ROUTE_NAME, ROUTE, message)
+    return resource(listener.name, LISTENER, message, groups=(listener.group,))
 
 
 def _hbone_chain() -> pb.FilterChain:
@@ -204,12 +113,16 @@ def _hbone_chain() -> pb.FilterChain:
         stat_prefix="hbone",
         rds=pb.Rds(config_source=ADS, route_config_name=ROUTE_NAME),
         http_filters=[
+            # It runs only for routes that turn it on. They also bring the script.
+            pb.Filter(
+                name=LUA_FILTER, typed_config=packed("extensions.filters.http.lua.v3.Lua"), disabled=True
+            ),
             pb.Filter(
                 name="envoy.filters.http.router",
-                typed_config=_any(
+                typed_config=packed(
                     "extensions.filters.http.router.v3.Router", pb.Router(suppress_envoy_headers=True)
                 ),
-            )
+            ),
         ],
         http2_protocol_options=pb.Http2ProtocolOptions(
             allow_connect=True,
@@ -254,19 +167,19 @@ def _hbone_chain() -> pb.FilterChain:
         filters=[_filter("http_connection_manager.v3.HttpConnectionManager", manager)],
         transport_socket=pb.Extension(
             name="envoy.transport_sockets.tls",
-            typed_config=_any("extensions.transport_sockets.tls.v3.DownstreamTlsContext", tls),
+            typed_config=packed("extensions.transport_sockets.tls.v3.DownstreamTlsContext", tls),
         ),
         transport_socket_connect_timeout=_seconds(limits.GATEWAY_HANDSHAKE_S),
     )
 
 
 def _serials_header() -> pb.TypedExtensionConfig:
-    value = pb.HeaderValue(key=_SERIALS, value=",%DOWNSTREAM_PEER_CHAIN_SERIALS%,")
+    value = pb.HeaderValue(key=SERIALS_HEADER, value=",%DOWNSTREAM_PEER_CHAIN_SERIALS%,")
     append = pb.HeaderValueOption(header=value, append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD)
     mutations = pb.HeaderMutations(mutations=[pb.HeaderMutations.HeaderMutation(append=append)])
     name = "extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation"
     return pb.TypedExtensionConfig(
-        name="envoy.http.early_header_mutation.header_mutation", typed_config=_any(name, mutations)
+        name="envoy.http.early_header_mutation.header_mutation", typed_config=packed(name, mutations)
     )
 
 
@@ -322,7 +235,7 @@ def _log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
     log = pb.StdoutAccessLog(log_format=pb.SubstitutionFormatString(json_format=json, omit_empty_values=True))
     chosen = None
     if only:
-        expression = _any(
+        expression = packed(
             "extensions.access_loggers.filters.cel.v3.ExpressionFilter", pb.ExpressionFilter(expression=only)
         )
         chosen = pb.AccessLogFilter(
@@ -333,7 +246,7 @@ def _log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
     return pb.AccessLog(
         name="envoy.access_loggers.stdout",
         filter=chosen,
-        typed_config=_any("extensions.access_loggers.stream.v3.StdoutAccessLog", log),
+        typed_config=packed("extensions.access_loggers.stream.v3.StdoutAccessLog", log),
     )
 
 
@@ -347,18 +260,13 @@ def _secret(name: str, path: str) -> pb.SdsSecretConfig:
 def _filter(name: str, message: Message) -> pb.Filter:
     return pb.Filter(
         name=f"envoy.filters.network.{name.partition('.')[0]}",
-        typed_config=_any(f"{_NETWORK}.{name}", message),
+        typed_config=packed(f"{_NETWORK}.{name}", message),
     )
-
-
-def _any(name: str, message: Message | None = None) -> Any:
-    value = b"" if message is None else message.SerializeToString(deterministic=True)
-    return Any(type_url=_PREFIX + name, value=value)
 
 
 _TLS_INSPECTOR = pb.Extension(
     name="envoy.filters.listener.tls_inspector",
-    typed_config=_any("extensions.filters.listener.tls_inspector.v3.TlsInspector"),
+    typed_config=packed("extensions.filters.listener.tls_inspector.v3.TlsInspector"),
 )
 
 
@@ -368,9 +276,3 @@ def _number(limit: Limit) -> UInt32Value:
 
 def _seconds(limit: Limit) -> Duration:
     return Duration(seconds=limit.value)
-
-
-def _resource(name: str, type_url: str, message: Message, groups: tuple[str, ...] = ()) -> Resource:
-    payload = message.SerializeToString(deterministic=True)
-    version = version_of(payload)
-    return Resource(name, version, frame(name, version, any_header(type_url), payload), groups=groups)

@@ -6,10 +6,11 @@ from pathlib import Path
 from typing import Any
 
 from peerd.gateway.companion_settings import GatewaySettings
-from peerd.gateway.envoy_listeners import IDENTITY_FILE, IDENTITY_SECRET, TRUST_FILE, TRUST_SECRET
+from peerd.gateway.envoy_listeners import IDENTITY_FILE, IDENTITY_SECRET, TRUST_SECRET
 from peerd.identity import pem
 from peerd.identity.ca_create import replace
 from peerd.identity.certificate_client import CertificateError, Identity
+from peerd.model.gateway_config import TRUST_FILE
 
 ROOTS_FILE = "sds/roots.yaml"
 ROOTS_SECRET = "roots"  # noqa: S105 (a name)

@@ -3,11 +3,12 @@
 from collections.abc import Callable, Iterator, Mapping
 
 from peerd.derive.commit import Commit
-from peerd.gateway import envoy_clusters, envoy_listeners
+from peerd.gateway import envoy_clusters, envoy_listeners, envoy_routes
 from peerd.gateway.endpoint_views import GatewayPlaces, GatewayViews
 from peerd.gateway.revocations import Revocations
 from peerd.identity.authentication import Authenticate, by_certificate, chain
-from peerd.model.gateway_config import BIND_ADDRESS, GATEWAY_NAME, OwnGateway, gateway_group
+from peerd.model.audience import Audience
+from peerd.model.gateway_config import BIND_ADDRESS, CHOSEN_CLUSTERS, GATEWAY_NAME, OwnGateway, gateway_group
 from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, ResourceChange
 from peerd.transport.base import StatusCode, StreamClosed
@@ -83,6 +84,8 @@ class Gateways:
         self._trust_domain = trust_domain
         self._own: dict[str, OwnGateway] = {}
         self._refused: tuple[str, ...] | None = None  # the serial numbers that the current route refuses
+        self._importers: Audience | None = None
+        self._audiences: dict[str, Audience] = {}  # by authority
         self.revocations = revocations
         self.places = GatewayPlaces()
         self._views = GatewayViews(self.places)
@@ -99,9 +102,9 @@ class Gateways:
     def resources(self, commit: Commit) -> Iterator[ResourceChange]:
         if not self._active:
             return
-        if self._refused != self.revocations.serials:
+        if self._note_audiences(commit) or self._refused != self.revocations.serials:
             self._refused = self.revocations.serials
-            route = envoy_listeners.encode_route(self._refused)
+            route = envoy_routes.encode_route(self._refused, self._importers, self._audiences)
             yield ResourceChange(ROUTE, route.name, route)
         for name, cluster in commit.gateway_clusters:
             yield ResourceChange(
@@ -115,6 +118,19 @@ class Gateways:
         for name, listener in commit.gateway_listeners:
             resource = None if listener is None else envoy_listeners.encode_listener(listener)
             yield ResourceChange(LISTENER, name, resource)
+
+    def _note_audiences(self, commit: Commit) -> bool:
+        """Return whether the commit changes who may call."""
+        changed = bool(commit.importers)
+        for _, importers in commit.importers:
+            self._importers = importers
+        for name, cluster in commit.gateway_clusters:
+            if name.startswith(CHOSEN_CLUSTERS):
+                changed, authority = True, name.removeprefix(CHOSEN_CLUSTERS)
+                self._audiences.pop(authority, None)
+                if cluster is not None and cluster.audience is not None:
+                    self._audiences[authority] = cluster.audience
+        return changed
 
     def committed(self, commit: Commit) -> None:
         for key, gateway in commit.gateways:

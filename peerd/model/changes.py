@@ -90,6 +90,7 @@ class TrustChange(Record, frozen=True):
     """A change of the roots and trust domains that our cluster trusts."""
 
     trust: Trust
+    issuer: str = ""  # SHA-256 (hex) of the public key of our own CA
 
 
 Change = (

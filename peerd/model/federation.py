@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 
 from peerd.model.address import AppProtocol, GatewayAddress, IPFamilies, Locality
+from peerd.model.audience import Audience, Visibility
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
@@ -88,6 +89,12 @@ class FederatedService(Record, frozen=True):
     cluster_name: bool = False  # the exporting cluster has a global name of its own for this service
     pods: tuple[NamedPod, ...] = ()
     steering: Steering | None = None  # the annotations of the Service and its Namespace
+    # Who gets the service under any of its names; None: every peer. This is not sent.
+    audience: Audience | None = None
+
+    @property
+    def visibility(self) -> Visibility:
+        return Visibility(self.scope is FederationScope.SEGMENT, self.audience)
 
     @property
     def resource_name(self) -> str:
@@ -139,6 +146,7 @@ class ServedName(Record, frozen=True):
     conflict: str  # how the clusters differ; empty if they agree
     effect: Effect = Effect.NONE
     steered_by: str = ""  # the cluster whose annotations decide where calls go
+    exported_to: tuple[str, ...] | None = None  # who gets our own service, if it has `export-to`
 
 
 class DataPlaneAddress(Record, frozen=True):

@@ -3,6 +3,7 @@
 from enum import StrEnum
 
 from peerd.model.address import Locality, Scope
+from peerd.model.audience import Audience
 from peerd.model.record import Record
 
 ANY_IPV4 = "0.0.0.0"  # noqa: S104 (a Pod's own network namespace)
@@ -13,6 +14,7 @@ HEALTH_PORT, STATS_PORT = 15021, 15020
 READY_PATH = "/healthz/ready"
 
 BOOTSTRAP_FILE = "envoy.json"
+TRUST_FILE = "sds/trust.yaml"  # the roots of callers, relative to Envoy's working directory
 
 # A gateway's replica sends these keys in its xDS node metadata, in addition to NAMESPACE:
 GATEWAY_NAME = "GATEWAY_NAME"
@@ -57,14 +59,23 @@ def gateway_group(gateway: str, bind: str) -> str:
 SIDECAR_CLUSTERS = "sidecars/"
 """The name prefix of Envoy clusters that callers choose by SNI. So an SNI cannot select other clusters."""
 
+CHOSEN_CLUSTERS = "chosen/"
+"""The name prefix of Envoy clusters that only chosen clusters may call.
+
+No authority has this form. So such a cluster is closed until Envoy has the route that checks its callers.
+"""
+
 
 class GatewayCluster(Record, frozen=True):
     """A name that workloads in other clusters can call."""
 
-    authority: str  # `<host>:<port>`; for sidecars, SIDECAR_CLUSTERS followed by the SNI
+    # `<host>:<port>`, after CHOSEN_CLUSTERS if there is an audience.
+    # For sidecars: SIDECAR_CLUSTERS, then the SNI.
+    authority: str
     # The name of a GatewayEndpoints record. All host names of a service share one such record. Ports that
     # have the same Pods also share one.
     endpoints: str
+    audience: Audience | None = None
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):

@@ -24,6 +24,7 @@ class Settings(Record, frozen=True):
     # east-west gateways are trusted in the same namespaces, and also in `gateway_namespaces`.
     trusted_gateway_namespaces: tuple[str, ...] = ("istio-eastwest",)
     service_exports: bool = True  # whether our own and our peers' ServiceExports have an effect
+    has_namespaces: bool = False  # whether the source has a Namespace for each object, as an API server does
 
 
 class ScopeRule(KubeRecord, frozen=True):

@@ -6,6 +6,7 @@ from typing import Any
 
 from peerd import __version__
 from peerd.identity.holders import Outdated
+from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import GatewayNamespaces, ListedDomain, PeerInfo, SharedView
 from peerd.model.gateway_history import host_port_text
@@ -146,6 +147,7 @@ class Snapshot(Record, frozen=True):
     withheld: int = 0
     withheld_for: tuple[str, ...] = ()
     accepted_peers: tuple[str, ...] = ()
+    importers: tuple[str, ...] = (EVERYBODY,)
     mode: str = ""
     system_namespace: str = ""
     cluster_domain: str = "cluster.local"
@@ -271,6 +273,7 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
         "notReady": snapshot.not_ready,
         "resources": {SHORT_NAMES.get(url, url): count for url, count in snapshot.resources.items()},
         "acceptedPeers": list(snapshot.accepted_peers),
+        "importers": list(snapshot.importers),
         "writer": _writer(snapshot.publishing),
         "version": __version__,
         "mode": snapshot.mode,

@@ -67,6 +67,7 @@ class Overview(_Part, frozen=True):
     gateway_namespaces: GatewayNamespaces
     cluster_domain: str = "cluster.local"
     token_audience: str = "istio-ca"  # noqa: S105 (not a secret)
+    importers: tuple[str, ...] | None = None  # None: this peerd is too old to restrict them
     trusted_domains: tuple[TrustedDomain, ...] | None = None  # None: its peerd is too old for the list
 
     def roots_of(self, trust_domain: str) -> tuple[str, ...]:

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 
+from peerd.model.audience import IMPORTERS, Audience, KnownCluster
 from peerd.model.federation import PeerInfo, RemotePeer
 from peerd.model.identity import PeerRefusedError, SpiffeId, check_peer
 from peerd.model.kube.meta import ObjectKey
@@ -39,6 +40,11 @@ class PeerAuthorizer:
         self._trust_domains = frozenset(trust_domains)
         self._answered = answered
         self._gateways: dict[str, RemotePeer] = {}
+        self._importers: frozenset[KnownCluster] | None = None
+
+    def set_importers(self, importers: Audience | None) -> None:
+        """From now on, accept only these clusters. None means all."""
+        self._importers = None if importers is None else frozenset(importers.clusters)
 
     def configure(self, name: str, remote: RemotePeer | None) -> Callable[[str, SpiffeId], bool] | None:
         """Add, edit or delete a Gateway.
@@ -79,6 +85,13 @@ class PeerAuthorizer:
         for gateway in self._gateways.values():
             if gateway.cluster == hello.cluster and _pin(gateway):
                 self._check(hello, certificate, gateway.issuer)
+        issuer = certificate.issuer_key_sha256
+        if self._importers is not None and KnownCluster(hello.cluster, issuer) not in self._importers:
+            raise StreamClosed(
+                StatusCode.PERMISSION_DENIED,
+                f"cluster {self._cluster} does not let cluster {hello.cluster} import; its operator can add"
+                f" {hello.cluster}={issuer} to the annotation {IMPORTERS} of its system Namespace",
+            )
         if reason := incompatible(hello):
             raise StreamClosed(StatusCode.FAILED_PRECONDITION, reason)
         return hello, certificate

@@ -31,6 +31,7 @@ from peerd.peering.core.resources import (
 from peerd.peering.core.steady import ExportChange, SteadyExports
 from peerd.transport.tasks import Slice
 from peerd.xds.core.address import encode_address
+from peerd.xds.core.layered import LayeredStore
 from peerd.xds.core.protobuf import read_map_entry
 from peerd.xds.core.rules import Offer, TypeRules
 from peerd.xds.core.store import ResourceStore
@@ -41,7 +42,7 @@ _TYPES = (PEER_INFO, FEDERATED_SERVICE, SEGMENT, ADDRESS, MEMBER, VIEW)
 class PeerResume:
     """Lets a peer send a digest to resume its subscription. Implements `Resume` (xds/core/rules.py)."""
 
-    def __init__(self, store: ResourceStore, lineage: str) -> None:
+    def __init__(self, store: ResourceStore | LayeredStore, lineage: str) -> None:
         self._store = store
         self._lineage = lineage
 
@@ -65,13 +66,20 @@ class PeerResume:
         return encode_sync(Sync(SyncState.COMPLETE, self._store.collection(type_url).digest()))
 
 
+def rules_of(store: ResourceStore | LayeredStore, lineage: str) -> dict[str, TypeRules]:
+    resume = PeerResume(store, lineage)
+    return {type_url: TypeRules(resume=resume) for type_url in _TYPES}
+
+
 class ExportView:
     """The exports that one kind of peer may see."""
 
-    def __init__(self, epoch: str, lineage: str) -> None:
+    def __init__(self, epoch: str, lineage: str, *, same_segment: bool, same_network: bool) -> None:
+        self.lineage = lineage
+        self.same_segment = same_segment
+        self.same_network = same_network
         self.store = ResourceStore(_TYPES, epoch, response_bytes=PEER_FRAME_BYTES.value)
-        resume = PeerResume(self.store, lineage)
-        self.rules = {type_url: TypeRules(resume=resume) for type_url in _TYPES}
+        self.rules = rules_of(self.store, lineage)
 
     def commit(self, changes: Iterable[ResourceChange] = ()) -> None:
         """Publish *changes* and everything that is staged."""
@@ -83,12 +91,16 @@ class PeerExports:
     """Exports for four kinds of peers: in our segment or not (D25), on our network or not (D31).
 
     Only peers on our network see workloads. Most clusters have no such peer, so workloads are not encoded
-    until such a peer connects (`encode_workloads`).
+    until such a peer connects (`encode_workloads`). Services with an audience are left to chosen.py.
     """
 
     def __init__(self, epoch: str, lineage: str) -> None:
         # Keys: same segment, same network.
-        self._views = {(s, n): ExportView(epoch, lineage) for s in (False, True) for n in (False, True)}
+        self._views = {
+            (s, n): ExportView(epoch, lineage, same_segment=s, same_network=n)
+            for s in (False, True)
+            for n in (False, True)
+        }
         # Keys: same segment; uid.
         self._workloads: dict[bool, dict[str, Workload]] = {False: {}, True: {}}
         self._encoding: asyncio.Task[None] | None = None
@@ -101,7 +113,9 @@ class PeerExports:
         own_segment: list[ResourceChange] = []
         other_segments: list[ResourceChange] = []
         for name, service in changes:
-            resource = encode_federated_service(service) if service is not None else None
+            resource = (
+                None if service is None or service.audience is not None else encode_federated_service(service)
+            )
             own_segment.append(ResourceChange(FEDERATED_SERVICE, name, resource))
             visible = service is not None and service.scope is FederationScope.GLOBAL
             other_segments.append(ResourceChange(FEDERATED_SERVICE, name, resource if visible else None))
@@ -176,18 +190,20 @@ class PeerExports:
 
         See decision D24.
         """
-        newest = max(view.store.head for view in self._views.values())
+        self.advance(max(view.store.head for view in self._views.values()))
+
+    def advance(self, revision: int) -> None:
         for view in self._views.values():
-            view.store.advance(newest)
+            view.store.advance(revision)
             view.store.close_window()
 
 
 def _encode(workloads: dict[str, Workload], uids: Iterable[str]) -> list[ResourceChange]:
     """Encode the current state of *uids*, so that a change committed meanwhile is not overwritten."""
-    return [ResourceChange(ADDRESS, uid, _encode_workload(workloads.get(uid))) for uid in uids]
+    return [ResourceChange(ADDRESS, uid, encode_workload(workloads.get(uid))) for uid in uids]
 
 
-def _encode_workload(workload: Workload | None) -> Resource | None:
+def encode_workload(workload: Workload | None) -> Resource | None:
     """Omit aliases and groups, which peers never use."""
     if workload is None:
         return None

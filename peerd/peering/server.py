@@ -8,12 +8,14 @@ import structlog
 
 from peerd.limits import PEER_MESSAGE_BYTES, PEER_REST_S, SMALL_REQUEST_BYTES
 from peerd.model.address import Workload
+from peerd.model.audience import ExportedWorkload, KnownCluster
 from peerd.model.clock import Clock
 from peerd.model.federation import FederatedService, Member, PeerInfo, SharedView
 from peerd.model.identity import Caller, CallerKind, SpiffeId, parse_spiffe_id
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, DELTA_METHOD, FEDERATED_SERVICE, SEGMENT
 from peerd.peering.access import PeerAuthorizer, PeerLocations
+from peerd.peering.chosen import ChosenExports, OwnView
 from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.members import member_error
 from peerd.peering.core.messages import (
@@ -70,15 +72,19 @@ class _Session(DeltaStream):
         certificate: PeerCertificate,
         stream: Stream,
         view: ExportView,
+        *,
+        own_view: OwnView | None,
     ) -> None:
+        seen = own_view or view
         server = DeltaServer(
-            view.store, view.rules, Interest(), ack_overdue=PEER_REST_S, write_deadline=PEER_REST_S
+            seen.store, seen.rules, Interest(), ack_overdue=PEER_REST_S, write_deadline=PEER_REST_S
         )
         super().__init__(stream, server, service.clock, service.large_requests)
         self._service = service
         self.hello = hello
         self.certificate = certificate
         self.view = view
+        self.own_view = own_view
         self.since = service.clock.time()
         self.last_heartbeat = 0.0  # wall-clock time, for status pages
         self.last_alive = service.clock.monotonic()  # time of the last heartbeat, or of the stream's start
@@ -165,6 +171,7 @@ class PeerService:
         self._locations = locations or PeerLocations()
         self._locations.on_change(self._close_changed_views)
         self._exports = PeerExports(epoch, lineage)
+        self._chosen = ChosenExports(self._exports)
         self._info: PeerInfo | None = None
         self._synced = False
         self._draining = False
@@ -177,7 +184,10 @@ class PeerService:
 
     def commit(self, exports: Iterable[tuple[str, FederatedService | None]]) -> None:
         """Publish exported services. Each change is a name and a service; None removes the service."""
+        exports = tuple(exports)
         self._exports.commit(exports)
+        if self._chosen.commit(exports):
+            self._close_changed_views()
         self._wake()
 
     def commit_workloads(self, changes: Iterable[tuple[str, Workload | None]], *, same_segment: bool) -> None:
@@ -187,6 +197,11 @@ class PeerService:
         endpoints, and *same_segment* says which set to change.
         """
         self._exports.commit_workloads(changes, same_segment=same_segment)
+        self._wake()
+
+    def commit_chosen_workloads(self, changes: Iterable[tuple[str, ExportedWorkload | None]]) -> None:
+        """Like `commit_workloads`, for the endpoints of services that only chosen clusters get."""
+        self._chosen.commit_workloads(changes)
         self._wake()
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
@@ -304,6 +319,8 @@ class PeerService:
         finally:
             checking.cancel()
             self.registry.remove(session.connection)
+            if session.own_view is not None:
+                self._chosen.close(session.own_view)
             if self._sessions.get(session.key) is session:
                 del self._sessions[session.key]
             log.info("peer_gone", cluster=hello.cluster, instance=hello.instance, remote=stream.remote)
@@ -355,7 +372,9 @@ class PeerService:
         if before is not None:
             _check_issuer(before, certificate)
             before.end(StreamClosed(StatusCode.ABORTED, "displaced by a newer stream of this instance"))
-        session = _Session(self, hello, certificate, stream, self._visible(hello))
+        view, peer = self._visible(hello), _known(hello, certificate)
+        own_view = self._chosen.open(peer, view) if self._chosen.names(peer) else None
+        session = _Session(self, hello, certificate, stream, view, own_view=own_view)
         self._sessions[session.key] = session
         return session
 
@@ -383,12 +402,22 @@ class PeerService:
     def _close_changed_views(self, cluster: str = "") -> None:
         """End each stream whose peer must now get a different view. An empty *cluster* means all clusters."""
         for session in self._sessions.values():
-            if cluster in {"", session.hello.cluster} and session.view is not self._visible(session.hello):
+            if cluster in {"", session.hello.cluster} and not self._has_right_view(session):
                 session.end(StreamClosed(StatusCode.UNAVAILABLE, "the exports for this peer have changed"))
+
+    def _has_right_view(self, session: _Session) -> bool:
+        """A stream keeps a view of its own even if that is empty, so a tenant cannot end streams at will."""
+        if session.own_view is None and self._chosen.names(_known(session.hello, session.certificate)):
+            return False
+        return session.view is self._visible(session.hello)
 
     def _wake(self) -> None:
         for session in self._sessions.values():
             session.wake()
+
+
+def _known(hello: Hello, certificate: PeerCertificate) -> KnownCluster:
+    return KnownCluster(hello.cluster, certificate.issuer_key_sha256)
 
 
 def _proven(member: Member, hello: Hello, certificate: PeerCertificate) -> Member | None:

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.kinds import Kind
 from peerd.model.kube.meta import KubeObject, ObjectKey
@@ -56,7 +57,7 @@ def decode_checked(
     Raises:
         DecodeError: a field that peerd reads has the wrong type. A policy never causes this error.
     """
-    tree, faults = check_fields(kind.name, tree)
+    tree, faults = check_fields(kind.name, _with_readable_lists(tree))
     effect = ""
     if kind.name in POLICIES:
         faults += check_policy(kind.name, tree)
@@ -67,6 +68,19 @@ def decode_checked(
         others = tuple(fault for fault in faults if fault.field != error.diagnostic.field)
         raise DecodeError(error.diagnostic, others) from error
     return value, tuple(faults), (restriction(_label(kind, tree), effect, where),) if effect else ()
+
+
+def _with_readable_lists(tree: dict[Any, Any]) -> dict[Any, Any]:
+    """Empty each list of clusters that is not a string. Derivation reports that, and exports to nobody.
+
+    Otherwise the annotation, or the whole Namespace, would be dropped, and nothing would be restricted.
+    """
+    metadata = tree.get("metadata")
+    annotations = metadata.get("annotations") if isinstance(metadata, dict) else None
+    if not isinstance(metadata, dict) or not isinstance(annotations, dict):
+        return tree
+    wrong = {name: "" for name in (EXPORT_TO, IMPORTERS) if not isinstance(annotations.get(name, ""), str)}
+    return {**tree, "metadata": {**metadata, "annotations": annotations | wrong}} if wrong else tree
 
 
 def _convert(kind: Kind, tree: Any, where: str) -> KubeObject:

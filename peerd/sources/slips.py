@@ -29,10 +29,10 @@ class Slip(Record, frozen=True):
 
 _RESTRICTS = re.compile(
     r"security\.istio\.io|authori[sz]ationpolicy|peerauthentication|(istio|use)-waypoint"
-    r"|rootnamespace|trustdomain|serviceentryvisibility",
+    r"|rootnamespace|trustdomain|serviceentryvisibility|peerd\.io/(export-to|importers)",
     re.IGNORECASE,
 )
-"""Words of policies, and of the objects that decide where policies apply."""
+"""Words of policies, of the objects that decide where policies apply, and of restricted exports."""
 _HEAD = frozenset({"apiVersion", "metadata", "spec"})
 _KIND = re.compile(r"""\bkind["']?\s*:\s*["']?(?!List\b)\w+\W""")
 

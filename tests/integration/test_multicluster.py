@@ -10,8 +10,10 @@ import pytest_asyncio
 import yaml
 
 from peerd.identity import ca_create
+from peerd.model.audience import IMPORTERS
 from tests.integration.test_documented_commands import BLOCK
 from tests.support.apiserver import kubeconfig
+from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.balancer import Balancer
 from tests.support.helm import helm
 from tests.support.oracles import rbac
@@ -263,3 +265,36 @@ async def test_the_documented_rights_are_enough_and_all_needed(pair, tmp_path):
         "list serviceentries",
         "create pods/portforward",
     }
+
+
+async def test_a_one_way_link_holds_although_the_other_cluster_links_back(pair, tmp_path):
+    east, _ = pair
+    config = write_kubeconfig(tmp_path / "config", {each.name: each.api for each in pair})
+
+    async def run(*words, code=0):
+        done = await peerd("multicluster", *words, config=config, code=code)
+        return done.stdout + done.stderr
+
+    def annotate(cluster, value):
+        namespace = kube_object("Namespace", "istio-system")
+        cluster.api.admin.patch(namespace, {"metadata": {"annotations": {IMPORTERS: value}}})
+
+    await run("expose", "--contexts=east,west")
+    try:
+        said = await run("link", "--from=east", "--to=west", "--one-way")
+        assert 'Namespace istio-system of cluster "east": importers * -> none\n' in said
+        assert re.search(r'cluster "west": importers \* -> \*,east=[0-9a-f]{64}\n', said)
+        assert (await run("link", "--from=east", "--to=west", "--one-way")).count("already") == 2
+
+        refusal = await run("link", "--from=west", "--to=east", "--wait=3s", code=1)
+        (entry,) = set(
+            re.findall(r"does not let cluster west import; its operator can add (\S+) to", refusal)
+        )
+        annotate(east, entry)
+        assert '"west" to "east": connected and in sync' in await run("link", "--from=west", "--to=east")
+
+        annotate(east, "west north")
+        assert "is not a cluster id" in await run("link", "--from=east", "--to=west", "--one-way", code=1)
+    finally:
+        for cluster in pair:
+            annotate(cluster, None)

@@ -10,7 +10,8 @@ import msgspec
 from peerd.app.pipeline import derivation_settings
 from peerd.derive.world import World
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
-from peerd.gateway.envoy_listeners import encode_listener, encode_route
+from peerd.gateway.envoy_listeners import encode_listener
+from peerd.gateway.envoy_routes import encode_route
 from peerd.model.changes import ImportChange, ImportedWorkloadChange, PeerChange, ProbeChange
 from peerd.model.federation import FederationScope, Freshness, PeerView
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT, LISTENER, ROUTE

@@ -78,12 +78,27 @@ class TypedExtensionConfig(_message.Message):
     def __init__(self, name: _Optional[str] = ..., typed_config: _Optional[_Union[_any_pb2.Any, _Mapping]] = ...) -> None: ...
 
 class Filter(_message.Message):
-    __slots__ = ("name", "typed_config")
+    __slots__ = ("name", "typed_config", "disabled")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TYPED_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    DISABLED_FIELD_NUMBER: _ClassVar[int]
     name: str
     typed_config: _any_pb2.Any
-    def __init__(self, name: _Optional[str] = ..., typed_config: _Optional[_Union[_any_pb2.Any, _Mapping]] = ...) -> None: ...
+    disabled: bool
+    def __init__(self, name: _Optional[str] = ..., typed_config: _Optional[_Union[_any_pb2.Any, _Mapping]] = ..., disabled: _Optional[bool] = ...) -> None: ...
+
+class Metadata(_message.Message):
+    __slots__ = ("filter_metadata",)
+    class FilterMetadataEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: _struct_pb2.Struct
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[_struct_pb2.Struct, _Mapping]] = ...) -> None: ...
+    FILTER_METADATA_FIELD_NUMBER: _ClassVar[int]
+    filter_metadata: _containers.MessageMap[str, _struct_pb2.Struct]
+    def __init__(self, filter_metadata: _Optional[_Mapping[str, _struct_pb2.Struct]] = ...) -> None: ...
 
 class AggregatedConfigSource(_message.Message):
     __slots__ = ()
@@ -380,6 +395,12 @@ class Router(_message.Message):
     suppress_envoy_headers: bool
     def __init__(self, suppress_envoy_headers: _Optional[bool] = ...) -> None: ...
 
+class LuaPerRoute(_message.Message):
+    __slots__ = ("source_code",)
+    SOURCE_CODE_FIELD_NUMBER: _ClassVar[int]
+    source_code: InlineString
+    def __init__(self, source_code: _Optional[_Union[InlineString, _Mapping]] = ...) -> None: ...
+
 class RegexMatcher(_message.Message):
     __slots__ = ("regex",)
     REGEX_FIELD_NUMBER: _ClassVar[int]
@@ -402,18 +423,40 @@ class HeaderMatcher(_message.Message):
     string_match: StringMatcher
     def __init__(self, name: _Optional[str] = ..., string_match: _Optional[_Union[StringMatcher, _Mapping]] = ...) -> None: ...
 
+class MetadataMatcher(_message.Message):
+    __slots__ = ("filter", "path", "value")
+    class PathSegment(_message.Message):
+        __slots__ = ("key",)
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        def __init__(self, key: _Optional[str] = ...) -> None: ...
+    class ValueMatcher(_message.Message):
+        __slots__ = ("bool_match",)
+        BOOL_MATCH_FIELD_NUMBER: _ClassVar[int]
+        bool_match: bool
+        def __init__(self, bool_match: _Optional[bool] = ...) -> None: ...
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    filter: str
+    path: _containers.RepeatedCompositeFieldContainer[MetadataMatcher.PathSegment]
+    value: MetadataMatcher.ValueMatcher
+    def __init__(self, filter: _Optional[str] = ..., path: _Optional[_Iterable[_Union[MetadataMatcher.PathSegment, _Mapping]]] = ..., value: _Optional[_Union[MetadataMatcher.ValueMatcher, _Mapping]] = ...) -> None: ...
+
 class RouteMatch(_message.Message):
-    __slots__ = ("prefix", "connect_matcher", "headers")
+    __slots__ = ("prefix", "connect_matcher", "headers", "dynamic_metadata")
     class ConnectMatcher(_message.Message):
         __slots__ = ()
         def __init__(self) -> None: ...
     PREFIX_FIELD_NUMBER: _ClassVar[int]
     CONNECT_MATCHER_FIELD_NUMBER: _ClassVar[int]
     HEADERS_FIELD_NUMBER: _ClassVar[int]
+    DYNAMIC_METADATA_FIELD_NUMBER: _ClassVar[int]
     prefix: str
     connect_matcher: RouteMatch.ConnectMatcher
     headers: _containers.RepeatedCompositeFieldContainer[HeaderMatcher]
-    def __init__(self, prefix: _Optional[str] = ..., connect_matcher: _Optional[_Union[RouteMatch.ConnectMatcher, _Mapping]] = ..., headers: _Optional[_Iterable[_Union[HeaderMatcher, _Mapping]]] = ...) -> None: ...
+    dynamic_metadata: _containers.RepeatedCompositeFieldContainer[MetadataMatcher]
+    def __init__(self, prefix: _Optional[str] = ..., connect_matcher: _Optional[_Union[RouteMatch.ConnectMatcher, _Mapping]] = ..., headers: _Optional[_Iterable[_Union[HeaderMatcher, _Mapping]]] = ..., dynamic_metadata: _Optional[_Iterable[_Union[MetadataMatcher, _Mapping]]] = ...) -> None: ...
 
 class PreviousPrioritiesConfig(_message.Message):
     __slots__ = ("update_frequency",)
@@ -473,16 +516,27 @@ class DirectResponseAction(_message.Message):
     def __init__(self, status: _Optional[int] = ...) -> None: ...
 
 class Route(_message.Message):
-    __slots__ = ("match", "route", "direct_response", "name")
+    __slots__ = ("match", "route", "metadata", "direct_response", "typed_per_filter_config", "name")
+    class TypedPerFilterConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: _any_pb2.Any
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[_any_pb2.Any, _Mapping]] = ...) -> None: ...
     MATCH_FIELD_NUMBER: _ClassVar[int]
     ROUTE_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
     DIRECT_RESPONSE_FIELD_NUMBER: _ClassVar[int]
+    TYPED_PER_FILTER_CONFIG_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     match: RouteMatch
     route: RouteAction
+    metadata: Metadata
     direct_response: DirectResponseAction
+    typed_per_filter_config: _containers.MessageMap[str, _any_pb2.Any]
     name: str
-    def __init__(self, match: _Optional[_Union[RouteMatch, _Mapping]] = ..., route: _Optional[_Union[RouteAction, _Mapping]] = ..., direct_response: _Optional[_Union[DirectResponseAction, _Mapping]] = ..., name: _Optional[str] = ...) -> None: ...
+    def __init__(self, match: _Optional[_Union[RouteMatch, _Mapping]] = ..., route: _Optional[_Union[RouteAction, _Mapping]] = ..., metadata: _Optional[_Union[Metadata, _Mapping]] = ..., direct_response: _Optional[_Union[DirectResponseAction, _Mapping]] = ..., typed_per_filter_config: _Optional[_Mapping[str, _any_pb2.Any]] = ..., name: _Optional[str] = ...) -> None: ...
 
 class VirtualHost(_message.Message):
     __slots__ = ("name", "domains", "routes")

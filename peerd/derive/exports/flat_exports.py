@@ -3,25 +3,30 @@
 import msgspec
 
 from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.exports.audiences import Audiences
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.address import Port, ServicePorts, TunnelProtocol, Workload, WorkloadStatus
+from peerd.model.audience import ExportedWorkload, Visibility
 from peerd.model.federation import FederationScope
-from peerd.model.record import Record
+from peerd.model.record import Record, shared
 
 
 class ExportedName(Record, frozen=True):
     """A global name that we export."""
 
-    scope: FederationScope
+    visibility: Visibility
     local: str  # the resource name of the local Service behind it
     publishes_unready: bool
 
 
 class FlatExports:
-    """Exported Workloads by uid. `everybody` is for all peers, and `segment` is for peers in our segment."""
+    """Exported Workloads by uid. `everybody` is for all peers, and `segment` is for peers in our segment.
+
+    Neither has the names that only chosen clusters get. `chosen` has the workloads that serve such a name.
+    """
 
     def __init__(
         self,
@@ -31,19 +36,30 @@ class FlatExports:
         domain: str,
         global_services: GlobalServices,
         workloads: tuple[Collection[str, Workload], ...],
+        audiences: Audiences,
     ) -> None:
         self._mesh = mesh
+        self._audiences = audiences
         local = f".svc.{domain}"
         # The key is `<namespace>/<global host>`.
-        self._names = engine.derive_many("exported names", global_services.scoped, _exported_name)
+        self._names = engine.derive_many("exported names", global_services.scoped, self._exported_name)
         # Most workloads serve only local names, and are left out here.
         candidates = engine.filter(
             "candidates of flat exports", workloads, lambda workload: _is_candidate(workload, local)
         )
-        self.segment = engine.derive("flat exports", candidates, self._export)
-        self.everybody = engine.derive("flat exports for everybody", self.segment, self._without_segment)
+        exported = engine.derive("flat exports", candidates, self._export)
+        self.segment = engine.derive("flat exports for our segment", exported, _for_segment)
+        self.everybody = engine.derive("flat exports for everybody", exported, _for_everybody)
+        self.chosen = engine.filter("flat exports for chosen clusters", (exported,), _is_chosen)
 
-    def _export(self, ctx: Context, _uid: str, workload: Workload) -> Workload | None:
+    def _exported_name(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, ExportedName]:
+        service, definition = scoped.info.service, scoped.definition
+        if definition is None or service.has_waypoint or is_narrow(definition.name):
+            return {}
+        visibility = Visibility(definition.scope is FederationScope.SEGMENT, self._audiences.of(ctx, scoped))
+        return {definition.key: ExportedName(visibility, service.resource_name, service.publishes_unready)}
+
+    def _export(self, ctx: Context, _uid: str, workload: Workload) -> ExportedWorkload | None:
         served = [
             (entry, name)
             for entry in workload.services
@@ -56,7 +72,7 @@ class FlatExports:
             # A Workload has one status for all its services. So it is sent as healthy, without the others.
             served = [(entry, name) for entry, name in served if name.publishes_unready]
             status = WorkloadStatus.HEALTHY
-        return msgspec.structs.replace(
+        exported = msgspec.structs.replace(
             workload,
             status=status,
             services=tuple(
@@ -67,17 +83,19 @@ class FlatExports:
             network_gateway=None,
             application_tunnel=None,
         )
+        return ExportedWorkload(exported, shared(tuple(name.visibility for _, name in served)))
 
-    def _without_segment(self, ctx: Context, _uid: str, workload: Workload) -> Workload | None:
-        services = tuple(
-            entry
-            for entry in workload.services
-            if (name := ctx.get(self._names, entry.service)) is not None
-            and name.scope is FederationScope.GLOBAL
-        )
-        if services == workload.services:
-            return workload
-        return msgspec.structs.replace(workload, services=services) if services else None
+
+def _for_segment(_ctx: Context, _uid: str, exported: ExportedWorkload) -> Workload | None:
+    return exported.seen_by(None, same_segment=True)
+
+
+def _for_everybody(_ctx: Context, _uid: str, exported: ExportedWorkload) -> Workload | None:
+    return exported.seen_by(None, same_segment=False)
+
+
+def _is_chosen(exported: ExportedWorkload) -> bool:
+    return any(each.audience is not None for each in exported.visibilities)
 
 
 def _is_candidate(workload: Workload, local: str) -> bool:
@@ -92,10 +110,3 @@ def _own_ports(workload: Workload, entry: ServicePorts, name: ExportedName) -> t
     """Prefer the ports of our own Service, because the ports of the global name may come from peers."""
     local = (entry.ports for entry in workload.services if entry.service == name.local)
     return next(local, entry.ports)
-
-
-def _exported_name(_ctx: Context, _key: str, scoped: ScopedService) -> dict[str, ExportedName]:
-    service, definition = scoped.info.service, scoped.definition
-    if definition is None or service.has_waypoint or is_narrow(definition.name):
-        return {}
-    return {definition.key: ExportedName(definition.scope, service.resource_name, service.publishes_unready)}

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 
 from peerd.derive import labels
 from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.exports.audiences import Audiences
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
@@ -87,9 +88,11 @@ class Summaries:
         global_services: GlobalServices,
         workloads: tuple[Collection[str, Workload], ...],
         sidecar_port: Collection[str, int],
+        audiences: Audiences,
         waypoints_know_names: bool = True,
     ) -> None:
         self._sidecar_port = sidecar_port
+        self._audiences = audiences
         self._mesh = mesh
         self._waypoints_know_names = waypoints_know_names
         self._global_services = global_services
@@ -158,6 +161,7 @@ class Summaries:
             cluster_name=narrowed.cluster,
             pods=tuple(self._named_pods(ctx, narrowed)),
             steering=scoped.steering,
+            audience=self._audiences.of(ctx, scoped),
         )
 
     def _named_pods(self, ctx: Context, narrowed: Narrowed) -> Iterable[NamedPod]:
@@ -174,7 +178,7 @@ class Summaries:
         reach endpoints without a ztunnel too.
         """
         direct = ctx.find(self._capacity, (scoped.info.key, True))
-        if not _waypoints(scoped.info):
+        if not waypoints_of(scoped.info):
             return tuple(sorted(direct))
         if not self._has_working_waypoint(ctx, scoped):
             return ()
@@ -194,19 +198,24 @@ class Summaries:
 
         Callers must not bypass a waypoint, so the result is empty for a service that has a waypoint.
         """
-        if _waypoints(scoped.info) or not ctx.get(self._sidecar_port, ONLY):
+        if waypoints_of(scoped.info) or not self.has_sidecar_port(ctx, scoped):
             return ()
         return tuple(sorted(ctx.find(self._with_sidecar, scoped.info.key)))
+
+    def has_sidecar_port(self, ctx: Context, scoped: ScopedService) -> bool:
+        """The gateway sees no certificate on that port, so it is closed for a service with an audience."""
+        port = ctx.get(self._sidecar_port, ONLY)
+        return bool(port) and self._audiences.of(ctx, scoped) is None
 
     def is_waypoint_down(self, ctx: Context, info: ServiceInfo) -> bool:
         """Return whether a service has waypoints, and none that gets calls has a healthy Pod.
 
         A waypoint whose address belongs to no Service counts as healthy, because nothing is known about it.
         """
-        waypoints = _waypoints(info)
+        waypoints = waypoints_of(info)
         unused = {entry.destination for entry in info.service.weighted_waypoints if not entry.weight}
         for waypoint in waypoints:
-            services = self._waypoint_services(ctx, waypoint)
+            services = self.waypoint_services(ctx, waypoint)
             is_healthy = any(ctx.find(self._capacity, (service, True)) for service in services)
             if waypoint not in unused and (is_healthy or not services):
                 return False
@@ -221,8 +230,8 @@ class Summaries:
     ) -> tuple[str, ...]:
         """Return the identities that may answer: those of reachable endpoints and of the waypoints."""
         services = [scoped.info.key]
-        for waypoint in _waypoints(scoped.info):
-            services += self._waypoint_services(ctx, waypoint)
+        for waypoint in waypoints_of(scoped.info):
+            services += self.waypoint_services(ctx, waypoint)
         identities = {
             str(SpiffeId(mesh.identity_domain, each.namespace, each.account))
             for service in services
@@ -231,7 +240,7 @@ class Summaries:
         }
         return tuple(sorted(identities))
 
-    def _waypoint_services(self, ctx: Context, waypoint: GatewayAddress) -> tuple[str, ...]:
+    def waypoint_services(self, ctx: Context, waypoint: GatewayAddress) -> tuple[str, ...]:
         match waypoint.destination:
             case NamespacedHostname(namespace, hostname):
                 return (f"{namespace}/{hostname}",)
@@ -242,7 +251,7 @@ class Summaries:
         if scoped.definition is None or is_narrow(key):
             return {}
         where = f"{scoped.info.source}/{key}"
-        if _waypoints(scoped.info):
+        if waypoints_of(scoped.info):
             return {} if self._has_working_waypoint(ctx, scoped) else self._waypoint_problem(where, scoped)
         key = scoped.info.key
         workloads = ctx.find(self._unreachable, key)
@@ -259,8 +268,10 @@ class Summaries:
                     listed += f" and {len(names) - _NAMED_ENDPOINTS} more"
                 callers = "other clusters cannot reach them"
                 port = ctx.get(self._sidecar_port, ONLY)
-                if sidecar and port:
+                if sidecar and self.has_sidecar_port(ctx, scoped):
                     callers = "only sidecars and ingress gateways of other clusters reach them"
+                elif sidecar and port:
+                    callers += ", because the gateway's port for sidecars cannot enforce export-to"
                 text = f"{len(names)} of its endpoints {reason}, {listed}: {callers}"
                 problems |= keyed((warning(where, "spec.selector", text, fix),), f"export {reason}")
         return problems
@@ -274,7 +285,7 @@ class Summaries:
         return keyed((warning(where, f"metadata.labels[{labels.USE_WAYPOINT}]", text, fix),), "waypoint")
 
 
-def _waypoints(info: ServiceInfo) -> tuple[GatewayAddress, ...]:
+def waypoints_of(info: ServiceInfo) -> tuple[GatewayAddress, ...]:
     """Return the waypoint of a service, or both of its waypoints during a canary rollout."""
     service = info.service
     weighted = tuple(entry.destination for entry in service.weighted_waypoints)

@@ -37,6 +37,7 @@ from peerd.model.federation import FederatedService
 from peerd.model.gateway_config import (
     ANY_IPV4,
     ANY_IPV6,
+    CHOSEN_CLUSTERS,
     GatewayCluster,
     GatewayEndpoints,
     GatewayListener,
@@ -104,6 +105,17 @@ def clusters(
     hosts = dict.fromkeys((service.global_host, service.local_host, *aliases))
     authorities = {f"{host}:{port}": name for port, name in names.items() for host in hosts}
     return {authority: GatewayCluster(authority, name) for authority, name in authorities.items()}
+
+
+def for_audience(named: dict[str, GatewayCluster], service: FederatedService) -> dict[str, GatewayCluster]:
+    """Return the Envoy clusters for *named*, which are all authorities that lead to *service*."""
+    if service.audience is None:
+        return named
+    chosen = (
+        GatewayCluster(CHOSEN_CLUSTERS + name, each.endpoints, service.audience)
+        for name, each in named.items()
+    )
+    return {cluster.authority: cluster for cluster in chosen}
 
 
 def preference(distribution: str) -> tuple[Scope, ...]:
@@ -179,6 +191,10 @@ class GatewayConfig:
         )
         self.diagnostics = engine.derive_many("gateway port diagnostics", own, _check_ports)
 
+    def members(self, ctx: Context, service: str) -> tuple[Workload, ...]:
+        """Return the workloads of a global name or a waypoint that a gateway can reach, ready or not."""
+        return (*ctx.find(self._members, service), *ctx.find(self.sidecars.members, service))
+
     def _own_gateway(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
         if not is_own(gateway) or untrusted(gateway, self._settings) is not None:
             return None
@@ -186,7 +202,7 @@ class GatewayConfig:
 
     def _clusters(self, ctx: Context, _key: str, service: FederatedService) -> dict[str, GatewayCluster]:
         names = ctx.same(self._endpoint_names) or ()
-        return clusters(service, dict(names), self._owned_aliases(ctx, service))
+        return for_audience(clusters(service, dict(names), self._owned_aliases(ctx, service)), service)
 
     def _owned_aliases(self, ctx: Context, service: FederatedService) -> tuple[str, ...]:
         """Return the aliases that *service* owns. If our services share an alias, the oldest owns it."""
@@ -211,7 +227,8 @@ class GatewayConfig:
         names: dict[int, str] = {}
         endpoints: list[GatewayEndpoints] = []
         for ports, members in groups:
-            name = f"{key}:{ports[0]}"
+            # A new Envoy cluster waits for its endpoints, so they are renamed together with it.
+            name = f"{'' if service.audience is None else CHOSEN_CLUSTERS}{key}:{ports[0]}"
             names |= dict.fromkeys(ports, name)
             endpoints.append(GatewayEndpoints(name, places(members, prefers), prefers, hosts, tuple(ports)))
         return PortEndpoints(tuple((number, names[number]) for number in numbers), tuple(endpoints))

@@ -38,7 +38,7 @@ class SidecarEndpoints:
     ) -> None:
         self._publishing = publishing
         self._aliases = aliases
-        self._members = engine.index("endpoints with a sidecar", without_ztunnel, _services_of)
+        self.members = engine.index("endpoints with a sidecar", without_ztunnel, _services_of)
         self.clusters = engine.derive_many("gateway clusters for sidecars", exports, self._clusters)
         self.endpoints = engine.derive_many("gateway endpoints with sidecars", exports, self._endpoints)
 
@@ -62,7 +62,7 @@ class SidecarEndpoints:
         key = f"{service.namespace}/{service.global_host}"
         members: dict[int, list[Member]] = {port.number: [] for port in service.ports}
         publishes = ctx.get(self._publishing, key) is not None
-        for workload in ctx.find(self._members, key):
+        for workload in ctx.find(self.members, key):
             if not publishes and workload.status is not WorkloadStatus.HEALTHY:
                 continue
             ports = next(entry.ports for entry in workload.services if entry.service == key)

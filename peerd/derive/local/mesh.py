@@ -8,8 +8,10 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.cluster_lists import ClusterList, read_list
 from peerd.derive.local.export_to import check_export_to
 from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.kube.core import ConfigMap, Namespace
@@ -33,21 +35,25 @@ class NamespaceFacts(Record, frozen=True):
     traffic_distribution: str = ""
     canary_weight: str = ""
     cluster_names: str = ""
+    export_to: ClusterList | None = None
+    importers: ClusterList | None = None
     # The Namespace is being deleted and accepts no new objects.
     terminating: bool = False
     annotations: Annotations = Annotations()
 
 
 def namespace_facts(namespace: Namespace) -> NamespaceFacts:
-    meta = namespace.metadata
+    meta, where = namespace.metadata, name_of("Namespace", namespace)
     return NamespaceFacts(
         name=meta.name,
         labels=meta.labels,
-        traffic_distribution=meta.annotations.traffic_distribution,
-        canary_weight=meta.annotations.waypoint_canary_weight,
-        cluster_names=meta.annotations.cluster_names,
+        traffic_distribution=meta.known.traffic_distribution,
+        canary_weight=meta.known.waypoint_canary_weight,
+        export_to=read_list(EXPORT_TO, where, meta),
+        importers=read_list(IMPORTERS, where, meta),
+        cluster_names=meta.known.cluster_names,
         terminating=bool(meta.deletion_timestamp),
-        annotations=shared(meta.annotations),
+        annotations=shared(meta.known),
     )
 
 

@@ -266,7 +266,7 @@ class ServiceEntries:
         private = visibility == "NAMESPACE"
         binding = self._waypoints.for_service(ctx, meta.namespace, meta.labels, private=private)
         waypoint = binding.waypoint
-        weight = meta.annotations.waypoint_canary_weight
+        weight = meta.known.waypoint_canary_weight
         weighted, canary = self._waypoints.weighted(ctx, meta.namespace, meta.labels, weight, waypoint)
         ports = [port for port in spec.ports if _usable_port(port)]
         wire_ports = tuple(
@@ -279,7 +279,7 @@ class ServiceEntries:
         else:
             namespace = ctx.get(self._namespaces, meta.namespace)
             inherited = "" if namespace is None else namespace.traffic_distribution
-            balancing = distribution("", meta.annotations.traffic_distribution, inherited)
+            balancing = distribution("", meta.known.traffic_distribution, inherited)
         selector = spec.workload_selector
         infos: dict[str, ServiceInfo] = {}
         for host in spec.hosts:

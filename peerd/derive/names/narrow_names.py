@@ -177,7 +177,7 @@ class NarrowNames:
         """As with the scope, a Namespace's value applies to its Services only."""
         if whole.info.source != SERVICE:
             entry = ctx.same(self._entries)
-            return entry is not None and entry.metadata.annotations.cluster_names.lower() == "true"
+            return entry is not None and entry.metadata.known.cluster_names.lower() == "true"
         service = ctx.same(self._objects)
         namespace = ctx.get(self._namespaces, whole.info.object.namespace)
         own = "" if service is None else service.metadata.annotations.get(CLUSTER_NAMES, "")

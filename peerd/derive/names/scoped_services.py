@@ -1,7 +1,7 @@
 """Local Services and ServiceEntries whose labels concern other clusters (decisions D25, D26).
 
 For a ServiceEntry, only its own labels are used. A Namespace's labels apply only to its Services, because
-most ServiceEntries name hosts outside the cluster.
+most ServiceEntries name hosts outside the cluster. A Namespace's `export-to` restricts both.
 """
 
 from collections.abc import Iterable
@@ -9,6 +9,7 @@ from collections.abc import Iterable
 import msgspec
 
 from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.cluster_lists import ClusterList, field_of, read_list
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries, resolution_of
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo, Services
@@ -19,6 +20,7 @@ from peerd.derive.names.scope import SCOPE, TAKEOVER, Reach, check_labels, expor
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import error, keyed, name_of, warning
 from peerd.model.address import NamespacedHostname, ip_text
+from peerd.model.audience import EXPORT_TO
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedPort, FederationScope
 from peerd.model.kube.core import Service
@@ -47,6 +49,7 @@ class ScopedService(Record, frozen=True):
     aliases: tuple[str, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
     steering: Steering | None = None  # to export
+    export_to: ClusterList | None = None  # the object's own, or else its Namespace's
 
 
 class ScopedServices:
@@ -129,6 +132,9 @@ class ScopedServices:
             if read_reach(meta.labels, {}, rules).scope is not None:
                 diagnostics.append(_in_system_namespace(where, "Services"))
             reach = msgspec.structs.replace(reach, scope=None)
+        export_to = read_list(EXPORT_TO, where, meta)
+        if export_to is not None and reach.scope is None and not reach.opted_out:
+            diagnostics.append(_not_global(where))
         if reach.scope is None and not reach.takeover and not reach.opted_out and not diagnostics:
             return None
         definition = None
@@ -170,11 +176,19 @@ class ScopedServices:
             aliases,
             tuple(diagnostics),
             steering=_steering(meta.known, namespace),
+            export_to=export_to or self._inherited_list(where, namespace),
         )
+
+    def _inherited_list(self, where: str, namespace: NamespaceFacts | None) -> ClusterList | None:
+        if namespace is None:
+            # An API server may report a new Namespace a moment after the Services in it.
+            return ClusterList(where) if self._settings.has_namespaces else None
+        return namespace.export_to
 
     def _entry(self, ctx: Context, key: str, entry: ServiceEntry) -> ScopedService | None:
         meta, where = entry.metadata, name_of("ServiceEntry", entry)
-        if SCOPE not in meta.labels:
+        export_to = read_list(EXPORT_TO, where, meta)
+        if SCOPE not in meta.labels and export_to is None:
             return None
         infos = ctx.find(self._hostnames.by_object, (SERVICE_ENTRY, key))
         if not infos:
@@ -183,6 +197,9 @@ class ScopedServices:
         info = min(infos, key=lambda each: each.service.hostname)
         scope = read_reach(meta.labels, {}).scope
         diagnostics = list(check_labels(where, meta.labels))
+        if SCOPE not in meta.labels:
+            diagnostics.append(_not_global(where))
+        namespace = ctx.get(self._namespaces, meta.namespace)
         tcp_ports = ((port.number, port.name) for port in entry.spec.ports if port.protocol.upper() != "UDP")
         ports = _federated_ports(info, tcp_ports)
         definition = None
@@ -200,8 +217,7 @@ class ScopedServices:
                 diagnostics.append(
                     warning(where, "metadata.name", text, "give the ServiceEntry another name")
                 )
-            namespace = ctx.get(self._namespaces, meta.namespace)
-            distribution = meta.annotations.traffic_distribution or (
+            distribution = meta.known.traffic_distribution or (
                 "" if namespace is None else namespace.traffic_distribution
             )
             if not is_distribution(distribution):  # `find_typos` reports it
@@ -218,7 +234,8 @@ class ScopedServices:
             definition,
             _waypoint_name(info),
             diagnostics=tuple(diagnostics),
-            steering=_steering(meta.annotations, ctx.get(self._namespaces, meta.namespace)),
+            steering=_steering(meta.known, namespace),
+            export_to=export_to or self._inherited_list(where, namespace),
         )
 
     def _definition(
@@ -260,6 +277,11 @@ def _as_exported(definition: Definition, service: Service) -> Definition:
         client = None if config is None else config.client_ip
         seconds = (0 if client is None else client.timeout_seconds) or _AFFINITY_SECONDS
     return msgspec.structs.replace(definition, headless=spec.cluster_ip == "None", affinity_seconds=seconds)
+
+
+def _not_global(where: str) -> Diagnostic:
+    text = "only restricts a global service, and this one is not global"
+    return warning(where, field_of(EXPORT_TO), text, f"add the label {SCOPE}=global")
 
 
 def _in_system_namespace(where: str, kind: str) -> Diagnostic:

@@ -70,8 +70,8 @@ class Wishes:
         )
         of_entries = engine.derive(
             "steering of entries",
-            engine.filter("entries that steer", (entries,), lambda each: _steers(each.metadata.annotations)),
-            lambda _ctx, _key, entry: _Annotated("ServiceEntry", entry.metadata.annotations),
+            engine.filter("entries that steer", (entries,), lambda each: _steers(each.metadata.known)),
+            lambda _ctx, _key, entry: _Annotated("ServiceEntry", entry.metadata.known),
         )
         self._of_objects = engine.union("steering of objects", of_services, of_entries)
         self._of_namespaces = engine.derive(

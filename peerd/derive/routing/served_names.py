@@ -61,6 +61,7 @@ class ServedNames:
         unusual, plan = self._unusual.get(key, ()), self._plans.get(key)
         routes = {each.peer: each.route for each in unusual}
         clusters = (*self._own(key, name), *sorted(map(self._peer, filter(_of_peer, definitions))))
+        export = self._exports.get(f"{name.namespace}/{name.name}")
         return ServedName(
             name=name.name,
             namespace=name.namespace,
@@ -69,6 +70,7 @@ class ServedNames:
             conflict=" | ".join(conflict.message for conflict in conflicts_of(definitions)),
             effect=effect_of(unusual),
             steered_by="" if plan is None else plan.author,
+            exported_to=None if export is None or export.audience is None else export.audience.names,
         )
 
     def _own(self, key: str, name: GlobalName) -> Iterator[ServingCluster]:

@@ -255,7 +255,7 @@ class WorkloadEntries:
         network = spec.network or mesh.network
         address = parse_address(spec.address)
         native = labels.speaks_hbone_itself(own_labels)
-        hbone = native or meta.annotations.redirection == "enabled"
+        hbone = native or meta.known.redirection == "enabled"
         routes = (
             None if waypoint_labels is None else self._endpoints.routes(ctx, meta.namespace, waypoint_labels)
         )

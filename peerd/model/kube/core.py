@@ -3,17 +3,18 @@
 import msgspec
 
 from peerd.model.kube.meta import (
-    Annotations,
+    AnnotatedMeta,
     ConditionsStatus,
     KubeObject,
     KubeRecord,
-    ObjectMeta,
     TargetReference,
 )
 
 
 class Namespace(KubeObject, frozen=True):
     """A Namespace. Its labels set the waypoint, the network and the scope of its services."""
+
+    metadata: AnnotatedMeta = AnnotatedMeta()
 
 
 class Condition(KubeRecord, frozen=True):
@@ -150,20 +151,10 @@ class ServiceSpec(KubeRecord, frozen=True):
     session_affinity_config: SessionAffinityConfig | None = None
 
 
-class ServiceMeta(ObjectMeta, frozen=True):
-    """All annotations of a Service are kept, because an alias template can use any of them."""
-
-    annotations: dict[str, str] = {}  # type: ignore[assignment]
-
-    @property
-    def known(self) -> Annotations:
-        return msgspec.convert(self.annotations, Annotations)
-
-
 class Service(KubeObject, frozen=True):
     """A Kubernetes Service (the Service that ztunnels receive is in peerd.model.address)."""
 
-    metadata: ServiceMeta = ServiceMeta()
+    metadata: AnnotatedMeta = AnnotatedMeta()
     spec: ServiceSpec = ServiceSpec()
     status: ConditionsStatus = ConditionsStatus()
 

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from peerd.model.kube.meta import KubeObject, KubeRecord, LabelSelector, TargetReference
+from peerd.model.kube.meta import AnnotatedMeta, KubeObject, KubeRecord, LabelSelector, TargetReference
 
 
 class ServiceEntryPort(KubeRecord, frozen=True):
@@ -61,6 +61,7 @@ class ServiceEntryStatus(KubeRecord, frozen=True):
 class ServiceEntry(KubeObject, frozen=True):
     """A service that is not a Kubernetes Service, such as an external host."""
 
+    metadata: AnnotatedMeta = AnnotatedMeta()
     spec: ServiceEntrySpec = ServiceEntrySpec()
     status: ServiceEntryStatus = ServiceEntryStatus()
 

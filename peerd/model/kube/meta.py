@@ -69,6 +69,20 @@ class ObjectMeta(KubeRecord, frozen=True):
     annotations: Annotations = Annotations()
     owner_references: tuple[OwnerReference, ...] = ()
 
+    @property
+    def known(self) -> Annotations:
+        return self.annotations
+
+
+class AnnotatedMeta(ObjectMeta, frozen=True):
+    """Keeps all annotations: an alias template can use any, and a misspelt restriction must be noticed."""
+
+    annotations: dict[str, str] = {}  # type: ignore[assignment]
+
+    @property
+    def known(self) -> Annotations:
+        return msgspec.convert(self.annotations, Annotations)
+
 
 def oldest_first(created: str) -> str:
     """Return a sort key for a creation time. An object without a creation time counts as the newest."""

@@ -227,7 +227,7 @@ class Collection:
         """Return the first answer for a client that has nothing: all resources. Streams share it."""
         key = ("snapshot", 0, self.revision)
         if key not in self._frames:
-            self._frames[key] = self._write("0", self._current.values(), ())
+            self._frames[key] = self.write("0", self._current.values(), ())
         return self._frames[key]
 
     def changes(self, since: int, *, removals: bool = True) -> tuple[Frame, ...]:
@@ -237,7 +237,7 @@ class Collection:
             span = self.log.span(since, self.revision)
             gone = span.removals if removals else ()
             puts = [self._current[name] for name in span.puts]
-            self._frames[key] = self._write(str(since), puts, gone) if puts or gone else ()
+            self._frames[key] = self.write(str(since), puts, gone) if puts or gone else ()
         return self._frames[key]
 
     def removals(self, since: int, until: int) -> tuple[Frame, ...]:
@@ -272,7 +272,7 @@ class Collection:
         resources = [resource for name in puts if (resource := self._current.get(name)) is not None]
         if view is not None:
             resources = [view(resource) for resource in resources]
-        return self._write(span, resources, removals, aliases=aliases)
+        return self.write(span, resources, removals, aliases=aliases)
 
     def notice(self, span: str, frames: Iterable[bytes]) -> tuple[Frame, ...]:
         """Return a response for one stream. It carries *frames*, which are not in the collection."""
@@ -311,9 +311,10 @@ class Collection:
             self._index = None
         self._asked = False
 
-    def _write(
+    def write(
         self, span: str, resources: Sized[Resource], removals: Iterable[str], *, aliases: bool = False
     ) -> tuple[Frame, ...]:
+        """Return a response at the present revision. *resources* need not be in this collection."""
         frames = _in_order(resources, with_aliases) if aliases else _in_order(resources)
         needs = frozenset([feature for resource in resources if resource.needs for feature in resource.needs])
         return self._writer.write(f"{span}-{self.revision}", self.revision, frames, removals, needs)

@@ -12,6 +12,7 @@ from peerd.model.record import Record
 from peerd.model.resource import Frame
 from peerd.xds.core import wildcard
 from peerd.xds.core.history import BehindHorizonError
+from peerd.xds.core.layered import LayeredStore
 from peerd.xds.core.messages import (
     BehindError,
     DeltaRequest,
@@ -76,7 +77,7 @@ class DeltaServer:
 
     def __init__(
         self,
-        source: ResourceStore,
+        source: ResourceStore | LayeredStore,
         rules: Mapping[str, TypeRules],
         interest: Interest,
         *,

@@ -5,6 +5,7 @@ from enum import Enum
 
 from peerd.model.resource import Frame, Resource
 from peerd.xds.core.collection import Collection
+from peerd.xds.core.layered import LayeredCollection
 from peerd.xds.core.messages import Node, UnexpectedRequestError
 from peerd.xds.core.replies import Replies
 from peerd.xds.core.rules import Offer, TypeRules, View
@@ -79,7 +80,7 @@ class Subscription:
 
     type_url: str
     rules: TypeRules
-    source: Collection
+    source: Collection | LayeredCollection
     asked_at: float
     state: State = State.NEW
     wildcard: bool = False

@@ -16,6 +16,7 @@ from envoy.config.listener.v3 import listener_pb2
 from envoy.config.route.v3 import route_pb2
 from envoy.extensions.access_loggers.filters.cel.v3 import cel_pb2  # noqa: F401 (for Any)
 from envoy.extensions.access_loggers.stream.v3 import stream_pb2  # noqa: F401
+from envoy.extensions.filters.http.lua.v3 import lua_pb2  # noqa: F401
 from envoy.extensions.filters.http.router.v3 import router_pb2  # noqa: F401
 from envoy.extensions.filters.network.http_connection_manager.v3 import http_connection_manager_pb2  # noqa: F401
 from envoy.extensions.filters.network.tcp_proxy.v3 import tcp_proxy_pb2  # noqa: F401
@@ -26,7 +27,8 @@ from google.protobuf import any_pb2, descriptor_pool, json_format, message_facto
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
-from peerd.gateway.envoy_listeners import encode_listener, encode_route
+from peerd.gateway.envoy_listeners import encode_listener
+from peerd.gateway.envoy_routes import encode_route
 from peerd.gateway.envoy_xds import TYPES, check_gateway, gateway_rules
 from peerd.identity.authentication import by_certificate, chain
 from peerd.identity.authorisation import Authorisation

@@ -12,6 +12,7 @@ from envoy.config.listener.v3.listener_pb2 import Listener
 from envoy.config.route.v3.route_pb2 import RouteConfiguration
 from envoy.extensions.access_loggers.filters.cel.v3 import cel_pb2  # noqa: F401 (for Any)
 from envoy.extensions.access_loggers.stream.v3 import stream_pb2  # noqa: F401
+from envoy.extensions.filters.http.lua.v3 import lua_pb2  # noqa: F401
 from envoy.extensions.filters.http.router.v3 import router_pb2  # noqa: F401
 from envoy.extensions.filters.network.http_connection_manager.v3 import (
     http_connection_manager_pb2,  # noqa: F401
@@ -30,11 +31,13 @@ from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_admin import ask
 from peerd.gateway.envoy_bootstrap import bootstrap
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
-from peerd.gateway.envoy_listeners import encode_listener, encode_route
+from peerd.gateway.envoy_listeners import encode_listener
+from peerd.gateway.envoy_routes import encode_route
 from peerd.gateway.envoy_secrets import write, write_secrets
 from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.certificate_client import Identity, read_identity
 from peerd.model.address import Locality, parse_ip
+from peerd.model.audience import Audience
 from peerd.model.gateway_config import (
     BOOTSTRAP_FILE,
     GatewayCluster,
@@ -124,6 +127,9 @@ class StaticEnvoy:
         self.block = address_block()
         self.log = directory / "envoy.log"
         self.revoked: tuple[str, ...] = ()
+        self.importers: Audience | None = None
+        self.audiences: dict[str, Audience] = {}
+        self.other_pem: tuple[tuple[str, str], ...] = ()
         self._directory = directory
         self._clusters = clusters
         self._places = places
@@ -136,7 +142,8 @@ class StaticEnvoy:
 
     async def start(self) -> None:
         given = msgspec.structs.replace(
-            settings(self._directory, block=self.block), locality=self._locality or Locality()
+            settings(self._directory, block=self.block, other_pem=self.other_pem),
+            locality=self._locality or Locality(),
         )
         prepare(self.ca, given)
         path = self._directory / BOOTSTRAP_FILE
@@ -146,9 +153,8 @@ class StaticEnvoy:
         listener_tree = _as_tree(Listener(), decode_frame(encode_listener(listener).frame).payload)
         manager = listener_tree["filter_chains"][0]["filters"][0]["typed_config"]
         del manager["rds"]
-        manager["route_config"] = _as_tree(
-            RouteConfiguration(), decode_frame(encode_route(self.revoked).frame).payload
-        )
+        route = encode_route(self.revoked, self.importers, self.audiences)
+        manager["route_config"] = _as_tree(RouteConfiguration(), decode_frame(route.frame).payload)
         tree["static_resources"]["listeners"].append(listener_tree)
         for authority_, addresses in self._clusters.items():
             places = self._places or (

@@ -4,14 +4,14 @@ from peerd.app.intake import Intake, LineageCheck
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import Namespace
-from peerd.model.kube.meta import ObjectKey, ObjectMeta
+from peerd.model.kube.meta import AnnotatedMeta, ObjectKey
 from peerd.observe.problems import Problems
 
 SYSTEM = ObjectKey("", "istio-system")
 
 
 def namespace(uid, key=SYSTEM):
-    return ObjectChange("Namespace", key, Namespace(ObjectMeta(name=key.name, uid=uid)))
+    return ObjectChange("Namespace", key, Namespace(AnnotatedMeta(name=key.name, uid=uid)))
 
 
 def test_changes_reach_all_followers_in_order():

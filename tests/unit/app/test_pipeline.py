@@ -12,7 +12,7 @@ from peerd.model.address import Workload
 from peerd.model.changes import AllocationChange, ObjectChange
 from peerd.model.federation import Allocation
 from peerd.model.kube.core import Namespace
-from peerd.model.kube.meta import ObjectKey, ObjectMeta
+from peerd.model.kube.meta import AnnotatedMeta, ObjectKey
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.transport.tasks import Slice
 from tests.support.rigs.delta import ztunnel_store
@@ -207,7 +207,7 @@ async def test_of_an_object_that_changes_often_only_the_last_state_is_derived():
     pipeline, batches = Derivation(), []
     pipeline.world.apply = lambda changes: batches.append(list(changes))
     for number in range(1000):
-        namespace = Namespace(ObjectMeta(generation=number))
+        namespace = Namespace(AnnotatedMeta(generation=number))
         pipeline.submit([ObjectChange("Namespace", ObjectKey("", f"n{number % 2}"), namespace)])
         pipeline.submit_hosts("a")
     await pipeline.run_all()

@@ -12,7 +12,8 @@ from envoy.extensions.transport_sockets.tls.v3 import tls_pb2
 
 from peerd import limits
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
-from peerd.gateway.envoy_listeners import AUTHORITY, PEERS_CLUSTER, encode_listener, encode_route
+from peerd.gateway.envoy_listeners import PEERS_CLUSTER, encode_listener
+from peerd.gateway.envoy_routes import AUTHORITY, encode_route
 from peerd.model.address import Locality
 from peerd.model.gateway_config import (
     GatewayCluster,
@@ -101,11 +102,11 @@ def test_the_hbone_port_wants_tls_1_3_and_a_certificate_of_files():
 
 
 def test_the_hbone_port_takes_connect_and_routes_by_the_one_route():
-    """The router is the only HTTP filter that sees the traffic (D38)."""
+    """Unless a route says otherwise, the router is the only HTTP filter that sees the traffic (D38)."""
     (chain,) = listener(ListenerKind.HBONE).filter_chains
     manager = http_connection_manager_pb2.HttpConnectionManager()
     assert chain.filters[0].typed_config.Unpack(manager)
-    assert [each.name for each in manager.http_filters] == ["envoy.filters.http.router"]
+    assert [each.name for each in manager.http_filters if not each.disabled] == ["envoy.filters.http.router"]
     assert [each.upgrade_type for each in manager.upgrade_configs] == ["CONNECT"]
     assert manager.rds.route_config_name == encode_route().name
 

@@ -32,6 +32,7 @@ def test_a_small_mesh_is_one_page():
     assert (page["total"], page["next"], len(page["names"])) == (10, "", 10)
     usual = {"share": 100, "reason": "serving", "percent": None}
     assert msgspec.json.decode(msgspec.json.encode(page["names"][3])) == {
+        "exported_to": None,
         "name": "s3",
         "namespace": "shop",
         "host": "s3.shop.mesh.internal",

@@ -12,7 +12,7 @@ import pytest
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.gateway import Gateway, GatewaySpec
-from peerd.model.kube.meta import ObjectKey, ObjectMeta
+from peerd.model.kube.meta import AnnotatedMeta, ObjectKey, ObjectMeta
 from peerd.peering.removed_peers import RemovedPeers
 
 WEST = ObjectKey("istio-system", "west")
@@ -24,7 +24,7 @@ def gateway(version="", *, of_class="istio-remote"):
 
 
 GONE = ObjectChange("Gateway", WEST, None)
-OTHER = ObjectChange("Namespace", ObjectKey("", "shop"), Namespace(ObjectMeta(name="shop")))
+OTHER = ObjectChange("Namespace", ObjectKey("", "shop"), Namespace(AnnotatedMeta(name="shop")))
 
 
 class Stage:

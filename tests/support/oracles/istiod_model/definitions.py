@@ -177,5 +177,5 @@ def _distribution(held, spec, obj):
         return _DISTRIBUTIONS[spec.lower()]
     own = annotations(obj).traffic_distribution
     namespace = held.namespaces.get(obj.metadata.namespace)
-    inherited = "" if namespace is None else namespace.metadata.annotations.traffic_distribution
+    inherited = "" if namespace is None else namespace.metadata.known.traffic_distribution
     return _DISTRIBUTIONS.get((own or inherited).lower())

@@ -19,7 +19,7 @@ class Waypoints:
             if space is None:
                 return None, ()
             labels = {**space.metadata.labels, **{k: v for k, v in labels.items() if "canary" in k}}
-            weight = weight or space.metadata.annotations.waypoint_canary_weight
+            weight = weight or space.metadata.known.waypoint_canary_weight
         primary = self._named(labels, "istio.io/use-waypoint", namespace)
         canary = self._named(labels, "istio.io/use-waypoint-canary", namespace)
         share = int(weight or 0) if (weight or "0").isdigit() else 101

@@ -1,0 +1,231 @@
+"""Turns lists of cluster ids into the CAs that sign for those clusters.
+
+A cluster can claim any id, and under a common root its CA can sign any trust domain. So only an operator can
+say which CA belongs to an id: by pinning a link, or in the annotation `importers`. If that is not known, or
+does not tell the cluster from one that is not listed, the cluster is left out.
+"""
+
+from collections.abc import Iterable, Iterator
+
+import msgspec
+
+from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.local.cluster_lists import ClusterList, field_of
+from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts, NamespaceFacts
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import error, keyed, some_of, warning
+from peerd.model.audience import EXPORT_TO, IMPORTERS, Audience, KnownCluster
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import PeerView, RemotePeer
+from peerd.model.mesh import Settings
+from peerd.model.record import Record
+
+_PIN = (
+    "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
+    f" {IMPORTERS} of the system Namespace"
+)
+
+
+class _Peer(Record, frozen=True):
+    """What a link, or an entry of `importers`, says about a cluster."""
+
+    name: str  # its id; if the link does not say that, the link's key
+    issuer: str
+    is_vouched: bool = True  # False if only other clusters say that the CA belongs to the id
+    network: str = ""
+
+
+class _Peers(Record, frozen=True):
+    """The same for all clusters together, so that a list costs no more than its length."""
+
+    vouched: dict[str, set[str]]  # the issuers of each name
+    holders: dict[str, set[str]]  # the names of each issuer, vouched for or not
+    unpinned: frozenset[str]
+    flat: frozenset[str]  # the clusters on our network
+    importers: frozenset[str] | None
+    own_issuer: str  # as in Audience
+
+
+class _Choice(Record, frozen=True):
+    """The clusters of a list, and its problems. Their `object` and `field` are empty."""
+
+    audience: Audience
+    problems: tuple[Diagnostic, ...]
+
+
+class Audiences:
+    """`importers` has a record under `ONLY` unless every cluster may import."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        settings: Settings,
+        mesh: Mesh,
+        namespaces: Input[str, NamespaceFacts],
+        peers: Collection[str, RemotePeer],
+        views: Input[str, PeerView],
+        own_issuer: Input[str, str],
+        scoped: Collection[str, ScopedService],
+        sidecar_port: Collection[str, int],
+    ) -> None:
+        self._settings = settings
+        self._mesh = mesh
+        self._namespaces = namespaces
+        self._views = views
+        self._own_issuer = own_issuer
+        self._sidecar_port = sidecar_port
+        self._listed = engine.derive("list of importers", mesh.facts, self._list_of_importers)
+        links = engine.derive("issuers of links", peers, self._link, joined=(views,))
+        self._links = engine.index("all issuers of links", links, lambda _key, _link: (ONLY,))
+        self._peers = engine.memo("issuers of all peers", self._all_peers)
+        self._choices = engine.memo("chosen clusters", self._choose)
+        self.importers = engine.derive("importers", self._listed, self._importers)
+        self.restricted = engine.filter(
+            "services for chosen clusters",
+            (scoped,),
+            _is_restricted,
+        )
+        self.diagnostics = (
+            engine.derive_many("export-to diagnostics", self.restricted, self._check_service),
+            engine.derive_many("importers diagnostics", self._listed, self._check_importers),
+            engine.derive_many("cluster list diagnostics", namespaces, self._check_namespace),
+        )
+
+    def of(self, ctx: Context, scoped: ScopedService) -> Audience | None:
+        """Return who gets a service. Every name of the service has this audience."""
+        if scoped.export_to is None or scoped.export_to.names is None:
+            return None
+        return ctx.ask(self._choices, scoped.export_to.names).audience
+
+    def _list_of_importers(self, ctx: Context, _key: str, _mesh: MeshFacts) -> ClusterList | None:
+        system = ctx.get(self._namespaces, self._settings.system_namespace)
+        return None if system is None else system.importers
+
+    def _importers(self, ctx: Context, _key: str, listed: ClusterList) -> Audience | None:
+        return None if listed.names is None else ctx.ask(self._choices, listed.names).audience
+
+    def _link(self, ctx: Context, key: str, remote: RemotePeer) -> _Peer | None:
+        if remote.self_peer or remote.pending:
+            return None
+        view = ctx.same(self._views)
+        network = remote.network or ("" if view is None or view.info is None else view.info.network)
+        is_vouched = bool(remote.cluster) and not remote.automatic
+        return _Peer(remote.cluster or f"the peer of Gateway {key}", remote.issuer, is_vouched, network)
+
+    def _all_peers(self, ctx: Context, _key: str) -> _Peers:
+        listed, network = ctx.get(self._listed, ONLY), self._mesh.of(ctx).network
+        pinned = (_Peer(pin.cluster, pin.issuer) for pin in (() if listed is None else listed.pins))
+        every = [
+            each for each in (*ctx.find(self._links, ONLY), *pinned) if each.name != self._settings.cluster_id
+        ]
+        vouched: dict[str, set[str]] = {peer.name: set() for peer in every}
+        holders: dict[str, set[str]] = {}
+        for peer in every:
+            if peer.issuer:
+                holders.setdefault(peer.issuer, set()).add(peer.name)
+            if peer.issuer and peer.is_vouched:
+                vouched[peer.name].add(peer.issuer)
+        unpinned = frozenset(vouched).difference(*holders.values())
+        own = ctx.get(self._own_issuer, ONLY) or ""
+        return _Peers(
+            vouched=vouched,
+            holders=holders,
+            unpinned=unpinned,
+            flat=frozenset(peer.name for peer in every if network and peer.network == network),
+            importers=None if listed is None or listed.names is None else frozenset(listed.names),
+            own_issuer="" if unpinned or own in holders else own,
+        )
+
+    def _choose(self, ctx: Context, names: tuple[str, ...]) -> _Choice:
+        peers = ctx.ask(self._peers, ONLY)
+        listed = frozenset(names) - {self._settings.cluster_id}
+        wanted = listed if peers.importers is None else listed & peers.importers
+        known = [KnownCluster(name, issuer) for name in wanted for issuer in peers.vouched.get(name, ())]
+        twins = {each: others for each in known if (others := peers.holders[each.issuer] - wanted)}
+        chosen = tuple(sorted(each for each in known if each not in twins))
+        problems = _problems(
+            barred=listed - wanted,
+            unlinked=[name for name in wanted if name not in peers.vouched],
+            unknown=[name for name in wanted if peers.vouched.get(name) == set()],
+            shared={f"{each.cluster} (like {min(others)})" for each, others in twins.items()},
+            unpinned=peers.unpinned - wanted if chosen else (),
+            flat=peers.flat.difference(each.cluster for each in chosen),
+        )
+        return _Choice(Audience(chosen, peers.own_issuer), tuple(problems))
+
+    def _check_service(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        listed, where = scoped.export_to, f"{scoped.info.source}/{key}"
+        if listed is None or listed.names is None:
+            return {}
+        if listed.mistake is None:
+            field, problems = field_of(EXPORT_TO), ctx.ask(self._choices, listed.names).problems
+        else:
+            field, problems = listed.mistake.field, (listed.mistake,)
+        return _placed(problems, where, field if listed.object == where else f"{field} of {listed.object}")
+
+    def _check_importers(self, ctx: Context, _key: str, listed: ClusterList) -> dict[str, Diagnostic]:
+        if listed.names is None or listed.mistake is not None:
+            return {}
+        problems = ctx.ask(self._choices, listed.names).problems
+        if ctx.get(self._sidecar_port, ONLY):
+            text = "the gateway's port for sidecars sees no certificate, so every cluster can call through it"
+            fix = "remove the gateway's TLS listener, or protect the sidecars with AuthorizationPolicies"
+            problems = (*problems, warning("", "", text, fix))
+        return _placed(problems, listed.object, field_of(IMPORTERS))
+
+    def _check_namespace(self, _ctx: Context, name: str, facts: NamespaceFacts) -> dict[str, Diagnostic]:
+        lists = [facts.export_to]
+        problems = []
+        if name == self._settings.system_namespace:
+            lists.append(facts.importers)
+        elif facts.importers is not None:
+            fix = f"annotate Namespace {self._settings.system_namespace}, or write {EXPORT_TO} here"
+            problems.append(warning(f"Namespace/{name}", field_of(IMPORTERS), "has no effect here", fix))
+        problems += [each.mistake for each in lists if each is not None and each.mistake is not None]
+        return keyed(problems, "cluster list")
+
+
+def _is_restricted(scoped: ScopedService) -> bool:
+    """The names of a cluster or a Pod have the audience too, but the whole service reports its problems."""
+    definition = scoped.definition
+    return scoped.export_to is not None and definition is not None and not is_narrow(definition.name)
+
+
+def _problems(**names: Iterable[str]) -> Iterator[Diagnostic]:
+    """Yield a problem for each kind in `_PROBLEMS` that concerns some clusters."""
+    for kind, (make, text, fix) in _PROBLEMS.items():
+        if names[kind]:
+            yield make("", "", text.format(some_of(names[kind])), fix)
+
+
+_PROBLEMS = {
+    "barred": (error, f"left out, because {IMPORTERS} does not list them: {{}}", "list them there, too"),
+    "unlinked": (error, "left out, because no link has this cluster id: {}", f"correct the id, or {_PIN}"),
+    "unknown": (error, "left out, because you have not pinned their CA: {}", _PIN),
+    "shared": (
+        error,
+        "left out, because a cluster that is not listed has the same CA: {}",
+        "give each cluster its own CA (`peerd certs cluster`), or list all clusters that share one",
+    ),
+    "unpinned": (
+        warning,
+        "these clusters are not pinned, and could call if they had the CA of a listed cluster: {}",
+        _PIN,
+    ),
+    "flat": (
+        warning,
+        "these clusters are on our network, and can call the Pods' addresses without a gateway: {}",
+        "keep them out with a NetworkPolicy",
+    ),
+}
+
+
+def _placed(problems: Iterable[Diagnostic], where: str, field: str) -> dict[str, Diagnostic]:
+    return {
+        f"audience {where}: {each.message.partition(':')[0]}": msgspec.structs.replace(
+            each, object=where, field=field
+        )
+        for each in problems
+    }

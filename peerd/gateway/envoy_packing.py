@@ -1,0 +1,20 @@
+"""Wraps Envoy's messages: in an Any inside another message, or in a resource."""
+
+from google.protobuf.any_pb2 import Any
+from google.protobuf.message import Message
+
+from peerd.model.resource import Resource
+from peerd.xds.core.protobuf import any_header, frame, version_of
+
+_PREFIX = "type.googleapis.com/envoy."
+
+
+def packed(name: str, message: Message | None = None) -> Any:
+    value = b"" if message is None else message.SerializeToString(deterministic=True)
+    return Any(type_url=_PREFIX + name, value=value)
+
+
+def resource(name: str, type_url: str, message: Message, groups: tuple[str, ...] = ()) -> Resource:
+    payload = message.SerializeToString(deterministic=True)
+    version = version_of(payload)
+    return Resource(name, version, frame(name, version, any_header(type_url), payload), groups=groups)

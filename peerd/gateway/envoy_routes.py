@@ -1,0 +1,163 @@
+"""The routes of an east-west gateway: which requests it forwards, and for whom (docs/gateway.md).
+
+A CONNECT request with a valid authority goes to the Envoy cluster that the authority names. So the routes
+list only the names that not every cluster may call. For those, caller_issuer.lua checks the caller's CA.
+"""
+
+from collections.abc import Iterable, Mapping
+from importlib import resources
+
+from google.protobuf.duration_pb2 import Duration
+from google.protobuf.struct_pb2 import Struct
+from google.protobuf.wrappers_pb2 import UInt32Value
+
+from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway.envoy_packing import packed, resource
+from peerd.limits import GATEWAY_ISSUERS
+from peerd.model.audience import Audience
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, TRUST_FILE
+from peerd.model.resource import ROUTE, Resource
+
+ROUTE_NAME = "hbone"
+
+AUTHORITY = "[a-z0-9][a-z0-9.-]*[.][a-z][a-z0-9-]*:[1-9][0-9]*"
+"""Matches `host:port`, where the host has several lower-case labels, no trailing dot, and is not an IP."""
+
+# Names of routes. They appear in the access log and say what happened to a request.
+EXPORTED, MALFORMED, NOT_CONNECT, REVOKED = "exported", "malformed-authority", "not-connect", "revoked"
+NOT_CHOSEN = "cluster-not-chosen"
+
+SERIALS_HEADER = "x-peerd-serials"
+"""This header has the serial numbers of the caller's certificate and its issuers. Only the route reads it."""
+
+LUA_FILTER = "envoy.filters.http.lua"
+METADATA = "peerd"
+"""The script puts its result into dynamic metadata of this name. Unlike a header, no caller can set that."""
+
+_CLUSTER_HEADER = "x-peerd-cluster"
+_OTHER_NAMES = "other names"
+_RETRY = "extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate"
+_RETRY_PRIORITY = "extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig"
+
+_VALID_AUTHORITY = pb.HeaderMatcher(
+    name=":authority", string_match=pb.StringMatcher(safe_regex=pb.RegexMatcher(regex=AUTHORITY))
+)
+_ALLOWED = pb.MetadataMatcher(
+    filter=METADATA,
+    path=[pb.MetadataMatcher.PathSegment(key="allowed")],
+    value=pb.MetadataMatcher.ValueMatcher(bool_match=True),
+)
+
+
+def encode_route(
+    revoked: Iterable[str] = (),
+    importers: Audience | None = None,
+    audiences: Mapping[str, Audience] | None = None,
+) -> Resource:
+    """Return the only route configuration. Envoy applies it to each request, also on open connections.
+
+    Args:
+        revoked: serial numbers of certificates.
+        importers: who may call the names that are not in *audiences*; None means every cluster.
+        audiences: who may call a name, by `<host>:<port>`.
+    """
+    first = [_refusal(REVOKED, 403, _connect(_has_serial(serial))) for serial in revoked]
+    last = [_refusal(MALFORMED, 404, _connect()), _refusal(NOT_CONNECT, 405, pb.RouteMatch(prefix="/"))]
+    if importers is None:
+        others = [_forward(":authority")]
+    else:
+        others = _checked(":authority", {_OTHER_NAMES: ",".join(importers.issuers)})
+    hosts = [pb.VirtualHost(name=ROUTE_NAME, domains=["*"], routes=[*first, *others, *last])]
+    if audiences:
+        chosen = _checked(_CLUSTER_HEADER, _lists(audiences))
+        hosts.append(
+            pb.VirtualHost(name="chosen", domains=sorted(audiences), routes=[*first, *chosen, *last])
+        )
+    return resource(ROUTE_NAME, ROUTE, pb.RouteConfiguration(name=ROUTE_NAME, virtual_hosts=hosts))
+
+
+def _lists(audiences: Mapping[str, Audience]) -> dict[str, str]:
+    """Map each authority to the name of a list, and that name to the issuers. Authorities share the lists."""
+    names: dict[Audience, str] = {}
+    lists = {
+        authority: names.setdefault(audience, f"list {len(names)}")
+        for authority, audience in sorted(audiences.items())
+    }
+    return lists | {name: ",".join(audience.issuers) for audience, name in names.items()}
+
+
+def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
+    """Return two routes. Each request starts on the second, and only the script can move it to the first."""
+    allowed = _forward(cluster_header)
+    allowed.match.dynamic_metadata.append(_ALLOWED)
+    # The status is that of a name that is not exported, so that a caller cannot guess which names exist.
+    refused = _refusal(NOT_CHOSEN, 503, _connect(_VALID_AUTHORITY))
+    metadata = Struct()
+    metadata.update(lists)
+    refused.metadata.filter_metadata[LUA_FILTER].CopyFrom(metadata)
+    script = pb.LuaPerRoute(source_code=pb.InlineString(inline_string=_script()))
+    refused.typed_per_filter_config[LUA_FILTER].CopyFrom(
+        packed("extensions.filters.http.lua.v3.LuaPerRoute", script)
+    )
+    return [allowed, refused]
+
+
+def _script() -> str:
+    constants = {
+        "CHOSEN_CLUSTERS": CHOSEN_CLUSTERS,
+        "CLUSTER_HEADER": _CLUSTER_HEADER,
+        "NAMESPACE": METADATA,
+        "OTHER_NAMES": _OTHER_NAMES,
+        "REMEMBERED": GATEWAY_ISSUERS.value,
+        "TRUST_FILE": TRUST_FILE,
+    }
+    # They share the first line, so that the line numbers in Envoy's messages are those of the file.
+    head = "".join(f"local {name} = {value!r} " for name, value in constants.items())
+    return head + resources.files("peerd.gateway").joinpath("caller_issuer.lua").read_text("utf-8")
+
+
+def _forward(cluster_header: str) -> pb.Route:
+    return pb.Route(
+        name=EXPORTED,
+        match=_connect(_VALID_AUTHORITY),
+        route=pb.RouteAction(
+            cluster_header=cluster_header,
+            timeout=Duration(),  # tunnels have no time limit
+            upgrade_configs=[
+                pb.RouteAction.UpgradeConfig(
+                    upgrade_type="CONNECT", connect_config=pb.RouteAction.UpgradeConfig.ConnectConfig()
+                )
+            ],
+            # If Envoy could not connect to a Pod, it has sent nothing yet, so it can safely try another Pod.
+            retry_policy=pb.RetryPolicy(
+                retry_on="connect-failure",
+                num_retries=UInt32Value(value=3),
+                # If all Pods in one place are dead, the next retry goes to another place.
+                retry_priority=pb.Extension(
+                    name="envoy.retry_priorities.previous_priorities",
+                    typed_config=packed(_RETRY_PRIORITY, pb.PreviousPrioritiesConfig(update_frequency=1)),
+                ),
+                retry_host_predicate=[
+                    pb.Extension(
+                        name="envoy.retry_host_predicates.previous_hosts", typed_config=packed(_RETRY)
+                    )
+                ],
+                host_selection_retry_max_attempts=10,
+                retry_back_off=pb.RetryPolicy.RetryBackOff(
+                    base_interval=Duration(nanos=25_000_000), max_interval=Duration(nanos=250_000_000)
+                ),
+            ),
+        ),
+    )
+
+
+def _refusal(name: str, status: int, match: pb.RouteMatch) -> pb.Route:
+    return pb.Route(name=name, match=match, direct_response=pb.DirectResponseAction(status=status))
+
+
+def _connect(*headers: pb.HeaderMatcher) -> pb.RouteMatch:
+    return pb.RouteMatch(connect_matcher=pb.RouteMatch.ConnectMatcher(), headers=headers)
+
+
+def _has_serial(serial: str) -> pb.HeaderMatcher:
+    return pb.HeaderMatcher(name=SERIALS_HEADER, string_match=pb.StringMatcher(contains=f",{serial},"))

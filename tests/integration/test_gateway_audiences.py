@@ -1,0 +1,123 @@
+"""A real Envoy admits only chosen clusters, and knows a cluster by the key that signed the certificate."""
+
+import asyncio
+import contextlib
+import time
+
+import pytest
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from peerd.gateway.revocations import revoked
+from peerd.identity import pem, x509_builder
+from peerd.identity.x509_builder import Issuer, utc
+from peerd.limits import GATEWAY_ISSUERS
+from peerd.model.audience import Audience, KnownCluster
+from peerd.model.gateway_config import CHOSEN_CLUSTERS
+from peerd.transport.tls import TlsMaterial, public_key_sha256
+from tests.support.builders import cas
+from tests.support.builders.identities import START
+from tests.support.fakes import hand_made
+from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.ports import address_block
+
+OPEN, CHOSEN, NOBODYS = (f"{name}.shop.mesh.internal:80" for name in ("open", "chosen", "nobodys"))
+
+
+def authority(name, issuer=None, key=None):
+    """Return a CA that may sign other CAs. Without *issuer* it is a root."""
+    subject = cas.ca(name).certificate.subject
+    key = key or pem.new_key()
+    end = utc(START + 99 * cas.DAY)
+    return Issuer(x509_builder.sign_ca(subject, key, utc(START), end, issuer=issuer), key)
+
+
+ROOT = authority("root")
+EAST, NORTH = authority("east", ROOT), authority("north", ROOT)
+OWN_ROOT = authority("east")  # of a cluster whose CA is itself a root; it has the name of east's CA
+KINDS = [
+    authority("rsa", ROOT, pem.new_key(use_rsa=True)),
+    authority("p-384", ROOT, ec.generate_private_key(ec.SECP384R1())),
+    authority("p-521", ROOT, ec.generate_private_key(ec.SECP521R1())),
+]
+
+
+def audience(*authorities):
+    return Audience(
+        tuple(KnownCluster("chosen", public_key_sha256(each.certificate)) for each in authorities)
+    )
+
+
+@contextlib.asynccontextmanager
+async def running(directory, chosen, *, importers=None, serials=()):
+    pod = f"{address_block()}.10"
+    names = (OPEN, CHOSEN_CLUSTERS + CHOSEN, CHOSEN_CLUSTERS + NOBODYS)
+    gateway = StaticEnvoy(directory, {name: [pod] for name in names})
+    roots = pem.write_certificates(ROOT.certificate, OWN_ROOT.certificate).decode()
+    gateway.other_pem = (("east.example", roots), ("north.example", roots))
+    gateway.audiences, gateway.importers = {CHOSEN: chosen, NOBODYS: Audience()}, importers
+    gateway.revoked = serials
+    server = await asyncio.start_server(lambda _reader, writer: writer.close(), pod, 15008)
+    await gateway.start()
+    try:
+        yield gateway
+    finally:
+        await gateway.stop()
+        server.close()
+    assert "script log" not in gateway.log.read_text()
+
+
+async def statuses(gateway, signer, *names, attached=None, domain="east.example", headers=None):
+    """Call *names* with a certificate of *signer* and the *attached* CAs."""
+    key, now = pem.new_key(), time.time()
+    uri = x509_builder.uri_san(f"spiffe://{domain}/ns/shop/sa/client")
+    leaf = x509_builder.sign_leaf(signer, key.public_key(), [uri], utc(now), utc(now + 3600))
+    chain = [each.certificate for each in ((signer,) if attached is None else attached)]
+    shown = TlsMaterial(pem.write_certificates(leaf, *chain), pem.write_key(key), gateway.ca.roots_pem)
+    return [await hand_made.connect(gateway.hbone, shown, name, headers=headers) for name in names]
+
+
+async def test_only_the_key_that_signed_a_certificate_counts(tmp_path):
+    lookalike = authority("east", NORTH)
+    async with running(tmp_path, audience(EAST)) as gateway:
+        assert await statuses(gateway, EAST, OPEN, CHOSEN, NOBODYS, CHOSEN) == [200, 200, 503, 200]
+        assert await statuses(gateway, NORTH, OPEN, CHOSEN, domain="north.example") == [200, 503]
+        for signer, attached in {
+            "for east's domain": (NORTH, [NORTH]),
+            "with east's CA attached last": (NORTH, [NORTH, EAST]),
+            "with east's CA attached first": (NORTH, [EAST, NORTH]),
+            "by a CA with the name of east's": (lookalike, [lookalike, NORTH, EAST]),
+            "by a root with the name of east's CA": (OWN_ROOT, [EAST]),
+            "by the common root": (ROOT, [EAST]),
+        }.values():
+            assert await statuses(gateway, signer, OPEN, CHOSEN, attached=attached) == [200, 503], attached
+        await gateway.until_logged(f'"src.issuer":"{public_key_sha256(NORTH.certificate)}"')
+        await gateway.until_logged('"route":"cluster-not-chosen"')
+
+        # A refused name looks like one that does not exist, however it is spelt.
+        unknown = "unknown.shop.mesh.internal:80"
+        for spell in (str, str.upper, lambda name: name.replace(":", ".:"), lambda name: f"{name}80"):
+            first, second = await statuses(gateway, NORTH, spell(CHOSEN), spell(unknown))
+            assert first == second != 200
+
+        # The header that selects Envoy's cluster is not the caller's to set.
+        steering = {"x-peerd-cluster": CHOSEN_CLUSTERS + NOBODYS}
+        assert await statuses(gateway, NORTH, CHOSEN, NOBODYS, headers=steering) == [503, 503]
+        assert await statuses(gateway, EAST, CHOSEN, headers={"x-peerd-cluster": "none"}) == [200]
+
+
+async def test_every_kind_of_ca_can_be_chosen_and_revoked(tmp_path, monkeypatch):
+    """The gateway has more callers here than it remembers."""
+    monkeypatch.setattr("peerd.gateway.envoy_routes.GATEWAY_ISSUERS", GATEWAY_ISSUERS._replace(value=2))
+    serials, _ = revoked(cas.revocations(ROOT, EAST.certificate.serial_number))
+    async with running(tmp_path, audience(EAST, OWN_ROOT, *KINDS), serials=serials) as gateway:
+        for each in KINDS:
+            assert await statuses(gateway, each, CHOSEN) == [200], each.certificate.subject
+        assert await statuses(gateway, OWN_ROOT, CHOSEN, attached=[]) == [200]
+        assert await statuses(gateway, EAST, CHOSEN) == [403]
+
+
+@pytest.mark.parametrize(("importers", "east"), [(audience(EAST), 200), (Audience(), 503)])
+async def test_a_cluster_that_may_not_import_cannot_call(tmp_path, importers, east):
+    async with running(tmp_path, importers, importers=importers) as gateway:
+        assert await statuses(gateway, EAST, OPEN, CHOSEN) == [east, east]
+        assert await statuses(gateway, NORTH, OPEN, CHOSEN, attached=[NORTH, EAST]) == [503, 503]

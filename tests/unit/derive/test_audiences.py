@@ -1,0 +1,297 @@
+"""Which clusters `export-to` and `importers` admit, and what objects say if that cannot be enforced."""
+
+import pytest
+
+from peerd.limits import LISTED_CLUSTERS
+from peerd.model.audience import EXPORT_TO, IMPORTERS, Audience, KnownCluster
+from peerd.model.changes import TrustChange
+from peerd.model.diagnostic import Severity
+from peerd.model.federation import Trust
+from peerd.sources.slips import file_may_restrict
+from tests.support.builders import kube_objects
+from tests.support.builders.audiences import GLOBAL, exported, key_of, link, shop, system
+from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.neighbours import waypoint_manifests
+from tests.support.oracles.golden import changes
+from tests.support.rigs.clusters import Cluster, namespace, pod, put, service, sidecar
+
+PAY = "Service/shop/pay"
+
+
+def west(*objects, **settings):
+    return Cluster("west", [system(), link("east"), link("north"), *objects], **settings)
+
+
+def gets(cluster, name="shop/pay"):
+    audience = cluster.exports[name].audience
+    return "everybody" if audience is None else list(audience.names)
+
+
+@pytest.mark.parametrize(
+    ("of_namespace", "of_service", "expected"),
+    [
+        (None, None, "everybody"),
+        (None, "east", ["east"]),
+        (None, " north ,\n east,east, ", ["east", "north"]),
+        (None, "east,west", ["east"]),
+        (None, "none", []),
+        ("east", None, ["east"]),
+        ("east", "north", ["north"]),
+        ("east", "*", "everybody"),
+    ],
+)
+def test_the_annotation_of_a_service_wins_over_that_of_its_namespace(of_namespace, of_service, expected):
+    cluster = west(shop(of_namespace), exported("pay", of_service))
+    assert (gets(cluster), cluster.problems(PAY)) == (expected, [])
+
+
+def entry(annotations=None, labels=GLOBAL):
+    spec = {
+        "hosts": ["db.example.org"],
+        "ports": [{"number": 5432, "name": "sql", "protocol": "TCP"}],
+        "resolution": "STATIC",
+        "endpoints": [{"address": "10.9.0.1"}],
+    }
+    tree = kube_object("ServiceEntry", "db", "shop", labels=labels, annotations=annotations, spec=spec)
+    return put("ServiceEntry", tree)
+
+
+def test_a_service_entry_has_its_own_list_or_that_of_its_namespace():
+    assert gets(west(shop("east"), entry()), "shop/db") == ["east"]
+    assert gets(west(shop("east"), entry({EXPORT_TO: "north"})), "shop/db") == ["north"]
+    assert gets(west(entry({"peering.peerd.io/exportTo": "north"})), "shop/db") == []
+
+
+TOO_MANY = ",".join(["east", *map(str, range(LISTED_CLUSTERS.value))])
+VALUES = [
+    "",
+    " , ",
+    "east north",
+    "east;north",
+    "[east]",
+    "east,*",
+    "east,none",
+    f"east={'a' * 64}",
+    TOO_MANY,
+]
+KEYS = [
+    "peering.peerd.io/exportTo",
+    "peering.peerd.io/Export-To",
+    "peerd.io/export-to",
+    "peering.solo.io/export-to",
+]
+MISTAKES = [
+    *({"annotations": {EXPORT_TO: value}} for value in VALUES),
+    *({"annotations": {key: "east"}} for key in KEYS),
+    {"labels": {EXPORT_TO: "east"}},
+]
+
+
+@pytest.mark.parametrize("metadata", MISTAKES, ids=lambda each: str(each)[:70])
+def test_a_mistake_exports_to_nobody_and_leaves_the_name_to_our_own_callers(metadata):
+    labels = GLOBAL | metadata.get("labels", {})
+    own = west(service("pay", labels, annotations=metadata.get("annotations")))
+    inherited = west(put("Namespace", kube_object("Namespace", "shop", **metadata)), exported("pay"))
+    for cluster in (own, inherited):
+        assert gets(cluster) == []
+        (problem,) = cluster.problems(PAY)
+        assert problem.endswith("so no other cluster gets the service")
+        assert cluster.service("shop/pay.shop.mesh.internal")
+    assert len(inherited.problems("Namespace/shop")) == 1
+
+
+def test_istios_export_to_is_another_annotation():
+    assert (
+        gets(west(service("pay", GLOBAL, annotations={"networking.istio.io/exportTo": "*"}))) == "everybody"
+    )
+
+
+@pytest.mark.parametrize("value", ["[east, north]", "", "true", "{east: yes}"])
+def test_a_file_with_something_else_than_a_string_exports_to_nobody(value):
+    text = "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: shop\n  annotations:\n"
+    text += f"    {EXPORT_TO}: {value}\n"
+    cluster = west(*changes(text.encode()), exported("pay"))
+    assert gets(cluster) == []
+    assert "is empty or is not a string" in cluster.problems(PAY)[0]
+    assert file_may_restrict(f"{text}\t[".encode()), "peerd does not start without this file"
+
+
+def test_a_service_waits_for_its_namespace_if_the_source_has_all_of_them():
+    cluster = west(exported("pay"), has_namespaces=True)
+    assert gets(cluster) == []
+    cluster.apply([shop()])
+    assert gets(cluster) == "everybody"
+
+
+def test_the_annotation_alone_makes_nothing_global():
+    cluster = west(service("pay", annotations={EXPORT_TO: "east"}), entry({EXPORT_TO: "east"}, labels=None))
+    assert cluster.exports == {}
+    for place in (PAY, "ServiceEntry/shop/db"):
+        assert cluster.problems(place) == ["only restricts a global service, and this one is not global"]
+
+
+@pytest.mark.parametrize(
+    ("objects", "problem"),
+    [
+        ([], "no link has this cluster id: south"),
+        ([link("south", ca="")], "you have not pinned their CA: south"),
+        ([link("south", automatic=True)], "you have not pinned their CA: south"),
+        ([link("south", labelled=False)], "no link has this cluster id: south"),
+        ([link("south", ca="north")], "has the same CA: south (like north)"),
+        ([link("south"), link("twin", ca="south", automatic=True)], "has the same CA: south (like twin)"),
+        ([link("south"), system("east,north")], f"{IMPORTERS} does not list them: south"),
+    ],
+)
+def test_a_cluster_that_cannot_be_verified_is_left_out_and_the_others_stay(objects, problem):
+    cluster = west(exported("pay", "east,south"), *objects)
+    assert gets(cluster) == ["east"]
+    (reported,) = [each for each in cluster.diagnostics.values() if each.object == PAY]
+    assert (reported.severity, reported.field) == (Severity.ERROR, f"metadata.annotations[{EXPORT_TO}]")
+    assert reported.message.endswith(problem)
+
+
+def test_clusters_that_share_a_ca_can_be_chosen_together():
+    assert gets(west(link("south", ca="north"), exported("pay", "north,south"))) == ["north", "south"]
+
+
+def test_a_cluster_without_a_link_is_pinned_in_the_list_of_importers():
+    cluster = west(system(f"*, south={key_of('south').upper()}"), exported("pay", "south"))
+    assert cluster.exports["shop/pay"].audience == Audience((KnownCluster("south", key_of("south")),))
+    assert cluster.importers == {}
+
+
+@pytest.mark.parametrize(
+    ("other", "warning"),
+    [(link("south", ca=""), "are not pinned"), (link("south", network="west-net"), "are on our network")],
+)
+def test_a_cluster_that_the_gateway_may_not_stop_is_named(other, warning):
+    cluster = west(other, exported("pay", "east"), system("east"))
+    assert gets(cluster) == ["east"]
+    for place in (PAY, "Namespace/istio-system"):
+        (problem,) = cluster.problems(place)
+        assert warning in problem
+        assert problem.endswith(": south")
+
+
+@pytest.mark.parametrize(
+    ("objects", "admitted"),
+    [([], True), ([link("south", ca="west")], False), ([link("south", ca="")], False)],
+)
+def test_our_own_ca_passes_the_gateway_unless_another_cluster_may_have_it(objects, admitted):
+    cluster = west(TrustChange(Trust(), key_of("west")), exported("pay", "east"), *objects)
+    issuers = cluster.gateway_clusters["chosen/pay.shop.mesh.internal:80"].audience.issuers
+    assert set(issuers) == {key_of("east"), *([key_of("west")] if admitted else [])}
+
+
+@pytest.mark.parametrize(
+    ("value", "expected"),
+    [
+        ("east", ["east"]),
+        ("none", []),
+        ("east,south=abc", []),
+        (f"south={'a' * 64},north", ["north", "south"]),
+    ],
+)
+def test_the_list_of_importers(value, expected):
+    assert list(west(system(value)).importers[""].names) == expected
+
+
+def test_importers_are_listed_only_on_the_system_namespace():
+    cluster = west(put("Namespace", kube_object("Namespace", "shop", annotations={IMPORTERS: "east"})))
+    assert (cluster.importers, cluster.problems("Namespace/shop")) == ({}, ["has no effect here"])
+
+
+def gateway_for_sidecars():
+    listeners = [
+        {"name": "mesh", "port": 15008, "protocol": "HBONE"},
+        {"name": "tls", "port": 15443, "protocol": "TLS", "tls": {"mode": "Passthrough"}},
+    ]
+    spec = {"gatewayClassName": "istio-eastwest", "listeners": listeners}
+    return put("Gateway", kube_object("Gateway", "eastwest", "istio-system", spec=spec))
+
+
+def test_every_way_through_the_gateway_has_the_audience():
+    """The ways are the global name, the ordinary name, an alias, and the port for sidecars."""
+    alias = put("ServiceExport", kube_object("ServiceExport", "pay", "shop"))
+    pods = pod("pay-1", "pay", "10.0.0.1"), sidecar("pay-2", "pay", "10.0.0.2")
+    cluster = west(gateway_for_sidecars(), exported("pay"), alias, *pods)
+    open_ways = set(cluster.gateway_clusters)
+    assert {"pay.shop.svc.clusterset.local:80", "sidecars/outbound_.80_._.pay.shop.mesh.internal"} < open_ways
+
+    cluster.apply([exported("pay", "east")])
+
+    assert set(cluster.gateway_clusters) == {f"chosen/{way}" for way in open_ways if "sidecars" not in way}
+    assert {each.audience.names for each in cluster.gateway_clusters.values()} == {("east",)}
+    assert cluster.exports["shop/pay"].sidecars == ()
+    assert "the gateway's port for sidecars cannot enforce export-to" in cluster.problems(PAY)[0]
+    cluster.apply([system("east")])
+    assert "port for sidecars sees no certificate" in cluster.problems("Namespace/istio-system")[0]
+
+
+def test_the_names_of_a_cluster_and_of_a_pod_have_the_audience():
+    annotations = {EXPORT_TO: "east,south", "peering.peerd.io/cluster-names": "true"}
+    tree = kube_objects.pod("pay-0", "pay", "10.0.0.1")
+    tree["spec"] |= {"hostname": "pay-0", "subdomain": "pay"}
+    cluster = west(service("pay", GLOBAL, annotations=annotations, clusterIP="None"), put("Pod", tree))
+    hosts = {f"chosen/{name}.shop.mesh.internal:80" for name in ("pay", "west.pay", "pay-0.west.pay")}
+    assert hosts <= cluster.gateway_clusters.keys()
+    assert {each.audience.names for each in cluster.gateway_clusters.values()} == {("east",)}
+    assert (list(cluster.exports), cluster.segment_flat_exports) == (["shop/pay"], {})
+    assert [each.object for each in cluster.diagnostics.values()] == [PAY]
+
+
+def test_a_wider_export_with_the_same_pods_is_a_way_round():
+    metrics = {"selector": {"app": "pay"}}
+    cluster = west(exported("pay", "east"), exported("metrics", **metrics), pod("pay-1", "pay", "10.0.0.1"))
+    (problem,) = cluster.problems(PAY)
+    assert "is not enforced: more clusters get shop/metrics" in problem
+    assert "the Pods that they share" in problem
+    assert (gets(cluster, "shop/metrics"), cluster.problems("Service/shop/metrics")) == ("everybody", [])
+
+    for change, is_open in (
+        (exported("metrics", "east,north", **metrics), True),
+        (exported("metrics", "east", **metrics), False),
+        (exported("metrics"), False),
+        (service("metrics", **metrics), False),
+        (exported("metrics", **metrics), True),
+        (system("east"), False),
+    ):
+        cluster.apply([change])
+        assert bool(cluster.problems(PAY)) == is_open, change
+
+
+USES = {"istio.io/use-waypoint": "waypoint"}
+
+
+@pytest.mark.parametrize(
+    ("objects", "wider"),
+    [
+        ([exported("pay", "east", USES), exported("web", None, USES)], "shop/web"),
+        ([exported("pay", "east", USES), namespace("shop", GLOBAL)], "shop/waypoint"),
+        (
+            [
+                exported("pay", "east"),
+                exported("web", None, USES),
+                service("b", USES, selector={"app": "pay"}),
+            ],
+            "shop/web",
+        ),
+        ([exported("pay", "east", USES), exported("web")], None),
+        ([exported("pay", "east"), exported("web", None, USES)], None),
+    ],
+)
+def test_a_wider_export_with_the_same_waypoint_is_a_way_round(objects, wider):
+    waypoint = changes(waypoint_manifests("waypoint", "10.0.0.9").encode())
+    cluster = west(*waypoint, pod("pay-1", "pay", "10.0.0.1"), *objects)
+    expected = f"is not enforced: more clusters get {wider}, and can call this service through the waypoint"
+    assert [each[: len(expected)] for each in cluster.problems(PAY)] == ([expected] if wider else [])
+
+
+def test_other_services_and_their_pods_cause_no_work_for_a_restricted_one():
+    def work(*objects):
+        cluster = west(exported("web"), pod("pay-1", "pay", "10.0.0.1"), *objects)
+        before = cluster.world.transformations
+        cluster.apply([pod("web-1", "web", "10.0.0.2")])
+        return cluster.world.transformations - before
+
+    assert work(exported("pay", "east")) == work(exported("pay"))
