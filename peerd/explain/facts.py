@@ -57,6 +57,7 @@ class Served(Record, frozen=True, rename="camel"):
     links: tuple[Link, ...] = ()
     problems: tuple[Diagnostic, ...] = ()
     nearby: tuple[str, ...] = ()  # host names that the caller may have meant
+    exported_to: tuple[str, ...] | None = None  # who gets this cluster's service, if not everybody
 
     def link(self, cluster: str) -> Link | None:
         return next((link for link in self.links if link.cluster == cluster), None)

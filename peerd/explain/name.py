@@ -5,6 +5,8 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from peerd.derive.exports.audiences import LEFT_OUT
+from peerd.derive.local.cluster_lists import TO_NOBODY
 from peerd.derive.names.narrow_names import CLUSTER_NAMES, NOT_MADE
 from peerd.derive.names.scope import SCOPE
 from peerd.explain.facts import Call, Tree, dig
@@ -12,6 +14,7 @@ from peerd.explain.hops import Hop, Result, Step, listed
 from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, service_of
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
+from peerd.model.audience import EVERYBODY, EXPORT_TO, NOBODY, split_list
 from peerd.model.federation import DEFAULT_DOMAIN
 
 _DNS_CAPTURE = "ambient.istio.io/dns-capture"
@@ -186,6 +189,8 @@ def _not_imported(call: Call, home: View, far: View) -> _Cause:
     service = far.objects.get("Service", *service_of(call.host, call.namespace))
     if service is not None and far.inherited(service, "labels", SCOPE) == "segment":
         return f"{far.cluster} exports it only to its own segment", f"set the label {SCOPE}=global there"
+    if cause := _not_chosen(call, home, far):
+        return cause
     if link is None and not home.from_objects:
         fix = f"run `peerd multicluster link --from {home.context} --to {far.context}`"
         return f"{home.cluster} has no link to {far.cluster}, which exports it", fix
@@ -196,6 +201,29 @@ def _not_imported(call: Call, home: View, far: View) -> _Cause:
     for problem in () if link is None else home.served.problems_of(f"Gateway/{link.key}"):
         return f"{text}: {problem.message}", problem.fix
     return text, "if that lasts, let an operator run `peerd multicluster check`"
+
+
+def _not_chosen(call: Call, home: View, far: View) -> _Cause | None:
+    """Only *far*'s peerd knows which of the listed clusters it can verify. Without it, the list must do."""
+    namespace, name = service_of(call.host, call.namespace)
+    service = far.objects.get("Service", namespace, name) or far.objects.get("ServiceEntry", namespace, name)
+    text = None if service is None else far.inherited(service, "annotations", EXPORT_TO)
+    listed_there = split_list(EVERYBODY if text is None else text)
+    is_listed = bool({home.cluster, EVERYBODY}.intersection(listed_there))
+    chosen = far.served.exported_to
+    if is_listed and (chosen is None or home.cluster in chosen):
+        return None
+    if not far.from_objects:
+        for problem in far.served.problems_of(
+            f"Service/{namespace}/{name}", f"ServiceEntry/{namespace}/{name}"
+        ):
+            is_mistake = problem.message.endswith(TO_NOBODY)
+            if is_mistake or (
+                is_listed and problem.message.startswith(LEFT_OUT) and home.cluster in problem.message
+            ):
+                return f"{far.cluster} withholds it ({problem.field}: {problem.message})", problem.fix
+    fix = f"add {home.cluster} to the annotation {EXPORT_TO} there, on the Service or its Namespace"
+    return f"{far.cluster} exports it only to {listed(listed_there) or NOBODY}", fix
 
 
 def _not_global(call: Call, service: Tree, view: View) -> _Cause:

@@ -69,6 +69,7 @@ def collect(
             for each in (() if served is None else served.clusters)
         ),
         problems=tuple(problem for problem in cluster.problems if problem.object in objects),
+        exported_to=None if served is None else served.exported_to,
         nearby=tuple(sorted(nearby)) if service is None else (),
     )
 

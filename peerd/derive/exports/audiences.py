@@ -21,6 +21,8 @@ from peerd.model.federation import PeerView, RemotePeer
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
 
+LEFT_OUT = "left out"
+
 _PIN = (
     "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
     f" {IMPORTERS} of the system Namespace"
@@ -201,12 +203,16 @@ def _problems(**names: Iterable[str]) -> Iterator[Diagnostic]:
 
 
 _PROBLEMS = {
-    "barred": (error, f"left out, because {IMPORTERS} does not list them: {{}}", "list them there, too"),
-    "unlinked": (error, "left out, because no link has this cluster id: {}", f"correct the id, or {_PIN}"),
-    "unknown": (error, "left out, because you have not pinned their CA: {}", _PIN),
+    "barred": (error, f"{LEFT_OUT}, because {IMPORTERS} does not list them: {{}}", "list them there, too"),
+    "unlinked": (
+        error,
+        f"{LEFT_OUT}, because no link has this cluster id: {{}}",
+        f"correct the id, or {_PIN}",
+    ),
+    "unknown": (error, f"{LEFT_OUT}, because you have not pinned their CA: {{}}", _PIN),
     "shared": (
         error,
-        "left out, because a cluster that is not listed has the same CA: {}",
+        f"{LEFT_OUT}, because a cluster that is not listed has the same CA: {{}}",
         "give each cluster its own CA (`peerd certs cluster`), or list all clusters that share one",
     ),
     "unpinned": (

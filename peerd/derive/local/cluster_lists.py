@@ -15,8 +15,10 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.meta import AnnotatedMeta
 from peerd.model.record import Record
 
+TO_NOBODY = "no other cluster gets the service"
+
 _SHA256 = re.compile(r"[0-9a-f]{64}")
-_EFFECTS = {EXPORT_TO: "no other cluster gets the service", IMPORTERS: "no cluster may import from this one"}
+_EFFECTS = {EXPORT_TO: TO_NOBODY, IMPORTERS: "no cluster may import from this one"}
 _EXAMPLES = {EXPORT_TO: '"east,north"', IMPORTERS: '"east,north=<SHA-256 of its CA\'s key>"'}
 
 

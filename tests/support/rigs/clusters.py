@@ -105,11 +105,12 @@ class Cluster(Seen):
 
 
 def exports_to(home, peer):
-    """Return what *peer* sends to *home*: its services and, on a shared network, also its endpoints."""
+    """Return what *peer* sends to *home*, if no export names it: services and, on one network, endpoints."""
+    services = {name: each for name, each in peer.exports.items() if each.audience is None}
     if peer.info is None or home.info is None or peer.info.network != home.info.network:
-        return dict(peer.exports), {}
+        return services, {}
     same_segment = peer.info.segment == home.info.segment
-    return dict(peer.exports), dict(peer.segment_flat_exports if same_segment else peer.flat_exports)
+    return services, dict(peer.segment_flat_exports if same_segment else peer.flat_exports)
 
 
 def imports(key, exports):

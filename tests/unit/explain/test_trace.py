@@ -377,3 +377,18 @@ def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
     assert clusters(moved) == {"east": (0, "no-weight"), "west": (100, "serving")}
     assert moved.verdict == "The call works, and is answered in west."
     assert {hop.cluster for hop in explained("east=90,west=10", developer=True).hops} >= {"east", "west"}
+
+
+@pytest.mark.parametrize(
+    ("export_to", "developer", "cause"),
+    [
+        ("north", False, "west exports it only to north"),
+        ("north", True, "west exports it only to north"),
+        ("east", False, "left out, because no link has this cluster id: east"),
+        ("east north", False, "'east north' is not a cluster id"),
+    ],
+)
+def test_the_exporter_says_why_a_cluster_does_not_get_a_name(export_to, developer, cause):
+    chosen = service("reviews", GLOBAL, annotations={"peering.peerd.io/export-to": export_to})
+    trace = Mesh(east=[CLIENT], west=[chosen, server()]).explain(NAME, developer=developer)
+    assert cause in trace.hops[-1].text
