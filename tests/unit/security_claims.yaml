@@ -226,7 +226,7 @@ This is not protected. With automatic: says what is not protected
 A gateway admits workloads of accepted:
   - tests/integration/test_gateway_refusals.py::test_callers_of_another_root_or_trust_domain_are_refused_by_tls
   - tests/unit/gateway/test_envoy_secrets.py::test_each_trust_domain_is_admitted_under_its_own_roots_alone
-Callers reach exported services only:
+Callers reach only the Pods and waypoints:
   - tests/integration/test_gateway_refusals.py::test_a_service_that_is_not_exported_is_unknown
 A gateway sees the caller's identity:
   - tests/integration/test_gateway_refusals.py::test_the_caller_verifies_the_inner_identity
@@ -237,13 +237,42 @@ Port 15443, if you open it:
 The ConfigMap with a Gateway's parameters:
   - tests/unit/gateway/test_parameters.py::test_settings_that_reach_beyond_a_gateway_are_refused
 This is not protected. A gateway: says what is not protected
+For example, west pins its links:
+  - tests/real/test_chosen_clusters.py::test_an_export_to_east_is_closed_to_north
+  - tests/integration/test_gateway_audiences.py::test_only_the_key_that_signed_a_certificate_counts
+A peer gets no export that does not:
+  - tests/unit/peering/test_chosen_exports.py::test_a_peer_gets_exactly_the_exports_that_name_it
+A cluster is known by the key:
+  - tests/integration/test_gateway_audiences.py::test_only_the_key_that_signed_a_certificate_counts
+Only an operator says which key:
+  - tests/unit/derive/test_audiences.py::test_a_cluster_that_cannot_be_verified_is_left_out_and_the_others_stay
+The gateway applies the list:
+  - tests/unit/derive/test_audiences.py::test_every_way_through_the_gateway_has_the_audience
+  - tests/unit/derive/test_audiences.py::test_the_names_of_a_cluster_and_of_a_pod_have_the_audience
+A listed cluster is left out:
+  - tests/unit/derive/test_audiences.py::test_a_cluster_that_cannot_be_verified_is_left_out_and_the_others_stay
+A mistake in the annotation:
+  - tests/unit/derive/test_audiences.py::test_a_mistake_exports_to_nobody_and_leaves_the_name_to_our_own_callers
+A wider export is a way round:
+  - tests/e2e/test_real_exports.py::test_an_inner_tunnel_reaches_only_the_pod_that_the_gateway_chose
+  - tests/unit/derive/test_audiences.py::test_a_wider_export_with_the_same_waypoint_is_a_way_round
+  - tests/unit/derive/test_audiences.py::test_a_cluster_that_the_gateway_may_not_stop_is_named
+This is not enforced by the annotation: says what is not protected
+For example, peerd multicluster link --from:
+  - tests/integration/test_multicluster.py::test_a_one_way_link_holds_although_the_other_cluster_links_back
+With that annotation, only listed:
+  - tests/unit/peering/test_chosen_exports.py::test_a_peer_gets_exactly_the_exports_that_name_it
+The gateway refuses the calls of all:
+  - tests/integration/test_gateway_audiences.py::test_a_cluster_that_may_not_import_cannot_call
+Port 15443 and a flat network stay open:
+  - tests/unit/derive/test_audiences.py::test_every_way_through_the_gateway_has_the_audience
 By default all clusters share one: says what is not protected
 An attacker with one cluster's signing: says what is not protected
 Two accounts in different clusters have: says what is not protected
 Control planes of all clusters have: says what is not protected
 If a Gateway pins that key:
   - tests/integration/test_peer_identity.py::test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart
-The pin does not protect traffic: says what is not protected
+The pin alone does not protect traffic: says what is not protected
 For example, west lists east.example.com:
   - tests/real/test_trust_domains.py::test_all_clusters_call_each_other_and_a_policy_tells_them_apart
 A certificate that a ztunnel holds:
