@@ -83,9 +83,6 @@ def _way(
         way = f"the call enters at {way}"
     if link is not None and link.unreachable:
         return Result.FAILED, answer, f"check its Pods, load balancer and firewall, or {CHECK}"
-    if link is not None and link.trust_domain not in {"", home.served.trust_domain}:
-        text = f"the ztunnels of {cluster} refuse callers of the trust domain {home.served.trust_domain}"
-        return Result.FAILED, text, CHECK
     is_member = service is not None and first in home.records.members(service)
     if service is not None and is_member and own_port(service, first, port) is None and not first.addresses:
         return Result.FAILED, *no_port(cluster, port)

@@ -35,7 +35,6 @@ class Link(Record, frozen=True, rename="camel"):
     cluster: str
     state: str = "live"
     error: str = ""
-    trust_domain: str = ""
     unreachable: bool = False  # it does not answer probes
 
 

@@ -39,7 +39,6 @@ def _cluster(snapshot: Snapshot) -> Served:
                 cluster=peer.cluster,
                 state=peer.status.state.value,
                 error=peer.status.last_error,
-                trust_domain=peer.remote.trust_domain,
                 unreachable=snapshot.paths.get(peer.key) is Path.UNREACHABLE,
             )
             for peer in snapshot.peers

@@ -38,8 +38,11 @@ class Side(NamedTuple):
     shell: Shell
 
 
-def install(side, domain, *, certificates=None, network="", listed=(), istio=None):
-    """Install peerd and a gateway. Without *certificates*, peerd makes a root of its own."""
+def install(side, domain, *, certificates=None, network="", istio=None, charts="manifests/charts", **more):
+    """Install peerd and a gateway. Without *certificates*, peerd makes a root of its own.
+
+    *more* are values of the chart peerd.
+    """
     name, cluster, shell = side
     network = network or f"{name}-net"
     shell.run("kubectl create namespace istio-system")
@@ -47,7 +50,7 @@ def install(side, domain, *, certificates=None, network="", listed=(), istio=Non
     if certificates:
         shell.run(f"kubectl create secret generic cacerts {SYSTEM} --from-file={certificates}/{name}")
     values = {"clusterId": name, "image": {"repository": "registry.example.com/peerd"}, "replicas": 1}
-    values |= {"meshConfig": {"trustDomain": domain}, "trustedDomains": list(listed)}
+    values |= {"meshConfig": {"trustDomain": domain}, **more}
     if istio is not None:
         (shell.directory / "certs").symlink_to(certificates)
         istio.install(name, cluster, shell, trustDomain=domain)
@@ -55,7 +58,7 @@ def install(side, domain, *, certificates=None, network="", listed=(), istio=Non
     own = {"create": True, "cluster": name, "network": network, "deployment": {"replicas": 1}}
     for chart, content in {"peerd": values, "peering": {"eastwest": own}}.items():
         (shell.directory / f"{chart}.yaml").write_text(yaml.safe_dump(content))
-        shell.run(f"helm install {chart} manifests/charts/{chart} {SYSTEM} --values {chart}.yaml")
+        shell.run(f"helm install {chart} {charts}/{chart} {SYSTEM} --values {chart}.yaml")
     for deployment in ("peerd", "istio-eastwest"):
         cluster.until(partial(cluster.ready, deployment), f"{deployment} is ready")
     cluster.until(partial(is_well, cluster, "istio-eastwest"), "the gateway has an address")
@@ -144,7 +147,11 @@ async def test_trust_domains_that_are_listed_at_installation_work_on_one_network
         expect(front, "reviews", "reviews in west")
 
     async with two_sides(two_api_servers, clusters) as (east, west, start):
-        options = {"certificates": common_root(east), "network": "flat", "listed": OWN_DOMAINS.values()}
+        options = {
+            "certificates": common_root(east),
+            "network": "flat",
+            "trustedDomains": [*OWN_DOMAINS.values()],
+        }
         await at_once(*(partial(install, side, OWN_DOMAINS[side.name], **options) for side in (east, west)))
         await at_once(partial(link, east, west), partial(link, west, east))
         await at_once(call)

@@ -15,6 +15,7 @@ import pytest
 
 from tests.e2e import test_installed
 from tests.e2e.test_installed import WITH_HELM, clusters, commands, install_with_helm, section
+from tests.e2e.test_real_trust_domains import GLOBAL, at_once, common_root, expect, install, link, two_sides
 from tests.support.rigs.installed import images
 from tests.support.rigs.installed.ambient import Ambient, wait_until
 
@@ -59,6 +60,18 @@ def earlier(directory):
     return directory
 
 
+def use_earlier(tmp_path, monkeypatch):
+    """Let peerd's usual image be the earlier version, and `_NEW` this one. Return the earlier files."""
+    before = earlier(tmp_path / "earlier")
+    today = images.find(f"peerd:{images.peerd.__version__}")
+    assert today is not None
+    monkeypatch.setitem(images.OTHERS, _NEW, today)
+    environment = {**today.environment, "PYTHONPATH": str(before)}
+    old = images.Image(today.entrypoint, environment, today.user, today.links | {str(before): str(before)})
+    monkeypatch.setattr(images, "_ours", lambda: old)
+    return before
+
+
 def wait_for_image(cluster, new):
     """Wait until all peerd and gateway Pods run the new version (the earlier one if *new* is false)."""
 
@@ -73,13 +86,7 @@ def wait_for_image(cluster, new):
 
 async def test_an_upgrade_and_a_rollback_lose_no_request(two_api_servers, clusters, tmp_path, monkeypatch):
     """Upgrade one cluster after the other: old and new versions work side by side, and are peers."""
-    before = earlier(tmp_path / "earlier")
-    today = images.find(f"peerd:{images.peerd.__version__}")
-    assert today is not None
-    monkeypatch.setitem(images.OTHERS, _NEW, today)
-    environment = {**today.environment, "PYTHONPATH": str(before)}
-    old = images.Image(today.entrypoint, environment, today.user, today.links | {str(before): str(before)})
-    monkeypatch.setattr(images, "_ours", lambda: old)
+    before = use_earlier(tmp_path, monkeypatch)
     # Version 0.1.0 cannot listen on its own default address, because that address has no host.
     works = "--set settings.xds-addr=0.0.0.0:15012 --set clusterId="
     parts = [each.replace("$(peerd charts)", f"{before}/manifests/charts") for each in WITH_HELM]
@@ -128,3 +135,31 @@ async def test_an_upgrade_and_a_rollback_lose_no_request(two_api_servers, cluste
         done.touch()
         for mesh in meshes:
             mesh.close()
+
+
+@pytest.mark.parametrize("domain", ["cluster.local", "east.example"])
+async def test_a_cluster_with_placeholders_calls_an_earlier_one(
+    two_api_servers, clusters, tmp_path, monkeypatch, domain
+):
+    """West runs the earlier version, in cluster.local. If east has that trust domain too, west calls east."""
+    before = use_earlier(tmp_path, monkeypatch)
+
+    def call():
+        in_east, in_west = start(east), start(west)
+        in_west.serve("reviews", **GLOBAL)
+        expect(in_east.pod("web", "front"), "reviews", "reviews in west")
+        if domain == "cluster.local":
+            in_east.serve("ratings", **GLOBAL)
+            expect(in_west.pod("web", "back"), "ratings", "ratings in east")
+
+    async with two_sides(two_api_servers, clusters) as (east, west, start):
+        certificates = common_root(east)
+        new = {"image": {"repository": _NEW}, "trustedDomains": ["cluster.local", "north.example"]}
+        roots = [{"pem": (certificates / "root-cert.pem").read_text(), "trustDomains": ["east.example"]}]
+        old = {"charts": f"{before}/manifests/charts", "meshConfig": {"caCertificates": roots}}
+        await at_once(
+            partial(install, east, domain, certificates=certificates, **new),
+            partial(install, west, "cluster.local", certificates=certificates, **old),
+        )
+        await at_once(partial(link, east, west), partial(link, west, east))
+        await at_once(call)
