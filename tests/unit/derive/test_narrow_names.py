@@ -8,6 +8,7 @@ from peerd.model.address import ip_text
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import Generate, IstiodFlags
 from tests.support.builders import kube_objects
+from tests.support.oracles.paths import answers
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.rigs.clusters import Cluster, gone, put, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, east, linked, manifest, waypoint
@@ -23,10 +24,10 @@ def headless(labels=GLOBAL, **fields):
     return service("db", labels, clusterIP="None", **fields)
 
 
-def member(number, *, name="", labels=None, status=None, ports=None, **spec):
+def member(number, *, name="", labels=None, status=None, ports=None, ready=True, **spec):
     """Return a Pod of the StatefulSet db."""
     name = name or f"db-{number}"
-    tree = kube_objects.pod(name, "db", f"10.5.{number // 200}.{number % 200 + 1}", ports=ports)
+    tree = kube_objects.pod(name, "db", f"10.5.{number // 200}.{number % 200 + 1}", ports=ports, ready=ready)
     tree["metadata"]["labels"] |= {POD_LABEL: name} if labels is None else labels
     tree["spec"] |= {"hostname": name, "subdomain": "db", **spec}
     return put("Pod", tree | ({"status": status} if status else {}))
@@ -216,6 +217,27 @@ def test_a_service_export_gets_one_service_import():
     exporter = west(*objects, headless({}, annotations=ASKS), member(0), generate=Generate.STANDALONE)
     assert narrow(exporter) == [FIRST, "shop/db-0.west.db.shop.svc.clusterset.local", OF_WEST]
     assert [key for key in exporter.generated if key.startswith("ServiceImport")] == ["ServiceImport/shop/db"]
+
+
+@pytest.mark.parametrize("network", ["west", "east"])
+@pytest.mark.parametrize(
+    ("weights", "own_share"), [("east=1,west=0", 1), ("east=0,west=1", 0), ("east=3,west=1", 0.75)]
+)
+def test_steering_does_not_apply_to_narrow_names(network, weights, own_share):
+    """No Pod is ready, so the shares also show that steering counts the published ones."""
+    steered = {"peering.peerd.io/weights": weights}
+    db = headless(annotations=ASKS | steered, publishNotReadyAddresses=True)
+    exporter = west(db, member(0, ready=False), member(1, ready=False))
+    link = remote_gateway("west", "west", "192.0.2.7")
+    importer = linked(Cluster("east", [system(network), link, db, member(7, ready=False)]), exporter)
+
+    def shares(front):
+        clusters, client = {"east": importer, "west": exporter}, Client(network, cluster="east")
+        return answers(clusters, client, f"{front}db.shop.mesh.internal", 80)
+
+    assert shares("")["east"] == pytest.approx(own_share, abs=0.01)
+    assert [shares(front) for front in ("west.", "db-0.west.", "db-1.west.")] == [{"west": 1}] * 3
+    assert [shares(front) for front in ("east.", "db-7.east.")] == [{"east": 1}] * 2
 
 
 # -- with istiod -----------------------------------------------------------------------------------------
