@@ -6,6 +6,7 @@ from pathlib import Path
 
 import msgspec
 
+from peerd.app.listeners import own_hosts
 from peerd.app.parts import Parts
 from peerd.app.pipeline import derivation_settings
 from peerd.identity.authentication import Authenticate, by_token, chain
@@ -14,29 +15,33 @@ from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.ca_watch import WatchedCa, follow, from_files
 from peerd.identity.certificate_rules import PodIndex
 from peerd.identity.certificate_service import CertificateService
+from peerd.identity.external_ca import ExternalIdentity
 from peerd.identity.holders import Outdated
-from peerd.identity.istiod import IstiodIdentity
 from peerd.identity.long_lived import InCluster, OnDisk
 from peerd.identity.machines import Machines, MachineTokens
+from peerd.identity.misdirected import Misdirected
 from peerd.identity.other_roots import OtherRoots
-from peerd.identity.own_certificate import CaIdentity
+from peerd.identity.own_certificate import CaIdentity, OwnTls, server_certificate, server_names
 from peerd.identity.placeholders import Placeholders, ProxyAges
 from peerd.identity.token_review import TokenReviewVerifier
 from peerd.identity.tokens import JwksVerifier, TokenRefusedError, TokenVerifier
 from peerd.identity.trust import TrustHistory, trusted_roots
 from peerd.identity.trusted_domains import ListedTls, TrustedDomains
+from peerd.identity.xds_certificate import XdsCertificate
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
 from peerd.model.config import ServeConfig
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import ListedDomain, Trust
 from peerd.model.forms import ConfigError
 from peerd.model.identity import SpiffeId
 from peerd.state.keyed_log import Table
+from peerd.transport.base import Handler
 from peerd.transport.tls import TlsSource, public_key_sha256
 
 
 class Identity:
-    """Certificates and authentication. In mode `beside`, peerd uses istiod's CA and roots (D33, D34).
+    """Certificates and authentication. If an external CA signs, `ca` is None (D33, D34).
 
     Args:
         trust_domain: returns the present trust domain.
@@ -61,21 +66,20 @@ class Identity:
         self._config = config
         self._clock = parts.clock
         self._trust_domain = trust_domain
-        beside = config.mode == "beside"
         self.pods = PodIndex()
         self.other_roots = OtherRoots(derivation_settings(config))
         self.domains = TrustedDomains(config.system_namespace)
         self.placeholders = Placeholders(self.domains, trust_domain)
         self.proxy_ages = ProxyAges(config.ztunnels, is_gateway)
-        self.ca = None if beside else _authority(config, parts)
-        self.proof: CaIdentity | IstiodIdentity = (
-            IstiodIdentity(config, parts.clock, parts.random)
+        self.ca = None if config.external_ca else _authority(config, parts)
+        self.proof: CaIdentity | ExternalIdentity = (
+            ExternalIdentity(config, parts.clock, parts.random)
             if self.ca is None
             else CaIdentity(self.ca, parts.clock)
         )
         self.root_config_maps = (
             None
-            if parts.kube is None or beside
+            if parts.kube is None or self.ca is None
             else parts.kube.roots(parts.clock, parts.random, permit, config.ztunnels)
         )
         self.machines = Machines()
@@ -100,7 +104,10 @@ class Identity:
             additions=self.placeholders.update,
             is_machine=self.machines.has,
         )
-        if not beside:
+        self._misdirected = Misdirected(config, self.authenticate, self.authorisation, parts.clock)
+        is_mounted = self.ca is None and config.mode != "beside"
+        self._xds_certificate = XdsCertificate(config, parts.clock) if is_mounted else None
+        if self.ca is not None:
             holders = self.certificates.holders
             self._long_lived = (
                 OnDisk(holders, table())
@@ -119,8 +126,35 @@ class Identity:
         return public_key_sha256(chain[0]) if chain else ""
 
     def bundle(self) -> CaBundle:
-        assert self.ca is not None  # noqa: S101 (in mode beside, nothing here signs certificates)
+        assert self.ca is not None  # noqa: S101 (with an external CA, nothing here signs certificates)
         return self.ca.bundle
+
+    def certificate_handler(self) -> Handler:
+        return self._misdirected.handle if self.ca is None else self.certificates.handle
+
+    def xds_tls(self) -> TlsSource:
+        """Return the certificate of the port that ztunnels connect to."""
+        if self._xds_certificate is not None:
+            return self._xds_certificate
+        config = self._config
+        names = server_names(config.system_namespace, config.revision, own_hosts(config.xds_addr))
+        return OwnTls(self.bundle, lambda ca, now: server_certificate(ca, names, now), self._clock)
+
+    def not_ready(self) -> str:
+        """Without a certificate a replica cannot serve peers and gateways, so a rollout must stop at it."""
+        is_waiting = self._config.ca_addr and not self.proof.is_certified
+        return (
+            "the external CA has not signed peerd's certificate; see /debug/diagnostics" if is_waiting else ""
+        )
+
+    def problems(self) -> tuple[Diagnostic, ...]:
+        mounted = self._xds_certificate
+        return (
+            *self.proof.ca_problems(self.own()),
+            *self.certificates.diagnostics,
+            *self._misdirected.diagnostics,
+            *(() if mounted is None else mounted.problems(self.proof.roots())),
+        )
 
     def listed(self) -> tuple[ListedDomain, ...]:
         """Return the trust domains that the operator has listed, and whether our proxies have them yet."""
@@ -177,6 +211,8 @@ class Identity:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(follow(self.ca, self._clock, tell))
                 tasks.create_task(self._long_lived.run())
+        elif self._xds_certificate is not None:
+            await self._xds_certificate.run()
 
 
 def _authority(config: ServeConfig, parts: Parts) -> WatchedCa:

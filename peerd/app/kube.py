@@ -39,7 +39,7 @@ class Kube:
     lineage: str
     """The uid of the system Namespace (decision D18)."""
     ca: CaSecret | None
-    """The CA from a Secret. It is None if `--ca-dir` is set or the mode is `beside`."""
+    """The CA from a Secret. It is None if `--ca-dir` is set or another CA signs."""
     rights: Rights
     """Tracks the rights that peerd lacks, based on the refused requests on `transport`."""
     events: dict[str, Counter[str]] = field(default_factory=dict)
@@ -118,7 +118,7 @@ async def join(transport: ApiTransport, config: ServeConfig, clock: Clock, rando
             uid = await cluster_uid.read()
             if uid:
                 ca = None
-                if not config.ca_dir and config.mode != "beside":  # mode `beside` uses istiod's CA (D34)
+                if not config.ca_dir and not config.external_ca:
                     ca = await open_ca(
                         transport,
                         organization=config.cluster_id,

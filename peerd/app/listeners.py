@@ -3,13 +3,10 @@
 import asyncio
 import errno
 import socket
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from itertools import takewhile
 
 from peerd.app.parts import Network
-from peerd.identity.ca_bundle import CaBundle
-from peerd.identity.own_certificate import OwnTls, server_certificate, server_names
-from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
 from peerd.transport.address import split_address
@@ -120,13 +117,10 @@ class Listeners:
         self,
         handlers: Mapping[str, Handler],
         plain: Mapping[str, Handler],
-        bundle: Callable[[], CaBundle],
-        clock: Clock,
+        tls: TlsSource,
     ) -> dict[str, str]:
         """Serve *handlers* to ztunnels. If `--insecure-plaintext-addr` is set, serve *plain* there."""
         config = self._config
-        names = server_names(config.system_namespace, config.revision, _own_hosts(config.xds_addr))
-        tls = OwnTls(bundle, lambda ca, now: server_certificate(ca, names, now), clock)
         bound = {
             "--xds-addr": await self._listen(
                 "--xds-addr", config.xds_addr, self._network.listen(config.xds_addr, handlers, tls)
@@ -161,6 +155,7 @@ class Listeners:
         return bound
 
 
-def _own_hosts(address: str) -> tuple[str, ...]:
+def own_hosts(address: str) -> tuple[str, ...]:
+    """Return the host of *address*, unless it means all interfaces."""
     host, _ = split_address(address)
     return () if host in _ANY_HOST else (host,)

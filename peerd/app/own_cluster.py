@@ -4,14 +4,12 @@ import asyncio
 from collections.abc import Callable, Iterator, Sequence
 
 from peerd.app.federation import Federation
-from peerd.app.identity import Identity
 from peerd.app.intake import Intake
 from peerd.app.kube import Kube
 from peerd.app.parts import Parts
 from peerd.app.pipeline import derivation_settings
 from peerd.app.publishing import Publishing
 from peerd.derive.commit import Commit
-from peerd.identity.istiod import explicit_flags
 from peerd.kube.resources import SERVICE_IMPORT
 from peerd.model.changes import Change, IstiodChange
 from peerd.model.config import ServeConfig
@@ -19,6 +17,7 @@ from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.generated import IstiodFlags
 from peerd.observe.problems import Problems
 from peerd.publish.generated_entries import GeneratedEntries
+from peerd.sources.istiod import explicit_flags
 
 _INTERVAL = 1.0  # seconds between two checks for unused objects and problems
 
@@ -80,7 +79,7 @@ class OwnCluster:
         self.flags = flags
         self._emit([IstiodChange(flags)])
 
-    async def clean_up(self, federation: Federation, problems: Problems, identity: Identity) -> None:
+    async def clean_up(self, federation: Federation, problems: Problems) -> None:
         """Delete unused objects and report problems, until cancelled. Call after the first derivation."""
         while True:
             self.entries.allow_imports(SERVICE_IMPORT.kind in self._kube.installed)
@@ -92,7 +91,6 @@ class OwnCluster:
                 "own cluster",
                 (
                     *(() if self._flags_known else (_FLAGS_UNKNOWN,)),
-                    *identity.proof.diagnostics,
                     *self.entries.problems,
                     *self.publishing.diagnostics,
                     *self._missing_rights(),

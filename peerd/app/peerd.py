@@ -161,7 +161,7 @@ class Peerd:
             store=self.store,
             names=self._world.served_names,
             probe=self._dials.page,
-            not_ready=lambda: self._not_ready,
+            not_ready=self._why_not_ready,
             prometheus=connect_prometheus(config),
         )
         self.ads = self._build_ads()
@@ -271,12 +271,11 @@ class Peerd:
             bound |= await self._listeners.discovery(
                 {
                     **self.ads.handlers,
-                    CREATE_CERTIFICATE_METHOD: self.identity.certificates.handle,
+                    CREATE_CERTIFICATE_METHOD: self.identity.certificate_handler(),
                     RENEW_TOKEN_METHOD: self.identity.machine_tokens.handle,
                 },
                 self.ads.handlers_for(loopback),
-                self.identity.bundle,
-                self._parts.clock,
+                self.identity.xds_tls(),
             )
         self._run(self._become_ready())
         addresses = {flag.removeprefix("--").replace("-", "_"): address for flag, address in bound.items()}
@@ -295,6 +294,9 @@ class Peerd:
 
     async def ready(self) -> None:
         await self._ready.wait()
+
+    def _why_not_ready(self) -> str:
+        return self._not_ready or self.identity.not_ready()
 
     async def finished(self) -> None:
         """Wait until a task fails, and raise its error. If no task fails, this method never returns."""
@@ -425,7 +427,7 @@ class Peerd:
         if self._snapshots is not None:
             self._run(self._snapshots.run())
         if self._own_cluster is not None:
-            self._run(self._own_cluster.clean_up(self.federation, self.problems, self.identity))
+            self._run(self._own_cluster.clean_up(self.federation, self.problems))
             self._own_cluster.publishing.settle()
         await self._serve_gateways()
         await self._begin_peering()
@@ -496,7 +498,7 @@ class Peerd:
             await asyncio.sleep(_INTERVAL)
             for streams in self._open_streams:
                 streams.check()
-            self.problems.replace("certificates", self.identity.certificates.diagnostics)
+            self.problems.replace("certificates", self.identity.problems())
 
     async def _follow_peers(self) -> None:
         freed = False
@@ -504,7 +506,6 @@ class Peerd:
             await self.federation.update_unsynced(lambda: self._served(of_peers=True))
             self._awaited_peers.update(self.ads.withheld(), self.federation.unsynced())
             self._update_trust()
-            self.problems.replace("ca", self.identity.proof.ca_problems(self.identity.own()))
             self.problems.replace("ztunnels", self.ads.older.problems())
             if not freed and not self.federation.unsynced():
                 self._allocator.free_unused()
@@ -533,7 +534,7 @@ class Peerd:
             revision=self.store.revision,
             started_at=self._started_at,
             taken_at=self._parts.clock.time(),
-            not_ready=self._not_ready,
+            not_ready=self._why_not_ready(),
             streams=stream_views(registry) if streams is None else streams,
             peers=self.federation.table.snapshot(),
             paths=self.paths.present(),
@@ -553,6 +554,7 @@ class Peerd:
             accepted_peers=self.federation.accepted_identities(),
             importers=self.federation.importers,
             mode=self._config.mode,
+            ca_address=self._config.external_ca,
             system_namespace=self._config.system_namespace,
             cluster_domain=self._config.cluster_domain,
             token_audience=self._config.token_audiences[0],

@@ -227,14 +227,11 @@ class Publishing:
 
     def _gateway_controller(self, objects: KubeClient) -> GatewayController:
         config = self._config
-        # Tools and charts expect a Service named istiod. If an istiod runs too, that name is taken (D35).
-        own = "istiod" if config.mode == "standalone" else "peerd"
-        suffix = f"-{config.revision}" if config.revision else ""
         installation = Installation(
             image=config.gateway_image,
             envoy_image=config.envoy_image,
-            host=f"{own}{suffix}.{config.system_namespace}.svc",
-            ca_host=f"istiod{suffix}.{config.system_namespace}.svc",
+            host=config.own_host,
+            ca=config.gateway_ca,
             cluster_id=config.cluster_id,
             trust_domain=config.trust_domain or "cluster.local",  # used until the mesh configuration is read
             system_namespace=config.system_namespace,

@@ -91,6 +91,7 @@ def resolve(
     config = ServeConfig(**values)
     _check_source(config)
     _check_mode(config)
+    _check_ca(config)
     _check_loopback(config)
     return config
 
@@ -188,6 +189,16 @@ def _check_mode(config: ServeConfig) -> None:
     if config.mode != "standalone" and not config.source.startswith("kube"):
         problem = "needs a cluster to write into, and --source names no API server"
         raise ConfigError("--mode", config.mode, problem, "use --source kube")
+
+
+def _check_ca(config: ServeConfig) -> None:
+    if config.ca_addr and config.ca_dir:
+        problem = "names an external CA, and --ca-dir gives peerd a CA of its own"
+        raise ConfigError("--ca-addr", config.ca_addr, problem, "remove one of the two")
+    host = config.ca_addr.rpartition(":")[0].removesuffix(f".{config.cluster_domain}")
+    if host == config.own_host:
+        problem = "is peerd's own Service"
+        raise ConfigError("--ca-addr", config.ca_addr, problem, "name another CA, or leave the setting out")
 
 
 def _check_loopback(config: ServeConfig) -> None:

@@ -65,15 +65,14 @@ class Installation(Record, frozen=True):
     """The common settings of all gateways of a cluster.
 
     `image` contains the command `peerd gateway`. `envoy_image` contains an unmodified Envoy. `host` is
-    peerd's own Service. `ca_host` is the Service of the CA: istiod, if there is one (decision D34). Gateways
-    run in `system_namespace` and `namespaces`. With `any_parameter`, a gateway's parameters may set every
-    field.
+    peerd's own Service. `ca` is the `host:port` of the CA. Gateways run in `system_namespace` and
+    `namespaces`. With `any_parameter`, a gateway's parameters may set every field.
     """
 
     image: str
     envoy_image: str
     host: str
-    ca_host: str
+    ca: str
     cluster_id: str
     trust_domain: str
     system_namespace: str
@@ -386,7 +385,7 @@ def _arguments(gateway: Gateway, installation: Installation) -> list[str]:
         "account": gateway_service_account(gateway),
         "dir": _DIRECTORY,
         "xds": f"{host}:15016",
-        "ca": f"{installation.ca_host}:15012",
+        "ca": installation.ca,
         "peers": f"{host}:15013",
         "roots": "/var/run/secrets/istio/root-cert.pem",
         "token": "/var/run/secrets/tokens/istio-token",

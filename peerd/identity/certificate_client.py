@@ -1,5 +1,6 @@
-"""Get a gateway's certificate: make a key locally, and send a CSR to a CA (wire-contract §5.4)."""
+"""Get a certificate: make a key locally, and send a CSR to a CA (wire-contract §5.4)."""
 
+import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -16,6 +17,7 @@ from peerd.model.resource import CREATE_CERTIFICATE_METHOD, DecodeError
 from peerd.transport.base import Channel, StreamClosed
 
 _VALIDITY_SECONDS = 86_400
+_ANSWER_SECONDS = 60.0  # a CA may have to ask another one, such as Vault
 
 
 class CertificateError(Exception):
@@ -56,7 +58,7 @@ Ask = Callable[[Applicant], Channel]
 
 
 async def request(applicant: Applicant, ask: Ask) -> Identity:
-    """Make a key, and get a certificate for the gateway's account.
+    """Make a key, and get a certificate for the applicant's identity.
 
     Raises CertificateError if a file cannot be read. It is also raised if the CA refuses, does not answer, or
     issues a certificate for the wrong identity.
@@ -84,24 +86,27 @@ async def request(applicant: Applicant, ask: Ask) -> Identity:
 
 
 def read_identity(chain: str, key: str, roots: str, applicant: Applicant) -> Identity:
-    """Return the certificate as an Identity, after checking that it is the gateway's.
+    """Return the certificate as an Identity, after checking that it is the applicant's.
 
     Raises CertificateError: the certificate is unreadable, or has the wrong identity or key.
     """
     try:
         certificate = pem.read_certificates(chain.encode())[0]
+        has_roots = bool(pem.read_certificates(roots.encode()))
         matching = pem.spki(certificate) == pem.spki(pem.read_key(key.encode()))
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         uris = names.get_values_for_type(x509.UniformResourceIdentifier)
     except (ValueError, IndexError, x509.ExtensionNotFound) as error:
         raise CertificateError(f"the certificate cannot be read: {error}") from error
+    if not has_roots:
+        raise CertificateError("the certificate came without roots")
     if not matching:
         raise CertificateError("the certificate is for another key than the one that was made here")
     if uris != [str(applicant.identity)]:
         raise CertificateError(
-            f"the certificate names {', '.join(uris) or 'nobody'}, and the Gateway's account is"
-            f" {applicant.identity}; run the gateway under that account, or annotate the Gateway with"
-            " gateway.istio.io/service-account"
+            f"the certificate names {', '.join(uris) or 'nobody'}, not {applicant.identity}; give the CA that"
+            " trust domain, and run the Pod under that account (a Gateway names it in the annotation"
+            " gateway.istio.io/service-account)"
         )
     return Identity(
         chain=chain,
@@ -123,13 +128,16 @@ async def _call(applicant: Applicant, ask: Ask, message: bytes) -> bytes:
     except (OSError, ValueError) as error:
         raise CertificateError(f"the token or the roots cannot be read: {error}") from error
     try:
-        stream = await channel.open(
-            CREATE_CERTIFICATE_METHOD,
-            {"authorization": f"Bearer {token}", "clusterid": applicant.cluster_id},
-        )
-        await stream.send(message)
-        await stream.half_close()
-        answer = await stream.receive()
+        async with asyncio.timeout(_ANSWER_SECONDS):
+            stream = await channel.open(
+                CREATE_CERTIFICATE_METHOD,
+                {"authorization": f"Bearer {token}", "clusterid": applicant.cluster_id},
+            )
+            await stream.send(message)
+            await stream.half_close()
+            answer = await stream.receive()
+    except TimeoutError:
+        raise CertificateError(f"the CA at {applicant.ca} did not answer in {_ANSWER_SECONDS:g} s") from None
     except StreamClosed as closed:
         raise CertificateError(f"the CA at {applicant.ca} gives no certificate: {closed}") from closed
     finally:

@@ -148,9 +148,9 @@ class OwnTls:
 
 
 class CaIdentity:
-    """peerd's identity certificate, issued by peerd's own CA. Mode `beside` uses `IstiodIdentity` instead."""
+    """peerd's identity certificate, issued by peerd's own CA. Its counterpart is `ExternalIdentity`."""
 
-    diagnostics: tuple[Diagnostic, ...] = ()
+    is_certified = True
 
     def __init__(self, ca: WatchedCa, clock: Clock) -> None:
         self._ca = ca

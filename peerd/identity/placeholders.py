@@ -8,7 +8,7 @@ from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.certificate_signer import MAX_TTL_FOR_OTHERS, Additions
 from peerd.identity.trusted_domains import Entry, TrustedDomains, created
 from peerd.model.changes import Change, ObjectChange
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import ListedDomain
 from peerd.model.identity import placeholder
 from peerd.model.kube.core import Pod
@@ -90,6 +90,7 @@ class Placeholders:
                 problems.append(Diagnostic(each.source, f"data.{NAME_KEY}", faults[0], fix))
             elif each.name != own or each.root is not None:  # so all clusters can have the same list
                 entries.append(each)
+                problems += [_not_signed_here(each)] if bundle is None else []
         self.entries, self.diagnostics = tuple(entries), tuple(dict.fromkeys(problems))
         roots = dict.fromkeys(each.root for each in entries if each.root is not None)
         self._additions = Additions(
@@ -97,3 +98,14 @@ class Placeholders:
             pem.write_certificates(*roots).decode("ascii"),
         )
         return self._additions
+
+
+def _not_signed_here(entry: Entry) -> Diagnostic:
+    effect = (
+        f"our workloads cannot call Pods of {entry.name}, and get no such endpoints"
+        if entry.root is None
+        else "our ztunnels do not get this root"
+    )
+    text = f"peerd does not sign this cluster's certificates, so {effect}"
+    fix = "give both clusters one trust domain and one root, or let peerd sign"
+    return Diagnostic(entry.source, f"data.{NAME_KEY}", text, fix, Severity.WARNING)

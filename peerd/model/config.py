@@ -102,14 +102,17 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "FILE",
-            "The service account token that peerd sends to istiod. The audience must be istio-ca.",
+            "The service account token that peerd sends to istiod, or to the CA at ca-addr. The audience must"
+            " be istio-ca.",
             form=forms.PATH,
         ),
     ] = "/var/run/secrets/tokens/istio-token"  # noqa: S105 (a path)
     istiod_root_file: Annotated[
         str,
         Setting(
-            "FILE", "The root certificates of istiod, from ConfigMap istio-ca-root-cert.", form=forms.PATH
+            "FILE",
+            "The root certificates of istiod, or of the CA at ca-addr, from ConfigMap istio-ca-root-cert.",
+            form=forms.PATH,
         ),
     ] = "/var/run/secrets/istio/root-cert.pem"
     kube_context: Annotated[
@@ -312,6 +315,26 @@ class ServeConfig(Record, frozen=True):
             form=forms.PATH,
         ),
     ] = ""
+    ca_addr: Annotated[
+        str,
+        Setting(
+            "HOST:PORT",
+            "An external CA that speaks Istio's protocol. peerd and its gateways get their certificates"
+            " there. peerd then has no signing key, and writes no roots. This overrides istiod-addr.",
+            "cert-manager-istio-csr.cert-manager.svc:443",
+            default="peerd is the CA; in mode beside, istiod is",
+            kind="target",
+        ),
+    ] = ""
+    xds_cert_dir: Annotated[
+        str,
+        Setting(
+            "DIR",
+            "With ca-addr: the certificate for the host name by which ztunnels reach peerd, in tls.crt, and"
+            " its key, in tls.key.",
+            form=forms.PATH,
+        ),
+    ] = "/var/run/secrets/xds"
     snapshot_dir: Annotated[
         str,
         Setting(
@@ -501,6 +524,27 @@ class ServeConfig(Record, frozen=True):
     ] = "info"
     drain_seconds: float = 8.0
     """How long open streams may go on after SIGTERM. Users cannot set this field; only tests shorten it."""
+
+    @property
+    def own_host(self) -> str:
+        """Peerd's Service. Tools and charts expect the name istiod, unless an istiod has it (D35)."""
+        return self._host("istiod" if self.mode == "standalone" else "peerd")
+
+    @property
+    def external_ca(self) -> str:
+        """The address of the CA that signs peerd's certificate; empty if peerd is the CA."""
+        if self.ca_addr or self.mode != "beside":
+            return self.ca_addr
+        return self.istiod_addr or self.gateway_ca
+
+    @property
+    def gateway_ca(self) -> str:
+        """The address of the CA that signs for gateways. It is istiod, if there is one (D34)."""
+        return self.ca_addr or f"{self._host('istiod')}:15012"
+
+    def _host(self, service: str) -> str:
+        revision = f"-{self.revision}" if self.revision else ""
+        return f"{service}{revision}.{self.system_namespace}.svc"
 
     @property
     def links_itself(self) -> bool:

@@ -7,6 +7,12 @@ from peerd.model.record import Record
 SNAPSHOT_FIELD = "(snapshot of imports)"
 """The `field` of every problem with the snapshot of imports."""
 
+OWN_CERTIFICATE_FIELD = "(certificate)"
+XDS_CERTIFICATE_FIELD = "(certificate for ztunnels)"
+MISDIRECTED_FIELD = "(address of the CA)"
+EXTERNAL_CA_FIELDS = (OWN_CERTIFICATE_FIELD, XDS_CERTIFICATE_FIELD, MISDIRECTED_FIELD)
+"""The `field` of every problem that comes with an external CA."""
+
 
 class Severity(StrEnum):
     """How serious a problem is.

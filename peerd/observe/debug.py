@@ -148,6 +148,7 @@ class Snapshot(Record, frozen=True):
     withheld_for: tuple[str, ...] = ()
     accepted_peers: tuple[str, ...] = ()
     importers: tuple[str, ...] = (EVERYBODY,)
+    ca_address: str = ""  # of the CA that signs; empty if peerd does
     mode: str = ""
     system_namespace: str = ""
     cluster_domain: str = "cluster.local"
@@ -282,6 +283,7 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
         "tokenAudience": snapshot.token_audience,
         "ztunnelAccounts": snapshot.ztunnel_accounts,
         "identity": snapshot.identity,
+        "caAddress": snapshot.ca_address,
         "certificates": {
             "chain": [_certificate(each) for each in snapshot.certificates.chain],
             "root": snapshot.certificates.root,

@@ -16,6 +16,11 @@ _MOST_ADDRESSES = 8
 
 async def describe(cluster: Cluster, overview: Overview) -> Card:
     """Return the card of a cluster; raises NotDoneError if other clusters cannot reach it."""
+    if overview.ca_address and not overview.certificates.chain:
+        raise NotDoneError(
+            f'cluster "{overview.cluster}": peerd has no certificate from the CA at {overview.ca_address};'
+            " `peerd multicluster check --precheck` says why"
+        )
     entrance = overview.gateway
     # The namespace is empty if there is no gateway.
     gateways = await cluster.client.list(GATEWAY, entrance.namespace) if entrance.namespace else []

@@ -66,6 +66,7 @@ class Overview(_Part, frozen=True):
     gateway: GatewayPart
     gateway_namespaces: GatewayNamespaces
     cluster_domain: str = "cluster.local"
+    ca_address: str = ""  # of the CA that signs; empty if peerd does
     token_audience: str = "istio-ca"  # noqa: S105 (not a secret)
     importers: tuple[str, ...] | None = None  # None: this peerd is too old to restrict them
     trusted_domains: tuple[TrustedDomain, ...] | None = None  # None: its peerd is too old for the list

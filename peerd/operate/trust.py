@@ -69,7 +69,7 @@ def plan_trust(side: Side, other: Stranger, consent: Consent) -> tuple[Addition,
     own = set(here.roots_of(here.trust_domain))
     listed = {each.root for each in here.trusted_domains or () if each.name == domain}
     wanted: dict[str, x509.Certificate | None] = {}
-    if consent.roots:
+    if consent.roots and not here.ca_address:  # only peerd's own CA gives ztunnels an approved root
         approved = consent.roots - listed - own
         wanted |= {key: root for key, root in other.certificates().items() if key in approved}
     shares_root = not own.isdisjoint(other.roots)
@@ -93,6 +93,12 @@ def _what_is_missing(side: Side, other: Stranger, *, shares_root: bool) -> str:
             f'cluster "{other.cluster}" has the trust domain {other.trust_domain}, which cluster'
             f' "{side.name}" does not list; add --add-trust-domains (docs/identity.md says what that changes)'
         )
+    problem = f'cluster "{side.name}" does not trust the root of cluster "{other.cluster}"'
+    if address := side.overview.ca_address:
+        return (
+            f"{problem}; add it to the roots that the CA at {address} distributes. --approve-root cannot"
+            " do that, because it needs peerd's own CA"
+        )
     fix = (
         "give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
         " or add the other cluster's root (`peerd certs rotate`)"
@@ -103,7 +109,7 @@ def _what_is_missing(side: Side, other: Stranger, *, shares_root: bool) -> str:
             f". Or compare the root's SHA-256 with its owner's, and add {options}. That root can then sign"
             f' any identity that the ztunnels of "{side.name}" accept, also those of "{side.name}" itself'
         )
-    return f'cluster "{side.name}" does not trust the root of cluster "{other.cluster}"; {fix}'
+    return f"{problem}; {fix}"
 
 
 def check_consent(consent: Consent, others: Collection[Stranger]) -> None:
@@ -133,3 +139,5 @@ async def add(addition: Addition, say: Callable[[str], None]) -> None:
             f" (ConfigMap {metadata['namespace']}/{metadata['name']})"
         )
         say("  `peerd multicluster check` lists the policies whose meaning this changes")
+        if address := side.overview.ca_address:
+            say(f'  the CA at {address} adds no placeholders, so "{side.name}" cannot call Pods there')

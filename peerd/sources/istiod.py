@@ -11,9 +11,20 @@ from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.messages import ObjectVersion
 from peerd.kube.reflector import Reflector, Target
 from peerd.kube.resources import DEPLOYMENT
+from peerd.model.config import ServeConfig
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.core import Deployment
 from peerd.model.kube.meta import ObjectKey
+
+_EXPLICIT = {
+    "right": IstiodFlags(True),
+    "wrong": IstiodFlags(False, "--istiod-flags says that istiod's flags are wrong", "--istiod-flags"),
+}
+
+
+def explicit_flags(config: ServeConfig) -> IstiodFlags | None:
+    """Return istiod's flags from our settings, or None if they must be read from istiod's Deployment."""
+    return _EXPLICIT.get(config.istiod_flags)
 
 
 class _Event(msgspec.Struct, frozen=True, gc=False):

@@ -28,6 +28,8 @@ OTHER: dict[str, Any] = {
     "mode": "beside",
     "network": "east-net",
     "trustDomain": "east.local",
+    "caAddress": "istio-csr.cert-manager.svc:443",
+    "xdsSecret": "peerd-tls",
     "clusterDomain": "east.example",
     "revision": "canary",
     "fixedUser": False,
@@ -72,6 +74,7 @@ OTHER: dict[str, Any] = {
     "uninstall.purge": True,
 }
 NEEDS = {
+    "xdsSecret": {"caAddress": OTHER["caAddress"]},
     "podMonitor.interval": {"podMonitor.create": True},
     "podMonitor.labels": {"podMonitor.create": True},
     "prometheusRule.labels": {"prometheusRule.create": True},
@@ -237,6 +240,21 @@ def test_peerd_may_create_no_secret_once_there_is_a_ca(api_server, tmp_path, nam
         assert verbs(filter(None, yaml.load_all(text, Loader=yaml.CSafeLoader)), "secrets") == expected
 
 
+@pytest.mark.parametrize("mode", ["standalone", "split"])
+def test_with_an_external_ca_peerd_has_no_right_on_secrets_or_roots(mode):
+    changes = {"mode": mode, "caAddress": OTHER["caAddress"], "rights.createCaSecret": "always"}
+    objects = template("peerd", with_values(changes), namespace=SYSTEM)
+    rules = str([each.get("rules") for each in objects])
+    assert "secrets" not in rules
+    assert "istio-ca-root-cert" not in rules
+    config = resolve(arguments(objects), {}, None)
+    assert config.external_ca == config.gateway_ca == OTHER["caAddress"]
+    (container,) = by_name(objects)["Deployment", "peerd"]["spec"]["template"]["spec"]["containers"]
+    mounts = {each["mountPath"] for each in container["volumeMounts"]}
+    files = config.istiod_token_file, config.istiod_root_file
+    assert {config.xds_cert_dir, *(each.rpartition("/")[0] for each in files)} <= mounts
+
+
 def test_each_mode_renders_its_own_objects():
     """Standalone mode uses istiod's names, which tools expect. Beside mode must not use them (D35)."""
     alone = by_name(template("peerd", PEERD, namespace=SYSTEM))
@@ -292,6 +310,7 @@ def test_the_schema_lists_options_without_a_chart_value_as_settings():
                             "network",
                             "trustDomain",
                             "clusterDomain",
+                            "caAddress",
                             "revision",
                             "gateways.namespaces",
                             "imports.existingClaim",

@@ -357,3 +357,13 @@ The number of connections of a: says what is not protected
 Without --token-issuer peerd accepts any issuer: says what is not protected
 The signing key is in the: says what is not protected
 Without a CA of your own: says what is not protected
+With --ca-addr, peerd has no signing:
+  - tests/integration/test_charts.py::test_with_an_external_ca_peerd_has_no_right_on_secrets_or_roots
+  - tests/integration/test_external_ca.py::test_peerd_signs_nothing_and_reports_a_ztunnel_that_asks
+For example, east has caAddress:
+  - tests/integration/test_external_ca.py::test_peerd_waits_for_its_ca_and_outlives_it
+  - tests/e2e/test_real_external_ca.py::test_clusters_call_each_other_without_a_key_in_peerd
+If the CA's roots become unreadable:
+  - tests/unit/identity/test_external_ca.py::test_damaged_roots_are_reported_and_the_last_good_ones_stay
+  - tests/unit/identity/test_external_ca.py::test_a_removed_root_loses_its_trust_at_once
+This is not protected. peerd still tells: says what is not protected

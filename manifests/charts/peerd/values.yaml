@@ -18,6 +18,12 @@ trustDomain: ""
 # with a root of its own {name: ..., roots: PEM}. Our own trust domain may be in the list.
 trustedDomains: []
 
+# An external CA that speaks Istio's protocol, such as cert-manager-istio-csr.cert-manager.svc:443. peerd then has no
+# signing key and no right on Secrets. Set caAddress of ztunnel's chart to the same (docs/identity.md).
+caAddress: ""
+# With caAddress: the TLS Secret with a certificate for peerd's Service, which ztunnels verify. istio-csr makes this one.
+xdsSecret: istiod-tls
+
 # The cluster's DNS domain, if it is not cluster.local. Set the same in the ztunnels' variable CLUSTER_DOMAIN.
 clusterDomain: ""
 

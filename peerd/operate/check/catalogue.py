@@ -50,6 +50,7 @@ CHECKS = (
     Check("pods", "Pod Check", components.pods),
     Check("writer", "Writer Check", control_planes.writer),
     Check("rights", "Rights Check", control_planes.rights),
+    Check("ca", "Certificate Authority Check", certificates.ca),
     Check("snapshot", "Snapshot Check", control_planes.snapshot, linked=True),
     Check("gateway", "Gateway Check", links.gateway),
     Check("peers", "Peers Check", links.peers, linked=True),

@@ -9,12 +9,44 @@ from peerd.identity.pem import PemError, read_certificates
 from peerd.identity.rotation import Stage, Urgency
 from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
+from peerd.model.diagnostic import EXTERNAL_CA_FIELDS, Severity
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Level, Line, summary
 from peerd.operate.roots import members as read_members
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, key_of
 from peerd.transport.tls import public_key_sha256
+
+
+def ca(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
+    """Check that every replica of peerd gets what it needs from an external CA."""
+    here.page("diagnostics")
+    problems = {
+        each["message"]: each
+        for replica in here.replicas
+        for each in replica.pages.get("diagnostics", ())
+        if each["field"] in EXTERNAL_CA_FIELDS
+    }
+    findings = [
+        Finding(
+            Level.ERROR if each["severity"] == Severity.ERROR else Level.WARNING, message, fix=each["fix"]
+        )
+        for message, each in problems.items()
+    ]
+    address = _external_ca(here)
+    fine = f"peerd has its certificate from {address}" if address else "peerd signs the certificates"
+    yield Line(summary(findings, fine), tuple(findings))
+
+
+def _external_ca(here: ClusterFacts) -> str:
+    """Return the address of the CA, or "" if that is peerd. Raises UnknownError."""
+    return str(here.page("overview").get("caAddress", ""))
+
+
+def _holder(here: ClusterFacts) -> str:
+    """Return the object that holds the cluster's CA, or "" if that is an external CA's business."""
+    is_in_secret = not _external_ca(here) or here.overview("mode") == "beside"
+    return f"Secret/{here.system_namespaces[0]}/cacerts" if is_in_secret else ""
 
 
 def certs(mesh: Mesh) -> Iterator[Line]:
@@ -36,19 +68,22 @@ def _expiry(here: ClusterFacts) -> Iterator[Finding]:
         *certificates["chain"],
         *(root for root in certificates["roots"] if root["keySha256"] == certificates.get("root")),
     ]
-    for ca in {each["keySha256"]: each for each in own}.values():
-        end = seconds_of(ca["notAfter"])
-        left, lifetime = end - here.now, end - seconds_of(ca.get("notBefore"))
+    for issuer in {each["keySha256"]: each for each in own}.values():
+        end = seconds_of(issuer["notAfter"])
+        left, lifetime = end - here.now, end - seconds_of(issuer.get("notBefore"))
         if not ends_soon(left, lifetime):
             continue
+        state = f"ends in {age(left)}" if left > 0 else "has expired"
         yield Finding(
             Level.ERROR if ends_very_soon(left, lifetime) else Level.WARNING,
-            f"the CA {ca['subject']} of {here.name} {f'ends in {age(left)}' if left > 0 else 'has expired'}",
-            f"Secret/{here.system_namespaces[0]}/cacerts",
+            f"the CA {issuer['subject']} of {here.name} {state}",
+            _holder(here),
             reason="" if left > 0 else "new connections between clusters and between Pods fail",
-            since="" if left > 0 else ca["notAfter"],
+            since="" if left > 0 else issuer["notAfter"],
             works="everything until then" if left > 0 else "open connections",
-            fix="make a new CA with `peerd certs rotate`, and put its files into the Secret",
+            fix="make a new CA with `peerd certs rotate`, and put its files into the Secret"
+            if _holder(here)
+            else f"renew the issuer of the CA at {_external_ca(here)}",
         )
 
 
@@ -98,12 +133,14 @@ def _trusts(here: ClusterFacts, other: ClusterFacts) -> Iterator[Finding]:
     yield Finding(
         Level.ERROR,
         f"{here.name} does not trust the root of {other.name}",
-        f"Secret/{here.system_namespaces[0]}/cacerts",
-        ROOTS_KEY,
+        _holder(here),
+        ROOTS_KEY if _holder(here) else "",
         reason=f"SHA-256 of its key: {root}",
         works="calls inside each cluster",
         fix="give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
-        f" or add the other cluster's root (`peerd certs rotate`), or approve it (`{link} --approve-root`)",
+        f" or add the other cluster's root (`peerd certs rotate`), or approve it (`{link} --approve-root`)"
+        if _holder(here)
+        else _add_to_external(here),
     )
 
 
@@ -177,8 +214,14 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
                     f"data.{ROOTS_KEY}",
                     reason=f"SHA-256 of its key: {key}",
                     works="connections that are open",
-                    fix=f"peerd certs rotate {here.name} --add-root DIR, before {cluster} signs with it",
+                    fix=f"peerd certs rotate {here.name} --add-root DIR, before {cluster} signs with it"
+                    if _holder(here)
+                    else _add_to_external(here),
                 )
+
+
+def _add_to_external(here: ClusterFacts) -> str:
+    return f"add that root to the roots that the CA at {_external_ca(here)} distributes"
 
 
 def _keys(tree: Tree) -> set[str]:

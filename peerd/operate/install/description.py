@@ -55,8 +55,21 @@ class Description(Record, frozen=True):
     """Where the charts of peerd are, in the same forms as `istio_charts`. Empty: those in the package."""
     certificates: str = ""
     """The directory of the cluster's CA, as `peerd certs cluster` writes it."""
+    ca_address: str = ""
+    """The `host:port` of an external CA. Empty: peerd signs, or in mode beside istiod."""
     values: Mapping[str, Any] = {}
     """More values, by release."""
+
+    @property
+    def ca_is_istiod(self) -> bool:
+        """Whether `ca_address` names this installation's Service istiod."""
+        revision = f"-{self.revision}" if self.revision else ""
+        return self.ca_address.startswith(f"istiod{revision}.{self.namespace}.")
+
+    @property
+    def keeps_key(self) -> bool:
+        """Whether peerd or istiod signs, with the key in the Secret cacerts."""
+        return not self.ca_address or self.ca_is_istiod
 
 
 def _choice(what: str, *words: str) -> Form:
@@ -87,6 +100,14 @@ _TEXTS = {  # For each text field: its attribute in Description (empty if it has
     ),
     "mode": ("mode", _choice("mode", "standalone", "split", "beside")),
     "trustDomain": ("trust_domain", forms.TRUST_DOMAIN),
+    "caAddress": (
+        "ca_address",
+        Form(
+            rf"{forms.DOMAIN.pattern}:[1-9]\d{{0,4}}",
+            "is not the address of a CA",
+            "write HOST:PORT, such as cert-manager-istio-csr.cert-manager.svc:443",
+        ),
+    ),
     "installNamespace": ("namespace", forms.NAMESPACE),
     "ztunnelNamespace": ("ztunnel_namespace", forms.NAMESPACE),
     "revision": ("revision", forms.REVISION),
@@ -196,6 +217,7 @@ class _Reader:
             self.problems.append("values: has no releases; write their names below it, indented")
         self.problems += _written_twice("values", fields["values"])
         wanted = Description(**fields)
+        self.problems += _ca_conflicts(wanted)
         if not self.problems:
             self.warnings += self._doubts(wanted, given)
         return wanted
@@ -266,12 +288,21 @@ class _Reader:
             )
         if others and wanted.mode == "beside":
             yield "trustedDomains: in mode beside istiod signs, so this cluster cannot call their Pods"
+        elif others and wanted.ca_address:
+            yield "trustedDomains: the CA at caAddress signs, so this cluster cannot call their Pods"
         if "repository.secrets" in given:
             yield "repository.secrets: has no meaning for peerd; use `helm registry login`"
         if given.get("trafficCaptureMode") == "InitContainer":
             yield "trafficCaptureMode InitContainer: has no meaning for peerd; istio-cni captures the traffic"
         if not wanted.image:
             yield "peerd.image: is not set; name the image that you built, like registry.example.com/peerd"
+
+
+def _ca_conflicts(wanted: Description) -> Iterator[str]:
+    if wanted.ca_is_istiod and wanted.mode == "standalone":
+        yield f"caAddress {wanted.ca_address}: is peerd's own Service; name another CA, or remove the field"
+    elif wanted.certificates and not wanted.keeps_key:
+        yield "peerd.certificates: has no use with caAddress; remove one of the two"
 
 
 def _written_twice(place: str, tree: Any) -> Iterator[str]:

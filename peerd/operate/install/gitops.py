@@ -51,10 +51,12 @@ def _header(wanted: Description, planned: Sequence[Release]) -> Iterator[str]:
     for name in sorted({each.namespace for each in planned} - {"kube-system"}):
         yield f"  kubectl create namespace {name}"
     yield f"  kubectl label namespace {namespace} {labels.NETWORK}={wanted.network}"
+    if wanted.ca_address:
+        yield f"  the CA at {wanted.ca_address}, and a certificate for peerd's Service (docs/identity.md)"
     if wanted.certificates:
         folder = shlex.quote(wanted.certificates)
         yield f"  kubectl create secret generic cacerts --namespace {namespace} --from-file={folder}"
-    else:
+    elif wanted.keeps_key:
         yield "Without a Secret cacerts there, the cluster gets a root of its own, which others do not trust."
 
 
@@ -67,7 +69,7 @@ def _without_lookups(release: Release, wanted: Description) -> Release:
         raise InvalidDescriptionError(
             "values.peerd.rights: is not a mapping; write fields below it, indented"
         )
-    rights = {"createCaSecret": "never" if wanted.certificates else "always", **rights}
+    rights = {"createCaSecret": "never" if wanted.certificates or wanted.ca_address else "always", **rights}
     return msgspec.structs.replace(release, values={**release.values, "rights": rights})
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 
+from peerd.kube.resources import ROOTS_CONFIG_MAP
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
 from peerd.operate.install.description import Description
@@ -93,7 +94,9 @@ class Preflight:
         run(mode_guard(wanted, self._tools))
         planned = releases(wanted)
         yield from self._moves(planned)
-        if _error_of(f"{kubectl} get secret cacerts --namespace {wanted.namespace}"):
+        if wanted.ca_address:
+            yield from self._external_ca(planned)
+        if wanted.keeps_key and _error_of(f"{kubectl} get secret cacerts --namespace {wanted.namespace}"):
             if not wanted.certificates:
                 self.warnings.append(NO_CA)
             elif not Path(wanted.certificates).is_dir():
@@ -110,6 +113,21 @@ class Preflight:
                 source = "peerd.charts" if release.name in {"peerd", "peering"} else "repository.url, version"
                 fix = f"check {source} and values.{release.name}"
                 yield f"chart {release.chart}: cannot be used; {fix}: {error}"
+
+    def _external_ca(self, planned: tuple[Release, ...]) -> Iterator[str]:
+        """Without these objects, the Pods of peerd would wait for their volumes."""
+        wanted = self.wanted
+        needs = {}
+        if not wanted.ca_is_istiod:
+            needs[f"configmap {ROOTS_CONFIG_MAP}"] = "create that namespace, and install the CA first"
+        if wanted.mode != "beside":
+            values = next(each.values for each in planned if each.name == "peerd")
+            needs[f"secret {shlex.quote(str(values.get('xdsSecret', 'istiod-tls')))}"] = (
+                "put a certificate for peerd's Service there, or name another in values.peerd.xdsSecret"
+            )
+        for what, fix in needs.items():
+            if _error_of(f"{self._tools.kubectl} get {what} --namespace {wanted.namespace}"):
+                yield f"caAddress: needs the {what} in {wanted.namespace}; {fix} (docs/identity.md)"
 
     def _moves(self, planned: tuple[Release, ...]) -> Iterator[str]:
         """A second copy in another namespace would fight with the first."""

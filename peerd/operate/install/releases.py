@@ -118,6 +118,9 @@ class _Plan:
             "trustedZtunnelNamespace": self._nodes,
             "env": env,
         }
+        if not wanted.keeps_key:
+            shared["caAddress"] = wanted.ca_address
+            env["ENABLE_CA_SERVER"] = "false"
         purpose = "The control plane of waypoints, ingress gateways and sidecars"
         return self._upstream("istiod", "istiod", purpose, values, {**self._scale.istiod, "global": _HUB})
 
@@ -143,7 +146,7 @@ class _Plan:
             "network": wanted.network,
             "multiCluster": {"clusterName": wanted.cluster},
             "xdsAddress": address,
-            "caAddress": address,
+            "caAddress": wanted.ca_address or address,
             **self._images(),
         }
         values |= {"global": self._platform()} if wanted.platform else {}
@@ -175,6 +178,8 @@ class _Plan:
             "network": wanted.network,
             # Empty, so peerd reads it from the mesh configuration, which this chart or istiod's chart writes.
             "trustDomain": "",
+            # Also if it is empty: an upgrade keeps old values, and peerd must use the same CA as ztunnel.
+            "caAddress": wanted.ca_address,
             "revision": wanted.revision,
         }
         if wanted.mode == "standalone":

@@ -73,7 +73,8 @@ def steps(wanted: Description, tools: Tools) -> Iterator[Step]:
         f"{tools.kubectl} get crd {GATEWAYS} >/dev/null 2>&1 ||\n"
         f"  {apply} --filename {shlex.quote(wanted.gateway_api)}\n",
     )
-    yield _certificates(wanted, tools)
+    if wanted.keeps_key:
+        yield _certificates(wanted, tools)
     for release in planned:
         commands = _upgrade(wanted, release, tools)
         if release.name == "peerd":

@@ -49,6 +49,11 @@ async def plan(cluster: Cluster, machine: Machine) -> tuple[Overview, list[tuple
             f"context {cluster.context}: an istiod serves the ztunnels of this cluster; machines need peerd"
             " to serve them (`peerd serve --mode standalone` or `split`)"
         )
+    if overview.ca_address:
+        raise NotDoneError(
+            f"context {cluster.context}: the CA at {overview.ca_address} signs in this cluster, and machines"
+            " get their certificates from peerd; add the machine to a cluster without caAddress"
+        )
     if machine.namespace == overview.system_namespace:
         raise NotDoneError(f"{machine}: is in the namespace of peerd; use a namespace for applications")
     if machine.network == overview.network:

@@ -125,9 +125,7 @@ async def test_a_certificate_is_asked_for_with_the_accounts_token(given, ca):
 
 async def test_a_certificate_of_another_account_is_not_taken(given, ca):
     ca.identity = "spiffe://cluster.local/ns/istio-system/sa/default"
-    with pytest.raises(
-        CertificateError, match=r"sa/default, and the Gateway's account is .*sa/istio-eastwest"
-    ):
+    with pytest.raises(CertificateError, match=r"sa/default, not .*sa/istio-eastwest"):
         await request(given.applicant, ca)
 
 

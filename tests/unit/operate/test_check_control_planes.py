@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.operate.check import control_planes
+from peerd.operate.check import certificates, control_planes
 from peerd.operate.check.facts import UnknownError
 from peerd.operate.check.findings import Level
 from tests.support.builders.checked_facts import cluster, mesh, metadata, one, overview, problems, replica
@@ -131,3 +131,12 @@ def test_leftovers_are_warnings_with_the_command_that_deletes_them():
     )
     _, problem = one(lines(control_planes.stale, cluster("east", generated_workload_entries=(entry,))))
     assert problem.reason == "there is no Gateway istio-system/west"
+
+
+def test_one_replica_without_a_certificate_from_the_external_ca_fails_the_check():
+    page = overview("east", caAddress="ca:443")
+    refused = {"field": "(certificate)", "message": "no certificate", "fix": "see", "severity": "error"}
+    good, bad = (replica("east", overview=page, diagnostics=each) for each in ([REFUSED], [refused]))
+    assert problems(lines(certificates.ca, cluster("east", replicas=(good,)))) == []
+    _, problem = one(lines(certificates.ca, cluster("east", replicas=(good, bad))))
+    assert (problem.level, problem.text) == (Level.ERROR, "no certificate")

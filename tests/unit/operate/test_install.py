@@ -186,6 +186,7 @@ def test_istios_charts_have_all_values(mode):
         mode,
         revision="canary",
         platform="openshift",
+        caAddress="istio-csr.cert-manager.svc:443",
         image={"repository": "example.com/istio", "secrets": ["pull"]},
     )
     for release in releases(everything):
@@ -193,6 +194,37 @@ def test_istios_charts_have_all_values(mode):
             known = EVERYWHERE | set(ISTIO[release.chart].split())
             used = {each for each in leaves(release.values) if not each.startswith(OPEN)}
             assert used <= known, release.name
+
+
+def test_one_field_gives_every_program_the_external_ca():
+    address = "istio-csr.cert-manager.svc:443"
+    wanted = described("split", caAddress=address)
+    values = {each.name: each.values for each in releases(wanted)}
+    assert values["peerd"]["caAddress"] == values["ztunnel"]["caAddress"] == address
+    assert values["ztunnel"]["xdsAddress"] == "peerd.istio-system.svc:15012"
+    assert values["istiod"]["global"]["caAddress"] == address
+    assert values["istiod"]["env"]["ENABLE_CA_SERVER"] == "false"
+    assert "cacerts" not in script(wanted)
+
+
+def test_the_istiod_of_mode_split_can_be_the_ca():
+    wanted = described("split", caAddress="istiod.istio-system.svc:15012", peerd={"certificates": "certs"})
+    assert "ENABLE_CA_SERVER" not in script(wanted)
+    assert "create secret generic cacerts" in script(wanted)
+
+
+@pytest.mark.parametrize(
+    ("fields", "problem"),
+    [
+        ({"caAddress": "https://ca.svc:443"}, "is not the address of a CA"),
+        ({"caAddress": "ca.svc"}, "write HOST:PORT"),
+        ({"caAddress": "istiod.istio-system.svc:15012"}, "is peerd's own Service"),
+        ({"caAddress": "ca:443", "peerd": {"certificates": "certs"}}, "has no use with caAddress"),
+        ({"values": {"peerd": {"caAddress": "ca:443"}}}, "as the description says elsewhere"),
+    ],
+)
+def test_an_external_ca_that_cannot_work_is_refused(fields, problem):
+    assert problem in problems(**fields)[0]
 
 
 def test_own_values_count_more_than_the_scaling_profile():

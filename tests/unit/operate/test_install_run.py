@@ -32,9 +32,8 @@ def install(tmp_path, monkeypatch):
         (tmp_path / name).chmod(0o755)
     (tmp_path / "told").touch()
 
-    def run(*flags, fields="", **answers):
-        usual = "cluster: east\nnetwork: a\nversion: 1.30.3\npeerd: {image: peerd, certificates: certs}\n"
-        (tmp_path / "east.yaml").write_text(usual + fields)
+    def run(*flags, fields="", ca="peerd: {image: peerd, certificates: certs}\n", **answers):
+        (tmp_path / "east.yaml").write_text(f"cluster: east\nnetwork: a\nversion: 1.30.3\n{ca}{fields}")
         usual = {"HELM": "v3.22.0+g1", "KUBERNETES": "v1.34.2-gke.5", "RELEASES": "[]", "FAIL": "none"}
         environment = {"PATH": str(tmp_path), **usual, **answers}
         result = CliRunner().invoke(
@@ -56,6 +55,8 @@ def install(tmp_path, monkeypatch):
         ({"FAIL": "helm template ztunnel*"}, "chart ztunnel: cannot be used; check repository.url"),
         ({"FAIL": "helm template peering*"}, "chart peering: cannot be used; check peerd.charts"),
         ({"FAIL": "kubectl get secret*"}, "peerd.certificates certs: is not a folder"),
+        ({"FAIL": "kubectl get secret*", "ca": "caAddress: ca:443"}, "needs the secret istiod-tls in"),
+        ({"FAIL": "kubectl get configmap*", "ca": "caAddress: ca:443"}, "install the CA first"),
         ({"FAIL": "kubectl [gc][er][te]* [c-][r-][d]*"}, "gatewayApi.url https://github.com/"),
         ({"RELEASES": '[{"name": "ztunnel", "namespace": "x"}]'}, "write `ztunnelNamespace: x`"),
     ],

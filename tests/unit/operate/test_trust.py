@@ -81,3 +81,8 @@ def test_a_card_cannot_pass_another_root_for_the_approved_one():
 def test_what_cannot_be_listed_is_explained(here, other, words):
     with pytest.raises(NotDoneError, match=words):
         plan_trust(here, other, APPROVAL)
+
+
+def test_a_root_cannot_be_approved_where_an_external_ca_signs():
+    with pytest.raises(NotDoneError, match="add it to the roots that the CA at ca:443 distributes"):
+        plan_trust(side(ca_address="ca:443"), partner(), APPROVAL)

@@ -1,5 +1,7 @@
 {{- /* With --reuse-values, an upgrade from an older chart has no value imports. */}}
 {{- $claim := (.Values.imports | default dict).existingClaim }}
+{{- $asksCa := or .Values.caAddress (not (include "peerd.standalone" .)) }}
+{{- $xdsSecret := and .Values.caAddress (ne .Values.mode "beside") (.Values.xdsSecret | default "istiod-tls") }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -80,6 +82,9 @@ spec:
             {{- with .Values.trustDomain }}
             - --trust-domain={{ . }}
             {{- end }}
+            {{- with .Values.caAddress }}
+            - --ca-addr={{ . }}
+            {{- end }}
             {{- with .Values.clusterDomain }}
             - --cluster-domain={{ . }}
             {{- end }}
@@ -127,7 +132,10 @@ spec:
             {{- if $claim }}
             - {name: snapshot, mountPath: /var/lib/peerd-snapshot}
             {{- end }}
-            {{- if not (include "peerd.standalone" .) }}
+            {{- if $xdsSecret }}
+            - {name: xds-certificate, mountPath: /var/run/secrets/xds, readOnly: true}
+            {{- end }}
+            {{- if $asksCa }}
             - {name: istiod-token, mountPath: /var/run/secrets/tokens, readOnly: true}
             - {name: istiod-root, mountPath: /var/run/secrets/istio, readOnly: true}
             {{- end }}
@@ -139,8 +147,13 @@ spec:
         - name: snapshot
           persistentVolumeClaim: {claimName: {{ . | quote }}}
         {{- end }}
-        {{- if not (include "peerd.standalone" .) }}
-        # peerd gets its certificate from istiod, like any workload.
+        {{- with $xdsSecret }}
+        # The kubelet reads this Secret, so peerd needs no right on it.
+        - name: xds-certificate
+          secret: {secretName: {{ . | quote }}}
+        {{- end }}
+        {{- if $asksCa }}
+        # peerd gets its certificate from istiod or the external CA, like any workload.
         - name: istiod-token
           projected:
             sources:

@@ -7,7 +7,9 @@
 {{- if has .Values.mode (list "split" "both") }}{{ $sets = list "files/" "files/beside-" }}{{ end }}
 {{- /* With --reuse-values, an upgrade from an older chart has no value rights. */}}
 {{- $rights := .Values.rights | default dict }}
-{{- $createCa := ne (toString $rights.createCaSecret) "never" }}
+{{- /* An external CA has the key, and writes the roots. */}}
+{{- $signs := not .Values.caAddress }}
+{{- $createCa := and $signs (ne (toString $rights.createCaSecret) "never") }}
 {{- if and $createCa (ne .Values.mode "beside") (ne (toString $rights.createCaSecret) "always") }}
 {{- $createCa = not (or (lookup "v1" "Secret" $namespace "cacerts") (lookup "v1" "Secret" $namespace "istio-ca-secret")) }}
 {{- end }}
@@ -23,7 +25,8 @@ rules:
   {{- range (include "peerd.role" (list $ (print . "clusterrole.yaml")) | fromYaml).rules }}
   {{- /* Without ServiceExports, peerd only removes what it wrote for them before. */}}
   {{- if and (not $exports) (eq (first .resources) "serviceimports") }}{{ $_ := set . "verbs" (list "get" "delete") }}{{ end }}
-  {{- if or $exports (not (has "serviceimports/status" .resources)) }}
+  {{- $forRoots := has "istio-ca-root-cert" (.resourceNames | default list) }}
+  {{- if and (or $signs (not $forRoots)) (or $exports (not (has "serviceimports/status" .resources))) }}
   {{- list . | toYaml | nindent 2 }}
   {{- end }}
   {{- end }}
@@ -54,7 +57,7 @@ metadata:
 rules:
   {{- range $sets }}
   {{- range (include "peerd.role" (list $ (print . "role.yaml")) | fromYaml).rules }}
-  {{- if or $createCa (not (and (has "secrets" .resources) (has "create" .verbs))) }}
+  {{- if or (not (has "secrets" .resources)) (ternary $createCa $signs (has "create" .verbs)) }}
   {{- list . | toYaml | nindent 2 }}
   {{- end }}
   {{- end }}

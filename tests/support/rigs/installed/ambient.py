@@ -141,7 +141,8 @@ class Ambient:
     """One node with ztunnel.
 
     *name* is the cluster's id; its *network* is `<name>-net` by default. ztunnel gets its configuration and
-    certificates from the Service *control_plane*. It reports *version*, as Istio's image would make it do.
+    certificates from the Service *control_plane*, or the certificates from the address *ca*. It reports
+    *version*, as Istio's image would make it do.
     """
 
     def __init__(
@@ -153,6 +154,7 @@ class Ambient:
         *,
         version: str = "",
         network: str = "",
+        ca: str = "",
     ) -> None:
         self._control_plane = f"{control_plane}.{_SYSTEM}.svc"
         self.cluster = cluster
@@ -190,6 +192,8 @@ class Ambient:
             "ZTUNNEL_CPU_LIMIT": "2",
             "ZTUNNEL_RESOURCE_CPU_REQUEST": "1",
         }
+        if ca:
+            variables["CA_ADDRESS"] = ca
         if version:
             of_pod["ISTIO_META_ISTIO_VERSION"] = version
         self._start(self._network, list(mount), variables | of_pod, self.log)

@@ -26,6 +26,7 @@ from tests.support.rigs.installed.cluster import InstalledCluster
 from tests.support.rigs.installed.images import PATH, ROOT, Image
 from tests.support.rigs.installed.shell import Shell
 
+CA_NAMESPACE = "pki"
 _HUB = "example.com/istio"
 _ROUTES = ("httproutes", "grpcroutes", "referencegrants", "backendtlspolicies")
 
@@ -89,6 +90,24 @@ class Istio:
                 ["nsenter", f"--net=/run/netns/{cluster.network.node.namespace}", *command], cwd=ROOT
             )
         )
+
+    def install_as_ca(self, name: str, cluster: InstalledCluster, shell: Shell) -> str:
+        """Install an istiod that only signs, in a namespace of its own. Return its address.
+
+        Like istio-csr, it lets ztunnels ask for the identities on their node, and writes the roots.
+        """
+        values = _values(name, "", "beside", {}) | {"trustedZtunnelNamespace": "istio-system"}
+        values["global"] |= {"istioNamespace": CA_NAMESPACE}
+        values["env"] |= {"PILOT_ENABLE_GATEWAY_API": "false"}
+        (shell.directory / "ca.yaml").write_text(yaml.safe_dump(values))
+        chart = self._source / "manifests/charts/istio-control/istio-discovery"
+        shell.run(
+            f"kubectl create namespace {CA_NAMESPACE}\n"
+            f"kubectl create secret generic cacerts --namespace {CA_NAMESPACE} --from-file=certs/{name}\n"
+            f"helm install ca {chart} --namespace {CA_NAMESPACE} --values ca.yaml"
+        )
+        cluster.until(partial(cluster.ready, "istiod", CA_NAMESPACE), "the CA is ready")
+        return f"istiod.{CA_NAMESPACE}.svc:15012"
 
     def close(self) -> None:
         for each in self._relays:

@@ -1,4 +1,4 @@
-"""In beside mode: peerd's certificate from istiod, and the setting for istiod's flags."""
+"""peerd's certificate from istiod or another external CA, and the setting for istiod's flags."""
 
 import asyncio
 import random
@@ -6,14 +6,15 @@ import time
 
 import pytest
 
-from peerd.identity import ca_create
+from peerd.identity import ca_create, certificate_client
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.certificate_rules import PodIndex
 from peerd.identity.certificate_service import CertificateService
-from peerd.identity.istiod import IstiodIdentity, explicit_flags
+from peerd.identity.external_ca import ExternalIdentity
 from peerd.model.config import ServeConfig
 from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
+from peerd.sources.istiod import explicit_flags
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.tls import client_context
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
@@ -88,7 +89,7 @@ def config(tmp_path, istiod):
 
 @pytest.fixture
 async def identity(config, istiod, monkeypatch):
-    """Return a running IstiodIdentity. It sleeps until the test calls `look`."""
+    """Return a running ExternalIdentity. It sleeps until the test calls `look`."""
     turns = asyncio.Queue()
     slept = asyncio.Queue()
 
@@ -96,9 +97,9 @@ async def identity(config, istiod, monkeypatch):
         await slept.put(seconds)
         await turns.get()
 
-    monkeypatch.setattr("peerd.identity.istiod.asyncio.sleep", sleep)
+    monkeypatch.setattr("peerd.identity.external_ca.asyncio.sleep", sleep)
     clock = Clock()
-    client = IstiodIdentity(config, clock, random.Random(1), istiod.ask)
+    client = ExternalIdentity(config, clock, random.Random(1), istiod.ask)
     client.own = OWN
     task = asyncio.ensure_future(client.run(lambda: client.own))
 
@@ -182,6 +183,53 @@ async def test_new_roots_are_trusted_without_a_new_certificate(identity, istiod,
     await identity.look()
     assert added["root-cert.pem"] in tls.current().all_roots()
     assert len(istiod.callers) == 1
+
+
+async def test_a_removed_root_loses_its_trust_at_once(identity, istiod, tmp_path):
+    """The old root also came with the certificate, so peerd must not wait for the renewal."""
+    await identity.look()
+    tls, old = await identity.tls(lambda: OWN), istiod.bundle.roots_pem
+    istiod.bundle = Istiod(tmp_path / "new", ca_create.make_root("new", time.time())).bundle
+    (tmp_path / "roots.pem").write_bytes(istiod.bundle.roots_pem)
+    await identity.look()
+    await identity.look()
+    assert old not in tls.current().all_roots()
+    assert identity.chain() == (istiod.bundle.certificate,)
+    assert len(istiod.callers) == 2
+
+
+@pytest.mark.parametrize("content", [b"", b"no PEM", b"-----BEGIN CERTIFICATE-----\nAA"])
+async def test_damaged_roots_are_reported_and_the_last_good_ones_stay(identity, tmp_path, content):
+    await identity.look()
+    tls = await identity.tls(lambda: OWN)
+    first = tls.current()
+    (tmp_path / "roots.pem").write_bytes(content)
+    await identity.look()
+    assert tls.current() is first
+    assert "roots.pem cannot be read" in identity.ca_problems(OWN)[0].message
+
+
+async def test_the_report_says_whether_the_certificate_still_works(identity, istiod):
+    await identity.look()
+    assert identity.ca_problems(OWN) == ()
+    istiod.refuse = StreamClosed(StatusCode.UNAUTHENTICATED, "request authenticate failure")
+    for hours, words in ((13, "cannot renew its certificate"), (25, "so peers and gateways refuse it")):
+        identity.clock.ahead = hours * 3600
+        await identity.look()
+        (problem,) = identity.ca_problems(OWN)
+        assert words in problem.message
+        assert "the cluster id east and the trust domain cluster.local" in problem.fix
+
+
+async def test_a_silent_ca_is_asked_again(identity, istiod, monkeypatch):
+    monkeypatch.setattr(certificate_client, "_ANSWER_SECONDS", 0.01)
+    monkeypatch.setattr(istiod._service, "_authenticate", lambda _stream: asyncio.Event().wait())
+    await identity.look()
+    assert "did not answer" in identity.problem
+    monkeypatch.setattr(certificate_client, "_ANSWER_SECONDS", 60)
+    monkeypatch.setattr(istiod._service, "_authenticate", istiod._authenticate)
+    await identity.look()
+    assert identity.is_certified
 
 
 async def test_missing_files_are_reported(identity, config, tmp_path):

@@ -1,0 +1,164 @@
+"""peerd's certificate from a CA that speaks Istio's protocol: `--ca-addr`, or istiod (decision D34)."""
+
+import asyncio
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from random import Random
+
+import structlog
+from cryptography import x509
+
+from peerd.identity import pem
+from peerd.identity.ca_bundle import issued
+from peerd.identity.certificate_client import (
+    Applicant,
+    Ask,
+    CertificateError,
+    Identity,
+    ask_over_grpc,
+    request,
+)
+from peerd.model.clock import Clock
+from peerd.model.config import ServeConfig
+from peerd.model.diagnostic import OWN_CERTIFICATE_FIELD, Diagnostic
+from peerd.model.identity import SpiffeId
+from peerd.model.printable import moment
+from peerd.model.retry import Backoff
+from peerd.transport.tls import TlsMaterial, TlsSource
+
+log = structlog.get_logger("peerd.ca")
+
+_ROOTS_SECONDS = 10.0  # the time between two reads of the mounted root certificates
+
+
+class ExternalIdentity:
+    """peerd's own certificate, requested with a token and renewed at half its lifetime.
+
+    peerd sends a CSR and never sees the CA's key. It trusts the roots that came with the certificate, and the
+    roots that the CA distributes in a ConfigMap. That ConfigMap is mounted at `config.istiod_root_file`.
+    After a failure, the last certificate and the last readable roots stay in use.
+    """
+
+    def __init__(self, config: ServeConfig, clock: Clock, random: Random, ask: Ask = ask_over_grpc) -> None:
+        self._config = config
+        self._clock = clock
+        self._backoff = Backoff(random, first=0.25, longest=30.0)
+        self._ask = ask
+        self._identity: Identity | None = None
+        self._own: SpiffeId | None = None  # the SPIFFE id in the certificate of `_identity`
+        self._mounted: tuple[x509.Certificate, ...] = ()
+        self._received: tuple[x509.Certificate, ...] = ()
+        self._mounted_since: set[x509.Certificate] = set()  # at any time since `_identity` came
+        self._there = asyncio.Event()
+        self.problem = ""
+
+    @property
+    def is_certified(self) -> bool:
+        """Whether the first certificate has come."""
+        return self._there.is_set()
+
+    async def run(self, own: Callable[[], SpiffeId]) -> None:
+        """Keep a valid certificate for *own* until cancelled. Request a new one whenever *own* changes."""
+        while True:
+            try:
+                self._mounted = await asyncio.to_thread(_read_roots, self._config.istiod_root_file)
+                self._mounted_since.update(self._mounted)
+                if self._is_due(wanted := own()):
+                    await self._renew(wanted)
+            except CertificateError as error:
+                self.problem = str(error)
+                wait = self._backoff.next()
+                log.warning("not_certified", reason=self.problem, retry_seconds=round(wait, 1))
+            else:
+                self.problem, wait = "", _ROOTS_SECONDS
+                self._backoff.reset()
+            await asyncio.sleep(wait)
+
+    def _is_due(self, wanted: SpiffeId) -> bool:
+        if self._identity is None or wanted != self._own or self._clock.time() >= self._identity.renew_at:
+            return True
+        # A root that has left the file is still among those that came with the certificate.
+        return self._mounted_since != set(self._mounted)
+
+    async def _renew(self, wanted: SpiffeId) -> None:
+        config = self._config
+        applicant = Applicant(
+            identity=wanted,
+            ca=config.external_ca,
+            roots_file=config.istiod_root_file,
+            token_file=config.istiod_token_file,
+            cluster_id=config.cluster_id,
+        )
+        self._identity = identity = await request(applicant, self._ask)
+        self._own, self._mounted_since = wanted, set(self._mounted)
+        self._received = pem.read_certificates(identity.roots.encode())
+        self._there.set()
+        log.info("certified", ca=applicant.ca, identity=str(wanted), until=identity.not_after)
+
+    def ca_problems(self, own: SpiffeId) -> tuple[Diagnostic, ...]:
+        if not self.problem:
+            return ()
+        config, held = self._config, self._identity
+        if held is None:
+            state = "peerd has no certificate, which peers and gateways need"
+        elif self._clock.time() < held.not_after:
+            state = f"peerd cannot renew its certificate, which ends at {moment(held.not_after)}"
+        else:
+            state = f"peerd's certificate ended at {moment(held.not_after)}, so peers and gateways refuse it"
+        fix = (
+            f"see the log of the CA at {config.external_ca}; it must have the cluster id {config.cluster_id}"
+            f" and the trust domain {own.trust_domain}, and write the ConfigMap istio-ca-root-cert"
+        )
+        return (
+            Diagnostic(f"Namespace/{own.namespace}", OWN_CERTIFICATE_FIELD, f"{state}: {self.problem}", fix),
+        )
+
+    async def tls(
+        self, own: Callable[[], SpiffeId], other_roots: Callable[[], Mapping[str, bytes]] = dict
+    ) -> TlsSource:
+        """Wait for the first certificate, and return its TLS material. *other_roots* are trusted, too."""
+        await self._there.wait()
+        return _SteadyTls(lambda: self._material(own().trust_domain, other_roots()))
+
+    def _material(self, trust_domain: str, other_roots: Mapping[str, bytes]) -> TlsMaterial:
+        identity = self._identity
+        assert identity is not None  # noqa: S101 (`tls` waits for it)
+        roots = pem.write_certificates(*self.roots())
+        return TlsMaterial(
+            identity.chain.encode(), identity.key.encode(), roots, {**other_roots, trust_domain: roots}
+        )
+
+    def chain(self) -> tuple[x509.Certificate, ...]:
+        """Return the CAs above our certificate, the issuing CA first; empty until we have a certificate."""
+        if self._identity is None:
+            return ()
+        leaf, *above = pem.read_certificates(self._identity.chain.encode())
+        return tuple(above) or tuple(root for root in self.roots() if issued(root, leaf))
+
+    def roots(self) -> tuple[x509.Certificate, ...]:
+        """Return the trusted roots of our own trust domain."""
+        return tuple(dict.fromkeys((*self._mounted, *self._received)))
+
+
+def _read_roots(file: str) -> tuple[x509.Certificate, ...]:
+    try:
+        roots = pem.read_certificates(Path(file).read_bytes())
+    except (OSError, pem.PemError) as error:
+        raise CertificateError(f"the roots in {file} cannot be read: {error}") from error
+    if not roots:
+        raise CertificateError(f"the roots in {file} cannot be read: the file is empty")
+    return roots
+
+
+class _SteadyTls:
+    """A `TlsSource` that returns the same object until *make* returns different TLS material."""
+
+    def __init__(self, make: Callable[[], TlsMaterial]) -> None:
+        self._make = make
+        self._material = make()
+
+    def current(self) -> TlsMaterial:
+        material = self._make()
+        if material != self._material:
+            self._material = material
+        return self._material

@@ -1,0 +1,124 @@
+"""Calls between two clusters in which peerd has no signing key. A real istiod is the external CA of each.
+
+make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout
+"""
+
+import asyncio
+import time
+from functools import partial
+
+import pytest
+
+from peerd.identity.ca_bundle import load_bundle
+from peerd.identity.own_certificate import server_certificate
+from tests.e2e.test_installed import ADDRESSES, WITH_HELM, check, clusters, commands, files, in_west, is_well
+from tests.e2e.test_real_istiod import GLOBAL, ISTIO, ZTUNNEL, pytestmark
+from tests.support.builders.kube_objects import SYSTEM
+from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.istiod import CA_NAMESPACE, Istio
+
+__all__ = ["clusters", "pytestmark"]
+
+CERTIFICATES, CONTROL_PLANE, LINKS, _ = WITH_HELM
+OTHER = {"east": "west", "west": "east"}
+
+
+def install(istio, name, cluster, shell):
+    """Follow the manual, but give the CA's key to the external CA. Return that CA's address."""
+    own = str if name == "east" else in_west
+    prepare, helm, flags = own(commands(CONTROL_PLANE)).partition("helm install peerd ")
+    shell.run("\n".join(line for line in prepare.splitlines() if "cacerts" not in line))
+    address = istio.install_as_ca(name, cluster, shell)
+    # cert-manager would write this Secret.
+    now = time.time()
+    issued = server_certificate(
+        load_bundle(shell.directory / "certs" / name, now), (f"istiod.{SYSTEM}.svc",), now
+    )
+    (shell.directory / "tls.crt").write_bytes(issued.certificate_chain)
+    (shell.directory / "tls.key").write_bytes(issued.private_key)
+    shell.run(f"kubectl create secret tls istiod-tls --namespace {SYSTEM} --cert tls.crt --key tls.key")
+    shell.run(f"{helm}--set caAddress={address} --set replicas=1 {flags}")
+    files(own(LINKS), shell)
+    shell.run(own(commands(LINKS)))
+    for deployment in ("peerd", "istio-eastwest"):
+        cluster.until(partial(cluster.ready, deployment), f"{deployment} is ready")
+    cluster.until(partial(is_well, cluster, f"istio-remote-peer-{OTHER[name]}"), "the link is well")
+    return address
+
+
+@pytest.fixture
+def istio():
+    istio = Istio(ISTIO, ISTIO / "out", ISTIO)
+    yield istio
+    istio.close()
+
+
+async def test_clusters_call_each_other_without_a_key_in_peerd(two_api_servers, clusters, istio):
+    installed = dict(zip(ADDRESSES, map(clusters.add, ADDRESSES, two_api_servers), strict=True))
+    (east, in_east), (_, there) = installed.values()
+    in_east.run(commands(CERTIFICATES))
+    (there.directory / "certs").symlink_to(in_east.directory / "certs")
+    address, _ = await asyncio.gather(
+        *(asyncio.to_thread(install, istio, name, *each) for name, each in installed.items())
+    )
+    meshes = {}
+    try:
+        for name, (cluster, _) in installed.items():
+            meshes[name] = Ambient(ZTUNNEL, cluster, name, ca=address)
+        calls = await asyncio.to_thread(call_both_ways, meshes)
+        assert f"peerd has its certificate from {address}" in await check(east, in_east)
+        await asyncio.to_thread(has_no_key, in_east)
+        await asyncio.to_thread(lose_the_ca, east, in_east, calls)
+    except AssertionError as error:
+        for name, mesh in meshes.items():
+            error.add_note(f"{name}:\n{mesh.cluster.trouble()}\n{mesh.words()}")
+        raise
+    finally:
+        for mesh in meshes.values():
+            mesh.close()
+
+
+def call_both_ways(meshes):
+    """Return a function that repeats the calls."""
+    for name, mesh in meshes.items():
+        mesh.serve(f"only-{name}", **GLOBAL)
+    fronts = {name: mesh.pod("web", "front") for name, mesh in meshes.items()}
+
+    def calls():
+        for name, there in OTHER.items():
+            expected = f"only-{there} in {there}"
+            call = partial(fronts[name].get, f"http://only-{there}.shop.mesh.internal/")
+            assert wait_until(call, expected, 120) == expected
+
+    calls()
+    return calls
+
+
+def has_no_key(shell):
+    rights = shell.run(
+        f"kubectl auth can-i --list --namespace {SYSTEM} --as system:serviceaccount:{SYSTEM}:peerd"
+    )
+    assert "serviceentries" in rights
+    assert "secrets" not in rights
+    assert "istio-ca-root-cert" not in rights
+    secrets = shell.run(f"kubectl get secrets --namespace {SYSTEM} --output name").split()
+    assert [name for name in secrets if "sh.helm" not in name] == ["secret/istiod-tls"]
+
+
+def lose_the_ca(cluster, shell, calls):
+    """A rollout of peerd stops at the first new Pod while the CA is away, and ends when the CA is back."""
+
+    def pods(prefix):
+        return [pod for pod in list(cluster.pods.values()) if pod.name.startswith(prefix)]
+
+    (old,) = pods("peerd-")
+    shell.run(f"kubectl scale deployment istiod --namespace {CA_NAMESPACE} --replicas 0")
+    cluster.until(lambda: not pods("istiod-"), "the CA is gone")
+    shell.run(f"kubectl rollout restart deployment peerd --namespace {SYSTEM}")
+    cluster.until(lambda: any("peerd has no certificate" in pod.logs() for pod in pods("peerd-")), "a report")
+    calls()
+    assert [pod for pod in pods("peerd-") if pod.ready] == [old]
+    shell.run(f"kubectl scale deployment istiod --namespace {CA_NAMESPACE} --replicas 1")
+    cluster.until(lambda: old not in pods("peerd-") and cluster.ready("peerd"), "the rollout has ended")
+    cluster.until(partial(is_well, cluster, "istio-remote-peer-west"), "the link is well")
+    calls()

@@ -1,0 +1,139 @@
+"""A whole peerd without a signing key, on real sockets. A second peerd plays the external CA."""
+
+import asyncio
+import time
+
+import msgspec
+import pytest
+import yaml
+
+from peerd.identity import ca_create, local_tokens
+from peerd.identity.ca_bundle import load_bundle
+from peerd.identity.certificate_client import Applicant, CertificateError, ask_over_grpc, request
+from peerd.identity.own_certificate import server_certificate
+from peerd.model.identity import SpiffeId
+from peerd.peering.core.session import PeerState
+from tests.support.builders import cas, manifests
+from tests.support.builders.identities import START, new_root
+from tests.support.builders.kube_objects import SYSTEM
+from tests.support.rigs.peerds import PATIENCE, Cluster
+from tests.support.rigs.ports import unused_ports
+
+
+class Changed(Cluster):
+    def __init__(self, name, root, certificates, **settings):
+        super().__init__(name, root, certificates, unused_ports(1)[0])
+        self.settings = settings
+
+    def config(self):
+        return msgspec.structs.replace(super().config(), **self.settings)
+
+    def token_file(self, namespace, account):
+        file = self.root / f"{account}.token"
+        file.write_text(local_tokens.service_account_token(self._issuer, namespace, account, time.time()))
+        return str(file)
+
+    def problems(self):
+        return " ".join(str(each) for each in self.peerd.snapshot().diagnostics)
+
+
+@pytest.fixture
+async def mesh(tmp_path):
+    """Return the CA of east, east and west. None of them runs yet."""
+    root, certs = new_root(), tmp_path / "certs"
+    ca_create.write_new(certs, ca_create.root_files(root))
+    for name in ("east", "west"):
+        ca_create.write_new(certs / name, cas.cluster_files(root, name, START))
+    now = time.time()
+    served = server_certificate(load_bundle(certs / "east", now), (f"istiod.{SYSTEM}.svc",), now)
+    ca_create.write_new(
+        tmp_path / "xds", {"tls.crt": served.certificate_chain, "tls.key": served.private_key}
+    )
+    address = f"127.0.0.1:{unused_ports(1)[0]}"
+    ca = Changed("east", tmp_path / "ca", certs, xds_addr=address)
+    east = Changed(
+        "east",
+        tmp_path / "east",
+        certs,
+        ca_dir="",
+        ca_addr=address,
+        xds_cert_dir=str(tmp_path / "xds"),
+        istiod_token_file=ca.token_file(SYSTEM, "peerd"),
+        istiod_root_file=str(certs / "root-cert.pem"),
+    )
+    clusters = ca, east, Changed("west", tmp_path / "west", certs)
+    yield clusters
+    for each in clusters:
+        await each.close()
+
+
+async def until(look):
+    async with asyncio.timeout(PATIENCE):
+        while not look():  # noqa: ASYNC110 (peerd has no event for this)
+            await asyncio.sleep(0.05)
+
+
+async def test_peerd_waits_for_its_ca_and_outlives_it(mesh):
+    ca, east, west = mesh
+    east.service("local", 1)
+    east.link("west", west.peer_port)
+    await asyncio.gather(east.start(), west.start())
+    await until(lambda: "peerd has no certificate" in east.problems())
+    assert east.settings["ca_addr"] in east.problems()
+    assert "the external CA has not signed" in east.peerd.snapshot().not_ready
+    assert (await east.ztunnel()).services, "a ztunnel that reaches this replica is served"
+
+    await ca.start()
+    await east.until_peer("west", lambda peer: peer.status.state is PeerState.LIVE)
+    assert not east.peerd.snapshot().not_ready
+    await until(lambda: "certificate" not in east.problems())
+
+    await ca.stop()
+    west.link("east", east.peer_port)
+    await west.until_peer("east", lambda peer: peer.status.state is PeerState.LIVE)
+    assert not [file for file in east.state.rglob("*") if file.is_file() and b"KEY" in file.read_bytes()]
+
+
+async def test_peerd_signs_nothing_and_reports_a_ztunnel_that_asks(mesh):
+    _, east, _ = mesh
+    await east.start()
+    for namespace, account in (("shop", "web"), (SYSTEM, "ztunnel")):
+        assert not [each for each in east.peerd.identity.problems() if "asks peerd" in each.message]
+        applicant = Applicant(
+            SpiffeId("cluster.local", namespace, account),
+            east.bound["--xds-addr"],
+            east.settings["istiod_root_file"],
+            east.token_file(namespace, account),
+            "east",
+            f"istiod.{SYSTEM}.svc",
+        )
+        with pytest.raises(CertificateError, match=f"ask the CA at {east.settings['ca_addr']}"):
+            await request(applicant, ask_over_grpc)
+    await until(lambda: "set caAddress of ztunnel's chart" in east.problems())
+
+
+LISTED = """
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: trust, namespace: istio-system, labels: {peerd.io/trusted-domain: "true"}}
+data: {trustDomain: DOMAIN}
+"""
+
+
+async def test_another_trust_domain_can_call_but_cannot_be_called(mesh):
+    """Only west's peerd signs, so only west's certificates get a placeholder."""
+    ca, east, west = mesh
+    west.settings["trust_domain"] = "west.example"
+    for here, there, domain in ((east, west, "west.example"), (west, east, "cluster.local")):
+        link = yaml.safe_load(manifests.remote_gateway(there.name, ["127.0.0.1"], there.peer_port))
+        link["metadata"].setdefault("annotations", {})["gateway.istio.io/trust-domain"] = domain
+        here.write("link", yaml.safe_dump(link))
+        here.write("trust", LISTED.replace("DOMAIN", domain))
+        here.service(f"of-{here.name}", 1)
+    await asyncio.gather(ca.start(), east.start(), west.start())
+    in_east, in_west = await east.ztunnel(), await west.ztunnel()
+    of_east, of_west = (f"shop/of-{name}.shop.mesh.internal" for name in ("east", "west"))
+    await in_west.until(lambda: bool(in_west.remote(of_east)), PATIENCE, "east's endpoints")
+    await in_east.until(lambda: of_west in in_east.services, PATIENCE, "west's name")
+    assert in_east.remote(of_west) == []
+    assert "our workloads cannot call Pods of west.example" in east.problems()
