@@ -14,7 +14,8 @@ from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.problems import keyed, warning
-from peerd.derive.routing.decision import Ranks, Routing
+from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.ranks import Ranks
 from peerd.derive.routing.remote_endpoints import (
     fill_locality,
     merge_places,

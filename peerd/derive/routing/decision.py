@@ -1,13 +1,13 @@
 """The one decision on where the calls of a name go: each cluster's share, and the reason (decision D60).
 
-Each cluster that has ready endpoints for a name gets a rank (`rank_of`). Only the clusters of the best rank
+Each cluster that has ready endpoints for a name gets a rank (ranks.py). Only the clusters of the best rank
 get new connections, so a name never loses its last way. Our own endpoints always have the best rank. Within a
 rank, draining may reduce a cluster's share. Among the endpoints that remain, ztunnel prefers the nearest.
 
 If the service has annotations that steer its calls, they decide among the clusters that remain (shares.py).
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.exports.summaries import Summaries
@@ -19,10 +19,11 @@ from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed, warning
 from peerd.derive.routing.annotations import Wish
+from peerd.derive.routing.ranks import BEST, DRAINED, FAILING, Ranks, detour_key, rank_of
 from peerd.derive.routing.shares import Candidate, Plan, plan
 from peerd.model.address import Mode, Scope, ServicePorts
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Capacity, FederatedService, count_healthy
+from peerd.model.federation import count_healthy
 from peerd.model.routing import WHOLE, Health, Reason, Route
 from peerd.model.steering import Steering
 
@@ -33,99 +34,12 @@ With this factor, even a quarter of one endpoint's weight is a whole number. It 
 local endpoints, because these always have the weight 1.
 """
 
-# The ranks, from best to worst.
-BEST, _RECOVERING, DRAINED, _STALE, _FAILING, _DRAINED_AND_FAILING = _RANKS = range(6)
-_RANK_OF_HEALTH = {
-    Health.GOOD: BEST,
-    Health.RECOVERING: _RECOVERING,
-    Health.STALE: _STALE,
-    Health.FAILING: _FAILING,
-}
 _REASON_OF_HEALTH = {
     Health.RECOVERING: Reason.RECOVERING,
     Health.STALE: Reason.STALE,
     Health.FAILING: Reason.UNREACHABLE,
 }
 _USUAL = Route()
-
-Offered = Callable[[FederatedService], Iterable[Capacity]]
-"""Returns the endpoints of an imported service that a kind of caller can reach."""
-
-_Sums = Iterable[tuple[tuple[str, int], int]]
-
-
-def rank_of(imported: Import) -> int | None:
-    """Return None if there is no way to the import."""
-    rank = _RANK_OF_HEALTH.get(imported.health)
-    if rank is None or imported.origin.share:
-        return rank
-    return DRAINED if rank < DRAINED else _DRAINED_AND_FAILING
-
-
-def detour_key(key: str) -> str:
-    """Return the resource name of the Service that stands for the peers' waypoints of a name (detours.py).
-
-    No user's name can be the same, because host names have no underscore.
-    """
-    return key.replace("/", "/_waypoints.", 1)
-
-
-def is_detour(key: str) -> bool:
-    return "/_" in key
-
-
-class Ranks:
-    """The capacity of all imports, by the resource name of a name and by rank."""
-
-    def __init__(
-        self,
-        engine: Engine,
-        names: GlobalServices,
-        offered: Offered,
-        callers: str = "callers",
-        refusal: Callable[[Import], Reason | None] = lambda imported: imported.refusal,
-    ) -> None:
-        self.refusal = refusal
-        self.offered = offered
-        # Imports that also serve a local name count once more, under that name.
-        taken_over = engine.derive(
-            f"imports that took a name over, for {callers}",
-            names.taken_over,
-            lambda ctx, key, local: _renamed(ctx.get(names.imports, key), local.key),
-        )
-        imports = (names.imports, taken_over)
-        self.capacity = engine.aggregate(f"capacity for {callers}", imports, self._capacity)
-        # Most readers only ask whether a rank has any capacity, so hide all other changes from them.
-        self._present = engine.view(f"ranks for {callers}", self.capacity, lambda _old, _new: True)
-        self.reduced = engine.aggregate(f"partly drained capacity for {callers}", imports, self._reduced)
-        self.taken = engine.aggregate(f"capacity that draining takes from {callers}", imports, self._taken)
-
-    def has(self, ctx: Context, key: str, ranks: Iterable[int] = _RANKS) -> bool:
-        """Return whether a peer of one of the *ranks* has endpoints for a name."""
-        return any(ctx.get(self._present, (key, rank)) is not None for rank in ranks)
-
-    def _capacity(self, _key: tuple[str, str], imported: Import) -> _Sums:
-        capacity = self._ready(imported)
-        return self._count(imported, rank_of(imported), capacity) if capacity else ()
-
-    def _reduced(self, _key: tuple[str, str], imported: Import) -> _Sums:
-        is_reduced = 0 < imported.origin.share < WHOLE
-        return self._count(imported, rank_of(imported), self._ready(imported)) if is_reduced else ()
-
-    def _taken(self, _key: tuple[str, str], imported: Import) -> _Sums:
-        """Count the lost capacity under the rank that the peer would have without draining."""
-        lost = WHOLE - imported.origin.share
-        rank = _RANK_OF_HEALTH.get(imported.health)
-        return self._count(imported, rank, lost * self._ready(imported)) if lost else ()
-
-    def _count(self, imported: Import, rank: int | None, amount: int) -> _Sums:
-        """Add *amount* to the sum of *rank*, for each name of the import."""
-        if rank is None or self.refusal(imported):
-            return ()
-        return [((key, rank), amount) for key in _keys(imported)]
-
-    def _ready(self, imported: Import) -> int:
-        return count_healthy(self.offered(imported.service))
 
 
 class Routing:
@@ -219,7 +133,7 @@ class Routing:
         if self._serves(ctx, imported, key):
             return True
         # If no peer answers, our probes may be blocked. Do not move calls to peers that are not probed yet.
-        if rank == _FAILING and ctx.get(self._answering, ONLY) is None:
+        if rank == FAILING and ctx.get(self._answering, ONLY) is None:
             return False
         return ranks.has(ctx, key, range(rank))
 
@@ -335,18 +249,6 @@ class Routing:
 def _stays_on_node(info: ServiceInfo) -> bool:
     balancing = info.service.load_balancing
     return balancing is not None and balancing.mode is Mode.STRICT
-
-
-def _renamed(imported: Import | None, key: str) -> Import | None:
-    return None if imported is None else Import(imported.origin, key, imported.service)
-
-
-def _keys(imported: Import) -> Iterator[str]:
-    """Yield the resource names of all names that an import offers endpoints for."""
-    for key in (imported.key, *(f"{imported.service.namespace}/{alias}" for alias in imported.aliases)):
-        yield key
-        if imported.service.waypoint:
-            yield detour_key(key)
 
 
 def _of_all_requests(share: int, untouched: int, taken: int) -> int:

@@ -10,7 +10,8 @@ import msgspec
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.routing.decision import Routing, detour_key
+from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.ranks import detour_key
 from peerd.model.address import GatewayAddress, NamespacedHostname, Port, Service, ServicePorts
 from peerd.model.routing import Reason
 

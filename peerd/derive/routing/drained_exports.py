@@ -12,7 +12,8 @@ from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.problems import keyed, warning
-from peerd.derive.routing.decision import DRAINED, Routing
+from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.ranks import DRAINED
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.routing import Reason

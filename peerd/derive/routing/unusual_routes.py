@@ -8,8 +8,9 @@ from collections.abc import Iterable
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine, Total
-from peerd.derive.routing.decision import Routing, is_detour
+from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.detours import Detours
+from peerd.derive.routing.ranks import is_detour
 from peerd.derive.routing.shares import Plan
 from peerd.model.address import Service
 from peerd.model.federation import count_healthy

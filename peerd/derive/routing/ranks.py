@@ -1,0 +1,109 @@
+"""How healthy each import is, and how many endpoints a name has of each rank (decision D60)."""
+
+from collections.abc import Callable, Iterable, Iterator
+
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.model.federation import Capacity, FederatedService, count_healthy
+from peerd.model.routing import WHOLE, Health, Reason
+
+# The ranks, from best to worst.
+BEST, _RECOVERING, DRAINED, _STALE, FAILING, _DRAINED_AND_FAILING = _RANKS = range(6)
+_RANK_OF_HEALTH = {
+    Health.GOOD: BEST,
+    Health.RECOVERING: _RECOVERING,
+    Health.STALE: _STALE,
+    Health.FAILING: FAILING,
+}
+
+Offered = Callable[[FederatedService], Iterable[Capacity]]
+"""Returns the endpoints of an imported service that a kind of caller can reach."""
+
+_Sums = Iterable[tuple[tuple[str, int], int]]
+
+
+def rank_of(imported: Import) -> int | None:
+    """Return None if there is no way to the import."""
+    rank = _RANK_OF_HEALTH.get(imported.health)
+    if rank is None or imported.origin.share:
+        return rank
+    return DRAINED if rank < DRAINED else _DRAINED_AND_FAILING
+
+
+def detour_key(key: str) -> str:
+    """Return the resource name of the Service that stands for the peers' waypoints of a name (detours.py).
+
+    No user's name can be the same, because host names have no underscore.
+    """
+    return key.replace("/", "/_waypoints.", 1)
+
+
+def is_detour(key: str) -> bool:
+    return "/_" in key
+
+
+class Ranks:
+    """The capacity of all imports, by the resource name of a name and by rank."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        names: GlobalServices,
+        offered: Offered,
+        callers: str = "callers",
+        refusal: Callable[[Import], Reason | None] = lambda imported: imported.refusal,
+    ) -> None:
+        self.refusal = refusal
+        self.offered = offered
+        # Imports that also serve a local name count once more, under that name.
+        taken_over = engine.derive(
+            f"imports that took a name over, for {callers}",
+            names.taken_over,
+            lambda ctx, key, local: _renamed(ctx.get(names.imports, key), local.key),
+        )
+        imports = (names.imports, taken_over)
+        self.capacity = engine.aggregate(f"capacity for {callers}", imports, self._capacity)
+        # Most readers only ask whether a rank has any capacity, so hide all other changes from them.
+        self._present = engine.view(f"ranks for {callers}", self.capacity, lambda _old, _new: True)
+        self.reduced = engine.aggregate(f"partly drained capacity for {callers}", imports, self._reduced)
+        self.taken = engine.aggregate(f"capacity that draining takes from {callers}", imports, self._taken)
+
+    def has(self, ctx: Context, key: str, ranks: Iterable[int] = _RANKS) -> bool:
+        """Return whether a peer of one of the *ranks* has endpoints for a name."""
+        return any(ctx.get(self._present, (key, rank)) is not None for rank in ranks)
+
+    def _capacity(self, _key: tuple[str, str], imported: Import) -> _Sums:
+        capacity = self._ready(imported)
+        return self._count(imported, rank_of(imported), capacity) if capacity else ()
+
+    def _reduced(self, _key: tuple[str, str], imported: Import) -> _Sums:
+        is_reduced = 0 < imported.origin.share < WHOLE
+        return self._count(imported, rank_of(imported), self._ready(imported)) if is_reduced else ()
+
+    def _taken(self, _key: tuple[str, str], imported: Import) -> _Sums:
+        """Count the lost capacity under the rank that the peer would have without draining."""
+        lost = WHOLE - imported.origin.share
+        rank = _RANK_OF_HEALTH.get(imported.health)
+        return self._count(imported, rank, lost * self._ready(imported)) if lost else ()
+
+    def _count(self, imported: Import, rank: int | None, amount: int) -> _Sums:
+        """Add *amount* to the sum of *rank*, for each name of the import."""
+        if rank is None or self.refusal(imported):
+            return ()
+        return [((key, rank), amount) for key in _keys(imported)]
+
+    def _ready(self, imported: Import) -> int:
+        return count_healthy(self.offered(imported.service))
+
+
+def _renamed(imported: Import | None, key: str) -> Import | None:
+    return None if imported is None else Import(imported.origin, key, imported.service)
+
+
+def _keys(imported: Import) -> Iterator[str]:
+    """Yield the resource names of all names that an import offers endpoints for."""
+    for key in (imported.key, *(f"{imported.service.namespace}/{alias}" for alias in imported.aliases)):
+        yield key
+        if imported.service.waypoint:
+            yield detour_key(key)
