@@ -8,6 +8,7 @@ If the service has annotations that steer its calls, they decide among the clust
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.exports.summaries import Summaries
@@ -49,7 +50,8 @@ class Routing:
         answering: has a record while any peer answers our probes.
         is_usable: says whether callers get our own endpoints of a service. By default they do.
 
-    `plans` says what the annotations make of each name that they steer.
+    `plans` says what the annotations make of each name that they steer. `steered` has the keys of the
+    imports in these plans.
     """
 
     def __init__(
@@ -73,6 +75,7 @@ class Routing:
         self.ranks = Ranks(engine, global_services, lambda service: service.capacity)
         self._own = engine.memo("our own part in names", self._find_own)
         self.plans = engine.derive_many("plans of steered names", wishes, self._plans)
+        self.steered = engine.derive_many("imports that plans name", self.plans, _imports_of)
         self.diagnostics = engine.derive_many("steering that has no effect", wishes, self._check)
 
     def own(self, ctx: Context, service: str, key: str) -> Reason:
@@ -85,15 +88,16 @@ class Routing:
         service = ctx.get(names.local_wire, key) or ctx.get(names.wire, key)
         return service is not None and (service.waypoint is not None or bool(service.weighted_waypoints))
 
-    def route(self, ctx: Context, imported: Import, key: str, ranks: Ranks | None = None) -> Route:
-        """Return the route of an import for the name *key*. *ranks* are for other callers than ztunnels."""
-        steered = ctx.get(self.plans, key) if ranks is None else None
+    def route(self, ctx: Context, imported: Import, key: str) -> Route:
+        """Return the route of an import for the name *key*."""
+        steered = ctx.get(self.plans, key)
         if steered is not None and imported.origin.peer in steered.routes:
             return steered.routes[imported.origin.peer].route
-        return self._usual(ctx, imported, key, ranks or self.ranks)
+        return self._usual(ctx, imported, key)
 
-    def _usual(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> Route:
-        """Return the route that the import has without annotations."""
+    def _usual(self, ctx: Context, imported: Import, key: str, ranks: Ranks | None = None) -> Route:
+        """Return the route without annotations. *ranks* are for other callers than ztunnels."""
+        ranks = ranks or self.ranks
         route = self._by_rank(ctx, imported, key, ranks)
         if count_healthy(ranks.offered(imported.service)):
             return route
@@ -123,9 +127,11 @@ class Routing:
         """Return those of *names* whose calls go to the import, and the route that weighs its endpoints.
 
         A Workload has one weight for all its names, so the first name decides. Without a name, the weight has
-        no effect.
+        no effect. A collection that asks for ztunnels must have the keys of imports, and join `steered`. So
+        all other imports need no dependency on `plans`.
         """
-        routes = [(self.route(ctx, imported, name.service, ranks), name) for name in names]
+        find = self.route if ranks is None and ctx.same(self.steered) else partial(self._usual, ranks=ranks)
+        routes = [(find(ctx, imported, name.service), name) for name in names]
         used = [(route, name) for route, name in routes if route.share]
         return used[0][0] if used else _USUAL, [name for _, name in used]
 
@@ -190,7 +196,7 @@ class Routing:
             imported = ctx.get(names.imports, (each.peer, f"{each.namespace}/{each.name}"))
             if imported is None or (key != name.key and not imported.service.waypoint):
                 continue
-            usual = self._usual(ctx, imported, key, self.ranks)
+            usual = self._usual(ctx, imported, key)
             ready = self._ready(ctx, imported)
             if usual.is_called and ready:
                 yield Candidate(
@@ -244,6 +250,10 @@ class Routing:
         if scoped is None or scoped.definition is None:
             return None
         return scoped.info if key.partition("/")[2] in {scoped.definition.host, *scoped.aliases} else None
+
+
+def _imports_of(_ctx: Context, _key: str, steered: Plan) -> dict[tuple[str, str], bool]:
+    return {(peer, steered.service): True for peer in steered.routes if peer}
 
 
 def _stays_on_node(info: ServiceInfo) -> bool:

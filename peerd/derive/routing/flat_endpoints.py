@@ -79,7 +79,9 @@ class FlatEndpoints:
         )
         # All endpoints of a name get their new weight in one batch. Otherwise, a few of them could receive
         # nearly all requests for a moment.
-        self._services = engine.derive("services on our network", imports, self._service)
+        self._services = engine.derive(
+            "services on our network", imports, self._service, joined=(routing.steered,)
+        )
         # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
         candidates = engine.derive("endpoints on our network", imported, self._candidate)
         self._owners = AddressOwners(

@@ -170,7 +170,7 @@ class RemoteEndpoints:
         self._detours = detours
         imports = global_services.imports
         self.wire = engine.derive_many(
-            "remote workloads", imports, self._workloads, joined=(global_services.taken_over,)
+            "remote workloads", imports, self._workloads, joined=(global_services.taken_over, routing.steered)
         )
         # Problems are checked per peer, because all services of a peer have the same problems.
         origins = engine.aggregate("origins of imports", (imports,), _origin)

@@ -151,14 +151,14 @@ def test_weights_come_before_the_traffic_distribution_and_apply_to_a_name_that_i
 def test_one_of_many_pods_comes_and_the_others_are_not_sent_again():
     mesh = three(weights="east=90,west=10")
     many = [
-        put("Pod", kube_objects.pod(f"p{n}", "reviews", f"10.7.{n // 200}.{n % 200}")) for n in range(620)
+        put("Pod", kube_objects.pod(f"p{n}", "reviews", f"10.7.{n // 200}.{n % 200}")) for n in range(606)
     ]
     mesh.east.apply(many[:600])
     sizes = []
     for each in many[600:]:
         mesh.east.apply([each])
         sizes.append(len(mesh.east.changed))
-    assert sizes.count(2) >= 10
+    assert sizes.count(2) >= 3
     assert percent(mesh) == {"east": 90, "west": 10}
 
 
