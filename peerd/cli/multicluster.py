@@ -11,6 +11,7 @@ _HELPS = {
     "unlink": "Delete links, after showing which names will stop resolving.",
     "drain": "Send new connections to other clusters, for maintenance.",
     "check": "Check that clusters are linked, and that their links work now.",
+    "test": "Make real calls between linked clusters.",
 }
 
 _EXAMPLES = """\b
@@ -18,6 +19,7 @@ Examples:
   peerd multicluster expose --contexts east,west
   peerd multicluster link --contexts east,west
   peerd multicluster check --contexts east,west
+  peerd multicluster test --contexts east,west
 """
 
 

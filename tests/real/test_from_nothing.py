@@ -101,6 +101,7 @@ def test_the_tutorial(empty, wheel, tmp_path, source):
 
     assert "Cluster west is ready" in follow("Install the clusters")
     follow("Link them")
+    assert "Passed: 10 steps passed, 0 failed" in follow("Test the links")
     follow("Run the application")
     assert answers(follow("Call it")).keys() == {"east", "west"}
     output = follow("Cut west off")

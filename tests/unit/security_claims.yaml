@@ -131,6 +131,9 @@ If a WorkloadEntry or an endpoint:
   - tests/unit/derive/test_claims.py::test_a_workload_with_an_address_of_others_is_only_reached_through_services
 A ServiceEntry cannot capture a waypoint's:
   - tests/unit/derive/test_claims.py::test_a_service_entry_at_a_waypoints_address_gets_none_of_its_requests
+peerd multicluster test copies:
+  - tests/integration/test_multicluster_test.py::test_a_one_way_link_passes_and_only_the_own_namespace_is_written
+  - tests/unit/operate/connectivity/test_program.py::test_orders_are_not_taken_at_the_address_for_calls
 The commands take a Pod for:
   - tests/unit/operate/test_namespaces.py::test_peerd_is_in_istio_system_unless_an_administrator_says_otherwise
   - tests/unit/operate/test_namespaces.py::test_the_binding_of_the_chart_or_of_kustomize_names_the_namespace

@@ -119,13 +119,13 @@ def _workload(workload: Tree, trees: Sequence[Tree]) -> Iterator[Unready]:
     }
     pods.sort(key=lambda pod: pod["metadata"].get("creationTimestamp", ""), reverse=True)
     for pod in pods[:1]:
-        yield Unready(_name(workload), *_cause(pod, images, trees))
+        yield Unready(_name(workload), *why_not_ready(pod, images, trees))
         return
     refusal = _condition(workload, "ReplicaFailure").get("message") or _last_warning(workload, trees)
     yield Unready(_name(workload), refusal or f"{min(new, ready)} of {wanted} Pods are up to date and ready")
 
 
-def _cause(pod: Tree, images: set[str], trees: Sequence[Tree]) -> tuple[str, bool]:
+def why_not_ready(pod: Tree, images: set[str], trees: Sequence[Tree]) -> tuple[str, bool]:
     """Say why *pod* is not ready, and whether one of *images* cannot be pulled."""
     name, status = pod["metadata"]["name"], pod.get("status", {})
     for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):

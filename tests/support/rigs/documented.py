@@ -16,14 +16,15 @@ PAGES = (
     "docs/by-hand.md",
     "docs/commands.md",
     "docs/explain.md",
+    "docs/test.md",
     "docs/machines.md",
     "docs/migration.md",
     "docs/beside-istiod.md",
 )
 _BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 _TUTORIAL = (
-    "Install the command", "Install the clusters", "Link them", "Run the application", "Call it",
-    "Cut west off", "Bring it back", "Clean up",
+    "Install the command", "Install the clusters", "Link them", "Test the links", "Run the application",
+    "Call it", "Cut west off", "Bring it back", "Clean up",
 )  # fmt: skip
 
 RUN_BY = {
@@ -44,6 +45,7 @@ RUN_BY = {
     ("docs/commands.md", "Take a cluster out for maintenance"): "tests/e2e/test_commands_page.py",
     ("docs/commands.md", "Unlink clusters"): "tests/e2e/test_commands_page.py",
     ("docs/explain.md", "Follow a call"): "tests/integration/test_explain.py",
+    ("docs/test.md", "Run it"): "tests/real/test_multicluster_test.py",
     ("docs/machines.md", "Connect a machine"): "tests/e2e/test_machines_page.py",
     ("docs/machines.md", "Tokens"): "tests/e2e/test_machines_page.py",
     ("docs/machines.md", "List and remove machines"): "tests/e2e/test_machines_page.py",

@@ -1,0 +1,1 @@
+"""`peerd multicluster test`: real calls between clusters, from Pods that the command starts."""

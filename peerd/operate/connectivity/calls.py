@@ -1,0 +1,94 @@
+"""Takes all directions through the steps, and notes the outcomes."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+
+from peerd.operate.connectivity.plan import NEIGHBOUR, Direction
+from peerd.operate.connectivity.pods import NoContactError, Pod
+from peerd.operate.connectivity.report import Outcome, Report, Result, Step
+from peerd.operate.connectivity.steps import LARGE, Figures, StepError, Steps
+
+Explain = Callable[[Direction, StepError], Awaitable[str]]
+"""Returns the cause of a failure, and its fix."""
+
+
+class Calls:
+    """All directions take a step before any takes the next, so that no step falsifies another's figures."""
+
+    def __init__(self, report: Report, explain: Explain, tell: Callable[[str], None]) -> None:
+        self._report = report
+        self._explain = explain
+        self._tell = tell
+
+    async def make(
+        self, directions: Sequence[Direction], pods: Mapping[str, dict[str, Pod]], patience: float
+    ) -> None:
+        """*pods* has the Pods of each source, by cluster and role."""
+        every = [Steps(each, self._report.namespace, pods[each.source.name], patience) for each in directions]
+        self._tell("Calling by name")
+        answering = await self._all(every, Step.NAME, Steps.first_answers, is_preparation=True)
+        # What is measured runs alone, because the directions share gateways.
+        working = [each for each in answering if await self._one(each, Step.NAME, Steps.by_name)]
+        if not working:
+            return
+        self._tell(f"Sending {LARGE >> 20} MiB there and back")
+        for steps in working:
+            await self._one(steps, Step.TRANSFER, Steps.transfer)
+        self._tell("Making a call that a policy denies")
+        await self._all(working, Step.DENIED, Steps.denied)
+
+        self._tell("Failing over to the other cluster")
+        # Clusters of different segments share no name.
+        sharing = [each for each in working if each.direction.source.domain == each.direction.target.domain]
+        sharing = await self._all(sharing, Step.FAILOVER, Steps.before_failover, is_preparation=True)
+        sharing = await self._set_ready(sharing, pods, Step.FAILOVER, ready=False)
+        moved = await self._all(sharing, Step.FAILOVER, Steps.failover)
+        self._tell("Returning")
+        await self._all(await self._set_ready(moved, pods, Step.RETURN, ready=True), Step.RETURN, Steps.back)
+
+    async def _set_ready(
+        self, some: Sequence[Steps], pods: Mapping[str, dict[str, Pod]], step: Step, *, ready: bool
+    ) -> list[Steps]:
+        async def order(steps: Steps) -> Figures:
+            await pods[steps.direction.source.name][NEIGHBOUR].set_ready(ready=ready)
+            return {}
+
+        return await self._all(some, step, order, is_preparation=True)
+
+    async def _all(
+        self,
+        some: Sequence[Steps],
+        step: Step,
+        work: Callable[[Steps], Awaitable[Figures]],
+        *,
+        is_preparation: bool = False,
+    ) -> list[Steps]:
+        """Return the directions that passed."""
+        passed = await asyncio.gather(
+            *(self._one(each, step, work, is_preparation=is_preparation) for each in some)
+        )
+        return [each for each, has_passed in zip(some, passed, strict=True) if has_passed]
+
+    async def _one(
+        self,
+        steps: Steps,
+        step: Step,
+        work: Callable[[Steps], Awaitable[Figures]],
+        *,
+        is_preparation: bool = False,
+    ) -> bool:
+        direction = steps.direction
+        outcomes = self._report.directions[direction.source.name, direction.target.name]
+        try:
+            figures = await work(steps)
+        except NoContactError as error:
+            outcomes[step] = Outcome(Result.UNKNOWN, seen=str(error))
+        except StepError as error:
+            self._tell(f"  {direction}: failed; looking for the cause")
+            outcomes[step] = Outcome(Result.FAILED, seen=str(error))  # stays if Ctrl-C comes now
+            outcomes[step] = Outcome(Result.FAILED, {}, str(error), await self._explain(direction, error))
+        else:
+            if not is_preparation:
+                outcomes[step] = Outcome(Result.PASSED, figures)
+            return True
+        return False

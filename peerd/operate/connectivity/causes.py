@@ -1,0 +1,31 @@
+"""Finds the cause of a failed step with `peerd explain`, while the test's Pods still exist."""
+
+from peerd.explain.facts import Call
+from peerd.explain.hops import Step
+from peerd.kube.base import ApiError, ApiUnreachableError
+from peerd.operate.connectivity.plan import Direction
+from peerd.operate.connectivity.steps import StepError
+from peerd.operate.errors import explain
+from peerd.operate.explain import explain_call
+
+
+async def cause_of(namespace: str, direction: Direction, error: StepError) -> str:
+    source, target = direction.source.side.cluster, direction.target.side.cluster
+    call = Call(error.call.host, error.call.port, namespace, error.call.pod)
+    try:
+        # The Pods have passed their probes, so their programs listen.
+        explanation, _ = await explain_call(call, source, [target], connect=False)
+    except (ApiError, ApiUnreachableError) as problem:
+        return f"The cause is not known: {explain(problem)}."
+    notes = "".join(f" Note: {note}." for note in explanation.notes)
+    if error.call.is_denied:
+        is_faulty = explanation.decisive is None or explanation.decisive.step is not Step.POLICY
+    else:
+        is_faulty = explanation.fails
+    if is_faulty:
+        return explanation.verdict + notes
+    hint = error.hint or (
+        f"Run `peerd multicluster check`, and read the logs of the ztunnels in {direction.source.name} and of"
+        f" the gateway and the ztunnels in {direction.target.name}."
+    )
+    return f"`peerd explain` finds no fault. {hint}{notes}"

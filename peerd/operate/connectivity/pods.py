@@ -1,0 +1,81 @@
+"""Gives orders to the test's Pods (program.py), through port-forwards."""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Protocol
+
+import aiohttp
+import msgspec
+
+from peerd.model.record import Record
+from peerd.operate.clusters import Cluster
+from peerd.operate.connectivity.objects import ORDERS
+from peerd.operate.port_forward import PortForward
+
+SILENT_SECONDS = 5.0
+"""A call fails if nothing moves for this long."""
+
+_ORDER_SECONDS = 120.0  # enough for the large transfer at about 1 Mbit/s
+_CONNECTIONS = 8  # to one Pod; each is a connection through the API server
+
+
+class NoContactError(Exception):
+    """A Pod did not take an order. That says nothing about the mesh."""
+
+
+class Answer(Record, frozen=True):
+    """The result of a call: who answered and how fast, or else an `error`.
+
+    `refused` says that the other side closed the connection, as ztunnel does for a denied call.
+    """
+
+    by: str = ""
+    seconds: float = 0.0
+    error: str = ""
+    refused: bool = False
+
+
+class Pod(Protocol):
+    """Both methods raise NoContactError."""
+
+    async def call(self, host: str, port: int, size: int = 1) -> Answer:
+        """Let the Pod send *size* bytes over a new connection, and read them back."""
+
+    async def set_ready(self, *, ready: bool) -> None:
+        """Let the Pod pass or fail its readiness probe. It goes on answering calls."""
+
+
+class _ForwardedPod:
+    def __init__(self, name: str, forward: PortForward, session: aiohttp.ClientSession) -> None:
+        self._name = name
+        self._forward = forward
+        self._session = session
+
+    async def call(self, host: str, port: int, size: int = 1) -> Answer:
+        return await self._order("call", host=host, port=port, size=size, patience=SILENT_SECONDS)
+
+    async def set_ready(self, *, ready: bool) -> None:
+        await self._order("ready", ready=ready)
+
+    async def _order(self, what: str, **order: object) -> Answer:
+        try:
+            async with self._session.post(
+                f"http://127.0.0.1:{self._forward.port}/{what}", json=order
+            ) as response:
+                return msgspec.json.decode(await response.read(), type=Answer)
+        except TimeoutError as error:
+            raise NoContactError(f"{self._name} has not finished in {_ORDER_SECONDS:.0f} s") from error
+        except (aiohttp.ClientError, OSError, msgspec.DecodeError) as error:
+            raise NoContactError(f"{self._name} takes no orders: {self._forward.error or error}") from error
+
+
+@asynccontextmanager
+async def reach(cluster: Cluster, namespace: str, name: str) -> AsyncIterator[Pod]:
+    async with (
+        PortForward(cluster.credentials, namespace, name, ORDERS) as forward,
+        aiohttp.ClientSession(
+            connector=aiohttp.TCPConnector(limit=_CONNECTIONS),
+            timeout=aiohttp.ClientTimeout(sock_read=_ORDER_SECONDS),
+        ) as session,
+    ):
+        yield _ForwardedPod(f"Pod {namespace}/{name} in context {cluster.context}", forward, session)

@@ -1,0 +1,37 @@
+"""What ztunnels make of the policies of `peerd multicluster test`."""
+
+import pytest
+
+from peerd.model.address import Workload
+from peerd.operate.connectivity.objects import contents
+from peerd.operate.connectivity.plan import linked_directions
+from tests.support.oracles.ztunnel_admission import Caller, lets_in
+from tests.support.rigs.clusters import namespace
+from tests.support.rigs.derived import diagnostics
+from tests.support.rigs.worlds import from_scratch
+from tests.unit.derive.builders import manifest
+from tests.unit.derive.test_mesh import config_map
+from tests.unit.operate.connectivity.members import member
+
+
+@pytest.mark.parametrize("mesh_wide", [None, {}, {"rules": [{}]}], ids=["none", "deny-all", "allow-all"])
+@pytest.mark.parametrize(
+    ("theirs", "ours"), [("cluster.local",) * 2, ("east.example", "west.example"), ("cluster.local", "acme")]
+)
+def test_only_the_client_may_call_the_guarded_port(theirs, ours, mesh_wide):
+    east, west = member("east", "west", trust_domain=theirs), member("west", trust_domain=ours)
+    objects = [namespace("shop"), config_map(f"trustDomain: {ours}")]
+    for resource, tree in contents(west, linked_directions([east, west]), "shop", ()):
+        if resource.kind == "AuthorizationPolicy":
+            objects.append(manifest(resource.kind, tree["metadata"]["name"], tree["spec"]))
+    if mesh_wide is not None:
+        objects.append(manifest("AuthorizationPolicy", "all", mesh_wide, namespace="istio-system"))
+    seen = from_scratch(objects)
+
+    def admits(account, port):
+        caller = Caller(theirs, "shop", account, port=port)
+        return lets_in(Workload("u", "server", "shop"), seen.parts["policies"], caller)
+
+    calls = [(account, port) for account in ("client", "neighbour") for port in (8080, 8081)]
+    assert [call for call in calls if not admits(*call)] == [("neighbour", 8081)]
+    assert not [each for each in diagnostics(seen) if each.object.startswith("AuthorizationPolicy/shop")]
