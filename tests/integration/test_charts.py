@@ -30,6 +30,7 @@ OTHER: dict[str, Any] = {
     "trustDomain": "east.local",
     "caAddress": "istio-csr.cert-manager.svc:443",
     "xdsSecret": "peerd-tls",
+    "trustedDomains": ["west.local"],
     "clusterDomain": "east.example",
     "revision": "canary",
     "fixedUser": False,

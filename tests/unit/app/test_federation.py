@@ -210,7 +210,7 @@ async def test_a_trust_domain_that_the_mesh_has_left_is_no_longer_accepted(tmp_p
     own = SpiffeId("old.example", "istio-system", "peerd")
     east = East(tmp_path, linking="automatic", linking_allow=("*", "west=third.example", "north=*"))
     streams = OpenStreams(None, frozenset, None)
-    east.begin(lambda: own, PeerInfo("east", "east-net", "old.example", "lineage"), None, streams)
+    east.begin(lambda: own, PeerInfo("east", "east-net", "old.example", "lineage"), None, streams, set)
     own = msgspec.structs.replace(own, trust_domain="new.example")
     try:
         assert east.accepted_identities() == (
