@@ -283,7 +283,7 @@ class Publishing:
 
     def _lease_changed(self, held: bool) -> None:  # noqa: FBT001 (a callback with one meaning)
         if held:
-            self.writer.wake()
+            self.writer.wake(inherited=self.lease.is_inherited)
             self._changed.set()
 
     def _notice(self, notice: Notice) -> None:

@@ -110,6 +110,8 @@ class Lease:
         self._seen_duration = 0.0  # how long after `_seen_at` the holder may rely on the Lease
         self.holder = ""
         """The last known holder; empty if there is none."""
+        self.is_inherited = False
+        """Whether another process has held the Lease before this one."""
 
     def remaining(self) -> float:
         return max(0.0, self._until - self._clock.monotonic())
@@ -184,6 +186,7 @@ class Lease:
         transitions = int(spec.get("leaseTransitions") or 0) + int(acquired)
         await self._replace(lease, {**spec, **self._spec(transitions, acquired=acquired)})
         if acquired:
+            self.is_inherited = True
             log.info("lease_taken", lease=f"{self._namespace}/{self._name}", before=holder or None)
         self.holder = self.identity
         return True

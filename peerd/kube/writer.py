@@ -8,7 +8,8 @@ writer:
 - writes only while this replica holds the Lease (`Permit`), so every replica may make the same requests
 - deletes an object only on request (`ensure(ref, None)`), and only if peerd generated it and its uid is
   unchanged; `unrequested` lists the generated objects for which there is no request
-- reverts and reports edits by others, but does not touch an object that someone else created
+- reverts and reports edits by others, but does not touch an object that someone else created; what another
+  replica wrote is no edit
 - retries a failed write and waits longer each time; a slow or failed write delays no other object
 - limits writes per second, in total (`KUBE_WRITES`) and for each object (`OBJECT_WRITES`)
 
@@ -17,6 +18,7 @@ the limits.
 """
 
 import asyncio
+import math
 import random
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -40,6 +42,8 @@ from peerd.model.retry import TokenBucket, retry_wait
 
 OBJECT_WRITE_SECONDS = 10.0
 """Seconds between two writes of one object, once the object has used up its burst of OBJECT_WRITES writes."""
+
+_HANDOVER_SECONDS = 5.0  # how long watches may still report writes of the previous holder of the permit
 
 
 class Writer:
@@ -74,6 +78,7 @@ class Writer:
         self._transitioned = transitioned
         self._owns = owns
         self._items: dict[Ref, ManagedObject] = {}
+        self._alone_from = -math.inf  # changes that are seen earlier may come from another replica
         self._queue = WriteQueue()
         self._overload = Overload(clock, source)
         self._limit = TokenBucket(KUBE_WRITES.value, 2 * KUBE_WRITES.value, clock.monotonic())
@@ -148,8 +153,10 @@ class Writer:
 
     # -- running -----------------------------------------------------------------------------------------
 
-    def wake(self) -> None:
-        """Resume writing. Call this method when this replica gets the permit."""
+    def wake(self, *, inherited: bool = False) -> None:
+        """Resume writing. Call this when this replica gets the permit, *inherited* from another or not."""
+        if inherited:
+            self._alone_from = self._clock.monotonic() + _HANDOVER_SECONDS
         self._queue.wake.set()
 
     async def idle(self) -> None:
@@ -309,6 +316,8 @@ class Writer:
     # -- bookkeeping -------------------------------------------------------------------------------------
 
     def _follow(self, item: ManagedObject, step: Step) -> None:
+        if item.edits and (self._permit.remaining() <= 0 or self._clock.monotonic() < self._alone_from):
+            item.edits = ()
         if step is Step.WRITE:
             self._enqueue(item)
         elif step is Step.DONE:

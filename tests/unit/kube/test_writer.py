@@ -115,6 +115,26 @@ async def test_a_manual_edit_is_undone_and_reported(rig, edit, field):
     assert field in rig.notices[0].message
 
 
+@pytest.mark.parametrize("is_late", [False, True])
+async def test_what_the_previous_holder_wrote_is_no_edit(rig, is_late):
+    """Replicas may differ for a moment. The watch may report the other's last write after the handover."""
+    await rig.ensure(entry(), 60)
+    rig.permitted, rig.lagging = 0.0, is_late
+    rig.api.put(
+        "serviceentries", rig.api.get("serviceentries", "shop", REF.name) | {"spec": {"hosts": ["a"]}}
+    )
+    await rig.work(60)
+    rig.permitted = 9.0
+    rig.writer.wake(inherited=True)
+    await rig.work(1)
+    rig.catch_up()
+    await rig.work(60)
+    assert (rig.spec(), rig.reported) == (entry()["spec"], [])
+    rig.api.drop("serviceentries", "shop", REF.name)
+    await rig.work(60)
+    assert rig.reported == [(NoticeKind.REVERTED, str(REF))]
+
+
 async def test_a_name_that_a_user_has_taken_is_checked_now_and_then(rig):
     rig = Rig(watch=False)
     rig.api.put("serviceentries", of_a_user("u"))
