@@ -111,8 +111,7 @@ KUBE_WRITE_S = Limit("kube_write_seconds", 35, "s",
     "A webhook may take 30 s. A write ends earlier if this replica loses the Lease.")
 STATUS_NAMES = Limit("status_names", 20, "names",
     "Further names are counted, but not listed.",
-    "The status of a Service lists the clusters that export it, and those of its workloads that are outside"
-    " the mesh.")
+    "The status of a Service lists the clusters that export it.")
 STATUS_MESSAGE_CHARACTERS = Limit("status_message_characters", 1_024, "characters",
     "The message is cut.",
     "Applies to one condition or Event. An API server refuses an Event with a longer message.")

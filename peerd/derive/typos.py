@@ -1,4 +1,4 @@
-"""Diagnostics for labels and annotations that have no effect because of a typing error.
+"""Diagnostics for labels and annotations that have no effect because of a typing error, or a wrong place.
 
 Only labels that would otherwise fail silently are checked here. Others, such as `solo.io/service-scope`, are
 checked where they are read.
@@ -15,6 +15,7 @@ from peerd.derive.names import scope
 from peerd.derive.names.global_names import DISTRIBUTIONS
 from peerd.derive.problems import warning
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.kube.core import Service
 from peerd.model.kube.meta import Annotations, KubeObject
 from peerd.model.record import Record
 
@@ -46,6 +47,16 @@ _KNOWN = (
     *_ANNOTATIONS,
     *_VALUES,
 )
+_LABELS, _NOTES = "metadata.labels", "metadata.annotations"
+_PLACES = dict.fromkeys((*_ANNOTATIONS, "networking.istio.io/exportTo"), _NOTES) | dict.fromkeys(
+    (
+        scope.SCOPE, scope.TAKEOVER, "istio.io/global", labels.DATAPLANE_MODE, labels.NETWORK,
+        labels.USE_WAYPOINT, labels.USE_WAYPOINT_NAMESPACE, labels.CANARY, labels.CANARY_NAMESPACE,
+        labels.WAYPOINT_FOR, labels.INGRESS_USE_WAYPOINT, labels.AUTO_ALLOCATE,
+    ),
+    _LABELS,
+)  # fmt: skip
+"""Where each name has its effect."""
 # Labels that belong to other projects but resemble a label that peerd reads.
 _FOREIGN = {"gateway.networking.k8s.io/gateway-class-name"}
 
@@ -56,20 +67,25 @@ _SIMILARITY = 0.92
 def find_typos(where: str, obj: KubeObject) -> tuple[Diagnostic, ...]:
     known = obj.metadata.annotations
     annotations = known if isinstance(known, dict) else dict(zip(_ANNOTATIONS, astuple(known), strict=True))
-    return (
-        *_check(where, "metadata.labels", obj.metadata.labels),
-        *_check(where, "metadata.annotations", annotations),
-    )
+    written = {_LABELS: obj.metadata.labels, _NOTES: annotations}
+    if isinstance(obj, Service) and scope.SCOPE in obj.spec.selector:
+        written["spec.selector"] = {scope.SCOPE: obj.spec.selector[scope.SCOPE]}
+    return tuple(problem for place in written for problem in _check(where, place, written))
 
 
-def _check(where: str, place: str, pairs: Mapping[str, str]) -> Iterator[Diagnostic]:
-    for name, value in pairs.items():
+def _check(where: str, place: str, written: Mapping[str, Mapping[str, str]]) -> Iterator[Diagnostic]:
+    for name, value in written[place].items():
         if "/" not in name or not value:
             continue
-        field = f"{place}[{name}]"
-        if intended := _intended_name(name):
-            fix = f"write {intended}, if you mean that"
+        field, intended = f"{place}[{name}]", _intended_name(name)
+        home = _PLACES.get(intended or name, place)
+        if intended:
+            fix = f"write {intended}{'' if home == place else f' under {home}'}, if you mean that"
             yield warning(where, field, "is not a name that peerd reads", fix)
+        elif home != place:
+            if written[home].get(name) != value:  # some charts write each pair in both places
+                text = f"has no effect here: it is {'a label' if home == _LABELS else 'an annotation'}"
+                yield warning(where, field, text, f"move it to {home}")
         elif (valid := _VALUES.get(name)) is not None:
             words = valid.words if valid.case_sensitive else [word.lower() for word in valid.words]
             if (value if valid.case_sensitive else value.lower()) not in words:

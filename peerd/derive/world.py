@@ -21,8 +21,11 @@ from typing import Any
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.commit import Commit
 from peerd.derive.exports.audiences import Audiences
+from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.flat_exports import FlatExports
+from peerd.derive.exports.obstacles import Obstacles, is_exported
 from peerd.derive.exports.own_peer_info import OwnPeerInfo
+from peerd.derive.exports.refusals import Refusals
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.exports.ways_round import WaysRound
 from peerd.derive.gateways.gateway_config import GatewayConfig
@@ -85,6 +88,7 @@ class World:
         self._derive_workloads()
         self._export()
         self._route()
+        self._find_obstacles()
         self._configure_gateways()
         if settings.generate is Generate.NOTHING:
             self._commit_as("takeovers", self.global_services.takeovers)
@@ -224,7 +228,7 @@ class World:
 
     def _derive_workloads(self) -> None:
         engine, settings, inputs, mesh = self.engine, self._settings, self.inputs, self.mesh
-        policies = Policies(
+        self._policies = policies = Policies(
             engine,
             revision=settings.revision,
             mesh=mesh,
@@ -316,7 +320,7 @@ class World:
         self._commit_as("segment_flat_exports", flat.segment)
         self._commit_as("chosen_flat_exports", flat.chosen)
         self._commit_as("importers", audiences.importers)
-        self._report(self._exports.diagnostics, *audiences.diagnostics)
+        self._report(*audiences.diagnostics)
 
     def _route(self) -> None:
         engine, settings, inputs, names = self.engine, self._settings, self.inputs, self.global_services
@@ -393,6 +397,38 @@ class World:
         self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
         self._report(*wishes.diagnostics, calls.routing.diagnostics)
 
+    def _find_obstacles(self) -> None:
+        engine = self.engine
+        scoped = engine.filter("exported services", (self.global_services.scoped,), is_exported)
+        kinds = EndpointKinds(
+            engine,
+            workloads=self.local_workloads,
+            without_ztunnel=self._exports.without_ztunnel,
+            pods=self.inputs.pods,
+            endpoints=self.endpoints,
+        )
+        refusals = Refusals(
+            engine,
+            mesh=self.mesh,
+            scoped=scoped,
+            endpoints=kinds,
+            policies=self._policies.wire,
+            peers=self._peers.table,
+        )
+        self._obstacles = Obstacles(
+            engine,
+            mesh=self.mesh,
+            namespaces=self.inputs.namespaces,
+            scoped=scoped,
+            summaries=self._exports,
+            endpoints=kinds,
+            refusals=refusals,
+            sidecar_port=self._info.sidecar_port,
+            is_imported=self._calls.routing.ranks.has,
+            waypoints_know_names=self._settings.generate.waypoints_know_names,
+        )
+        self._report(*self._obstacles.diagnostics)
+
     def _configure_gateways(self) -> None:
         own = GatewayConfig(
             self.engine,
@@ -426,8 +462,7 @@ class World:
             global_services=names,
             routing=self._calls.routing,
             unusual=self._calls.unusual.by_name,
-            without_ztunnel=self._exports.without_ztunnel,
-            sidecar_port=self._info.sidecar_port,
+            obstacles=self._obstacles.table,
         )
         generation = Generation(
             engine,

@@ -1,6 +1,7 @@
 """The first hop: is the caller in the mesh?"""
 
 from peerd.derive import labels
+from peerd.derive.labels import DATAPLANE_MODE
 from peerd.derive.local.pod_facts import pod_uid
 from peerd.explain.facts import Call, Tree, dig
 from peerd.explain.hops import Hop, Result, Step
@@ -10,7 +11,6 @@ from peerd.model.address import NetworkMode, TunnelProtocol, Workload
 from peerd.model.identity import SpiffeId
 from peerd.model.record import Record
 
-DATAPLANE_MODE = "istio.io/dataplane-mode"
 NO_ZTUNNEL_FIX = "see the Pods of the DaemonSet ztunnel, and whether it tolerates the node's taints"
 
 

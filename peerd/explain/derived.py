@@ -29,6 +29,7 @@ from peerd.xds.core.address import address_payload
 from peerd.xds.core.authorization import policy_payload
 
 _OWN_ID = re.compile(r"(\S+) \(this cluster\)")
+_EXPORTERS = re.compile(r"(?:served by clusters|no usable endpoint in) ([^;]+)")
 _CALLED = re.compile(r" go to ([^;]+)")
 _HERE = "this cluster"
 _STEERED = "the annotations in cluster"  # then the status lists only the clusters that get calls
@@ -152,7 +153,7 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
     exporters = _names(dig(entry, "metadata", "annotations", CLUSTERS) or "")
     status, federated = condition(tree, ROUTED), condition(tree, FEDERATED).get("message", "")
     if status and (entry is not None or service.hostname in federated):
-        exporters = exporters or _names(federated.partition(" clusters ")[2].partition(";")[0])
+        exporters = exporters or _names(", ".join(_EXPORTERS.findall(federated)))
         match = _CALLED.search(status["message"])
         called = () if match is None else _names(match[1])
         scopes = () if service.load_balancing is None else service.load_balancing.routing_preference

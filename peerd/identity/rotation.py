@@ -6,7 +6,7 @@ from enum import IntEnum
 
 from peerd.limits import DESCRIBED_ROOTS, hit
 from peerd.model.federation import Root, Trust
-from peerd.model.printable import moment
+from peerd.model.printable import moment, some
 from peerd.model.record import Record
 
 
@@ -219,8 +219,3 @@ def _is_new(members: Iterable[Member], root: Root, in_use: Iterable[Root]) -> bo
     # No peerd was running when the roots changed, so the `since` times do not show which root is new. Assume
     # that the newer root expires later.
     return all(root.not_after > each.not_after for each in in_use if each.trust_domain == root.trust_domain)
-
-
-def some(names: Sequence[str]) -> str:
-    more = [f"{len(names) - 3} more"] if len(names) > 3 else []
-    return ", ".join([*names[:3], *more])

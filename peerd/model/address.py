@@ -97,7 +97,7 @@ class AppProtocol(IntEnum):
     TLS = 5
 
 
-class Port(Record, frozen=True):
+class Port(Record, frozen=True, order=True):
     """A port of a service and the workload port behind it."""
 
     service_port: int
@@ -252,7 +252,7 @@ class ApplicationTunnel(Record, frozen=True):
     port: int = 0
 
 
-class ServicePorts(Record, frozen=True, cache_hash=True):
+class ServicePorts(Record, frozen=True, order=True, cache_hash=True):
     """A service that a workload serves, and the workload's ports for that service."""
 
     service: str  # the resource name, `<namespace>/<hostname>`

@@ -7,6 +7,7 @@ from peerd.model.address import AppProtocol, GatewayAddress, IPFamilies, Localit
 from peerd.model.audience import Audience, Visibility
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.obstacles import Obstacle
 from peerd.model.record import Record
 from peerd.model.routing import ClusterRoute, Effect, Health, Reason
 from peerd.model.steering import Steering
@@ -103,18 +104,18 @@ class FederatedService(Record, frozen=True):
 
 
 class FederatedName(Record, frozen=True):
-    """Which clusters serve a global name, for status and debug pages."""
+    """Which clusters serve a global name, for the status of its Service."""
 
     service: str  # `<namespace>/<name>`
     host: str
     own: bool  # whether our cluster exports the service
     clusters: tuple[str, ...]  # other clusters that export it, sorted; at most STATUS_NAMES of them
     others: int  # the number of all other clusters that export it
-    # Other clusters cannot reach the Pods of these local Deployments (or similar owners):
-    outside: tuple[str, ...] = ()  # because they are not in the mesh
-    sidecars: tuple[str, ...] = ()  # because they have a sidecar
-    # Whether the Pods in `sidecars` are still reachable from sidecars and ingress gateways of other clusters.
-    passthrough: bool = False
+    obstacles: tuple[Obstacle, ...] = ()  # between other clusters and our endpoints, the worst first
+    # Clusters that export the service, but have no usable endpoint:
+    idle_here: bool = False
+    idle: tuple[str, ...] = ()  # other clusters, sorted; at most STATUS_NAMES of them
+    more_idle: int = 0
     # Where calls from this cluster go:
     here: bool = False  # our own endpoints get calls
     called: tuple[str, ...] = ()  # other clusters that get calls, sorted; at most STATUS_NAMES of them

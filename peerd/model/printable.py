@@ -1,7 +1,8 @@
-"""Escape text that comes from users, callers and peers, so that the text cannot control a terminal."""
+"""Show text from users, callers and peers: so that it cannot control a terminal, and in short lists."""
 
 import datetime as dt
 import re
+from collections.abc import Sequence
 
 import msgspec
 
@@ -9,6 +10,7 @@ import msgspec
 # control a terminal: DEL, the C1 control characters, line separators, and marks that change the writing
 # direction.
 _CONTROL_IN_JSON = re.compile(rb"\x7f|\xc2[\x80-\x9f]|\xe2\x80[\x8e\x8f\xa8-\xae]|\xe2\x81[\xa6-\xa9]")
+_LISTED = 3
 
 
 def printable(text: str, keep: str = "") -> str:
@@ -39,3 +41,9 @@ def moment(seconds: float) -> str:
         return f"{dt.datetime.fromtimestamp(seconds, dt.UTC):%Y-%m-%d %H:%M:%S} UTC"
     except (OverflowError, ValueError, OSError):  # another cluster sent an invalid time
         return "an unknown time"
+
+
+def some(names: Sequence[str], total: int = 0) -> str:
+    """List the first few *names*, and count the others. Pass the *total* if *names* are only the first."""
+    more = (total or len(names)) - _LISTED
+    return ", ".join(names[:_LISTED]) + (f" and {more:,} more" if more > 0 else "")

@@ -63,6 +63,11 @@ class Reason(StrEnum):
         """The end of a sentence that begins with the cluster's name."""
         return _TEXTS[self]
 
+    @property
+    def is_of_pods(self) -> bool:
+        """Whether the reason comes and goes with the cluster's Pods."""
+        return self in {Reason.NO_ENDPOINTS, Reason.FEW_READY}
+
 
 _TEXTS = {
     Reason.SERVING: "serves it",

@@ -53,7 +53,9 @@ ADVICE: dict[str, Advice] = {
         "The status of the link's Gateway says what is missing, or when calls will work.", "trust"
     ),
     "imports": Advice("Correct the refused resources in the peer's cluster. `/debug/peers` lists them all."),
-    "services": Advice("Look at the Pods, and at `kubectl describe service` in each cluster.", "services"),
+    "services": Advice(
+        "In each cluster, read the condition Reachable: `kubectl get service NAME -o yaml`.", "services"
+    ),
     "services-unreachable": Advice("The cluster's row under Peers says what does not answer.", "calls"),
     "services-stale": Advice("The cluster's row under Peers says why the cluster does not answer.", "peers"),
     "conflict": Advice(

@@ -36,7 +36,7 @@ from peerd.publish.generated_manifests import (
     order_of,
     ref_of,
 )
-from peerd.publish.service_conditions import serving_clusters
+from peerd.publish.service_conditions import list_clusters
 
 
 class _LiveEntry(Record, frozen=True):
@@ -270,8 +270,8 @@ def _live_entry(tree: Mapping[str, Any]) -> _LiveEntry:
 
 
 def _clusters(name: FederatedName | None) -> str:
-    """Faults are not marked here: istiod would be busy with these entries just when calls must move."""
-    return "" if name is None else ", ".join(serving_clusters(msgspec.structs.replace(name, unusual=())))
+    """List all exporters, whatever their state. Otherwise istiod would be busy just when calls must move."""
+    return "" if name is None else list_clusters(name.clusters, name.others)
 
 
 def _keep(spec: dict[str, Any], live: _LiveEntry) -> None:

@@ -3,13 +3,15 @@
 The conditions contain no counts or Pod names, so they do not change while Pods come and go.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from peerd.derive.exports.obstacles import OF_OBSTACLE
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.derive.names.service_exports import FAILED, MISSING, TYPE
 from peerd.limits import STATUS_NAMES, hit
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
+from peerd.model.obstacles import NO_READY_POD, Cause, Obstacle
 from peerd.model.routing import REFUSALS, Effect, Reason
 from peerd.publish.conditions import Condition, false, problem, true
 
@@ -22,6 +24,8 @@ CONFLICT = "Conflict"
 
 NO_WAY = "NoWay"
 """The reason of a name whose calls fail because of a fault on the way to its endpoints."""
+
+WAITING = "Waiting"
 
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, CONFLICT)
 
@@ -45,7 +49,7 @@ def service_conditions(
     stale: Collection[str],
     *,
     external: bool = False,
-    waypoints_help: bool = True,
+    is_new: bool = False,
 ) -> tuple[Condition, ...]:
     """Return all conditions of one Service. There are none if it has no global names and no problems.
 
@@ -55,7 +59,7 @@ def service_conditions(
         diagnostics: the problems of the Service, each under the key that derivation gave it.
         stale: clusters that are marked as stale.
         external: whether the Service has the type ExternalName.
-        waypoints_help: whether a waypoint lets other clusters reach Pods that have a sidecar.
+        is_new: whether the Service has only just got its names.
     """
     topics = _by_topic(diagnostics)
     conditions: list[Condition] = []
@@ -63,15 +67,12 @@ def service_conditions(
         conditions.append(_federated(cluster, names, stale, external=external))
     routed = _routed(names)
     if any(name.own for name in names):
-        reachable = _reachable(names, topics.get("waypoint", ()), waypoints_help=waypoints_help)
-        if routed is not None and routed.reason == NO_WAY and reachable.status == "True":
-            reachable = false(REACHABLE, NO_WAY, routed.message)  # users read this condition as "calls work"
-        conditions += [_conflict(topics.get("conflict", ())), reachable]
+        conditions += [_conflict(topics.get("conflict", ())), _reachable(names, routed)]
     if routed is not None:
         conditions.append(routed)
     if "takeover" in topics:
         conditions.append(false(TAKEOVER, "Refused", _text(topics["takeover"])))
-    return (*conditions, *problem(topics.get("", ())))
+    return (*(map(_waiting, conditions) if is_new else conditions), *problem(topics.get("", ())))
 
 
 def export_conditions(
@@ -92,22 +93,38 @@ def export_conditions(
     name = next((name for name in names if name.own and name.host.endswith(f".{DOMAIN}")), None)
     if name is None:
         return valid, false("Ready", "Pending", "the Service is not exported yet")
-    clusters = ", ".join([f"{cluster} (this cluster)", *serving_clusters(name, stale)])
-    ready = true("Ready", "Exported", f"{name.host} is served by clusters {clusters}")
+    ready = true("Ready", "Exported", _served_by(name.host, name, cluster, stale))
     return valid, ready, _conflict(topics.get("conflict", ())), *problem(topics.get("", ()))
 
 
-def serving_clusters(name: FederatedName, stale: Collection[str] = ()) -> list[str]:
-    """Return the other clusters that serve *name*. A long list ends with "N more"."""
-    faults = {each.cluster: each.route.reason for each in name.unusual if each.route.reason in _MARKED}
-    others = [
-        f"{cluster} ({faults.get(cluster, 'stale')})" if cluster in faults or cluster in stale else cluster
-        for cluster in name.clusters
-    ]
-    if name.others > len(others):
+def list_clusters(clusters: Iterable[str], total: int) -> str:
+    """List *clusters*, which are the first of *total*. A long list ends with "N more"."""
+    listed = list(clusters)
+    if total > len(listed):
         hit(STATUS_NAMES)
-        others.append(f"{name.others - len(others)} more")
-    return others
+        listed.append(f"{total - len(listed)} more")
+    return ", ".join(listed)
+
+
+def _served_by(hosts: str, name: FederatedName, cluster: str, stale: Collection[str]) -> str:
+    """Only a cluster with a usable endpoint serves a name. The other exporters are listed apart."""
+    marks = dict.fromkeys((each for each in name.clusters if each in stale), "stale")
+    marks |= {each.cluster: each.route.reason for each in name.unusual if each.route.reason in _MARKED}
+    serving = [
+        f"{each} ({marks[each]})" if each in marks else each
+        for each in name.clusters
+        if each not in name.idle
+    ]
+    idle = list(name.idle)
+    more_serving = name.others - len(serving) - len(idle) - name.more_idle
+    if name.own:
+        (idle if name.idle_here else serving).insert(0, f"{cluster} (this cluster)")
+    text = f"{hosts} is served by no cluster"
+    if serving or more_serving:
+        text = f"{hosts} is served by clusters {list_clusters(serving, len(serving) + more_serving)}"
+    if idle:
+        text += f"; there is no usable endpoint in {list_clusters(idle, len(idle) + name.more_idle)}"
+    return text
 
 
 def _by_topic(diagnostics: Mapping[str, Diagnostic]) -> dict[str, list[Diagnostic]]:
@@ -122,26 +139,24 @@ def _topic(key: str, diagnostic: Diagnostic) -> str:
     if "service-takeover" in diagnostic.field:
         return "takeover"
     word = key.partition(" ")[0]
-    # The topic "export" is kept out of PROBLEM, because REACHABLE shows the same problems without Pod names.
-    return word if word in {"conflict", "export", "waypoint", MISSING, TYPE, FAILED} else ""
+    # Obstacles are kept out of PROBLEM, because REACHABLE shows them.
+    return word if word in {"conflict", OF_OBSTACLE, MISSING, TYPE, FAILED} else ""
 
 
 def _federated(
     cluster: str, names: Sequence[FederatedName], stale: Collection[str], *, external: bool
 ) -> Condition:
     hosts = ", ".join(sorted({name.host for name in names}))
-    most = max(names, key=lambda name: name.others)
-    others = serving_clusters(most, stale)
+    most = max(names, key=lambda name: (name.others, name.own))
+    served = _served_by(hosts, most, cluster, stale)
     if not any(name.own for name in names):
         fix = (
             "an ExternalName Service has no endpoints to share"
             if external
             else "label it solo.io/service-scope=global to serve it from here too"
         )
-        return false(FEDERATED, "NotExported", f"{hosts} is served by clusters {', '.join(others)}; {fix}")
-    clusters = ", ".join([f"{cluster} (this cluster)", *others])
-    reason = "Exported" if most.others else "OnlyHere"
-    return true(FEDERATED, reason, f"{hosts} is served by clusters {clusters}")
+        return false(FEDERATED, "NotExported", f"{served}; {fix}")
+    return true(FEDERATED, "Exported" if most.others else "OnlyHere", served)
 
 
 def _routed(names: Sequence[FederatedName]) -> Condition | None:
@@ -181,32 +196,22 @@ def _conflict(diagnostics: Sequence[Diagnostic]) -> Condition:
     return true(CONFLICT, reason, _text(diagnostics))
 
 
-def _reachable(
-    names: Sequence[FederatedName], waypoint: Sequence[Diagnostic], *, waypoints_help: bool
-) -> Condition:
-    if waypoint:
-        return false(REACHABLE, "Waypoint", _text(waypoint))
-    outside = sorted({workload for name in names for workload in name.outside})
-    sidecars = sorted({workload for name in names for workload in name.sidecars})
-    problems = []
-    if outside:
-        problems.append(
-            f"Pods of {', '.join(outside)} are outside ambient: other clusters do not reach them;"
-            " add them to the mesh (istio.io/dataplane-mode=ambient)"
-        )
-    if sidecars:
-        callers = "other clusters do not reach them"
-        if any(name.passthrough for name in names):
-            callers = "only sidecars and ingress gateways reach them from other clusters"
-        fix = "put a waypoint in front of the Service (istio.io/use-waypoint), or use ambient"
-        problems.append(
-            f"Pods of {', '.join(sidecars)} have a sidecar: {callers};"
-            f" {fix if waypoints_help else 'use ambient'}"
-        )
-    if not problems:
-        return true(REACHABLE, "InMesh", "other clusters reach all of its Pods")
-    return false(REACHABLE, "OutsideMesh" if outside else "Sidecars", " | ".join(problems))
+def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Condition:
+    obstacles = next(name.obstacles for name in names if name.own)
+    is_in_order = all(each.cause in {Cause.ONLY_ELSEWHERE, Cause.NO_ENDPOINTS} for each in obstacles)
+    if routed is not None and routed.reason == NO_WAY and is_in_order:
+        return false(REACHABLE, NO_WAY, routed.message)  # users read this condition as "calls work"
+    if obstacles:
+        return false(REACHABLE, obstacles[0].cause.value, _text(obstacles))
+    return true(REACHABLE, "InMesh", "other clusters reach all of its Pods")
 
 
-def _text(diagnostics: Sequence[Diagnostic]) -> str:
-    return " | ".join(f"{each.message}; {each.fix}" for each in diagnostics)
+def _waiting(condition: Condition) -> Condition:
+    """The first Pods of a new Service need time to start. That is no failure yet."""
+    if condition.reason not in NO_READY_POD:
+        return condition
+    return Condition(condition.type, "Unknown", WAITING, condition.message)
+
+
+def _text(problems: Sequence[Diagnostic | Obstacle]) -> str:
+    return " | ".join(f"{each.message}; {each.fix}" for each in problems)

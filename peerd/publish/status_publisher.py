@@ -28,6 +28,7 @@ from peerd.publish import gateway_conditions as gateways
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
 from peerd.publish.gateway_conditions import GatewayFacts, Path, PathFacts, PeerFacts
 from peerd.publish.service_conditions import SERVICE_TYPES, export_conditions, service_conditions
+from peerd.publish.steady_names import SteadyNames
 
 _T = TypeVar("_T")
 
@@ -85,8 +86,8 @@ class StatusPublisher:
         remote = () if beside else (gateways.REMOTE_CONTROLLER,)
         self._controllers = frozenset({gateways.EAST_WEST_CONTROLLER, *remote})
         self._objects: dict[str, dict[ObjectKey, KubeObject]] = {kind: {} for kind in STATUS_KINDS}
-        self._names: dict[str, FederatedName] = {}
-        self._service_names: dict[str, dict[str, FederatedName]] = {}  # the same, by service
+        self._names = SteadyNames()
+        self._service_names: dict[str, dict[str, None]] = {}  # the keys of names, by service
         self._diagnostics: dict[str, dict[str, Diagnostic]] = {}  # by object, and derivation's key
         self._stale: frozenset[str] = frozenset()
         # The published state.
@@ -121,13 +122,16 @@ class StatusPublisher:
 
     def update_names(self, changes: Iterable[tuple[str, FederatedName | None]]) -> None:
         for key, name in changes:
-            previous = self._names.pop(key, None)
+            previous = self._names.shown.get(key)
             if previous is not None:
                 _remove(self._service_names, previous.service, key)
                 self._mark("Service", ObjectKey.parse(previous.service))
+            if self._started is None:
+                self._names.put(key, name)
+            else:
+                self._names.update(key, name, self._clock.monotonic())
             if name is not None:
-                self._names[key] = name
-                self._service_names.setdefault(name.service, {})[key] = name
+                self._service_names.setdefault(name.service, {})[key] = None
                 self._mark("Service", ObjectKey.parse(name.service))
 
     def update_diagnostics(
@@ -149,7 +153,7 @@ class StatusPublisher:
     def update_stale(self, clusters: frozenset[str]) -> None:
         changed = clusters ^ self._stale
         self._stale = clusters
-        for name in self._names.values() if changed else ():
+        for name in self._names.shown.values() if changed else ():
             if changed.intersection(name.clusters):
                 self._mark("Service", ObjectKey.parse(name.service))
 
@@ -174,6 +178,8 @@ class StatusPublisher:
         for key in [key for key, time in self._recheck.items() if time <= now]:
             del self._recheck[key]
             self._mark("Gateway", key)
+        for name in self._names.release(now):
+            self._mark("Service", ObjectKey.parse(name.service))
         changed, self._changed = self._changed, {}
         for kind, key in changed:
             value = self._objects[kind].get(key)
@@ -210,7 +216,8 @@ class StatusPublisher:
 
     def _service(self, value: KubeObject) -> tuple[Condition, ...]:
         name = str(value.key)
-        names = tuple(self._service_names.get(name, {}).values())
+        keys = self._service_names.get(name, {})
+        names = [self._names.shown[key] for key in keys]
         if isinstance(value, ServiceExport):
             problems = self._diagnostics.get(f"ServiceExport/{name}", {})
             return export_conditions(self._cluster, names, problems, self._stale)
@@ -222,7 +229,7 @@ class StatusPublisher:
             problems,
             self._stale,
             external=external,
-            waypoints_help=self._settings.generate.waypoints_know_names,
+            is_new=any(self._names.is_new(key) for key in keys),
         )
 
     def _remote_status(self, gateway: Gateway, now: float) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The summaries of our global services that peers receive, and warnings about unreachable endpoints.
+"""The summaries of our global services that peers receive.
 
 Capacities and identities are sums over local workloads, so a changed Pod only updates these sums, and no
 other Pod is read again (decision D3).
@@ -7,7 +7,6 @@ other Pod is read again (decision D3).
 from collections import Counter
 from collections.abc import Iterable
 
-from peerd.derive import labels
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
@@ -16,10 +15,8 @@ from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed, warning
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Workload, WorkloadStatus
-from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedService, NamedPod
 from peerd.model.identity import SpiffeId
 from peerd.model.record import Record
@@ -31,8 +28,6 @@ _AccountKey = tuple[str, str, str, bool]
 
 _NOWHERE = Locality()
 _NOT_NARROWED = Narrowed()
-_NAMED_ENDPOINTS = 3
-"""The maximum number of unreachable endpoints that a message lists by name."""
 
 
 class Account(Record, frozen=True):
@@ -52,6 +47,7 @@ def _capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, 
     return [
         ((entry.service, workload.network, locality, ztunnel or takes_names(workload, entry)), amount)
         for entry in workload.services
+        if entry.ports  # otherwise it lacks all named target ports, and takes no call
     ]
 
 
@@ -70,11 +66,6 @@ def _accounts_of(_uid: str, workload: Workload) -> Iterable[tuple[_AccountKey, i
 
 def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, int]]:
     return _capacity_of(_uid, workload) if has_only_sidecar(workload) else ()
-
-
-def _unreachable_for(_uid: str, workload: Workload) -> Iterable[str]:
-    """Return the workload's services for which other clusters need a waypoint to reach the workload."""
-    return [entry.service for entry in workload.services if not takes_names(workload, entry)]
 
 
 class Summaries:
@@ -118,10 +109,8 @@ class Summaries:
         self._with_sidecar = engine.index(
             "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
         )
-        self._unreachable = engine.index("unreachable endpoints", self.without_ztunnel, _unreachable_for)
         scoped = global_services.scoped
         self.table = engine.derive("summaries", scoped, self._summary, joined=(global_services.narrow.table,))
-        self.diagnostics = engine.derive_many("summary diagnostics", scoped, self._check_endpoints)
 
     def _usable(self, ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
         """Endpoints that are not ready count only for a service that publishes them."""
@@ -246,43 +235,6 @@ class Summaries:
                 return (f"{namespace}/{hostname}",)
             case address:
                 return tuple(service.key for service in ctx.find(self._global_services.by_address, address))
-
-    def _check_endpoints(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        if scoped.definition is None or is_narrow(key):
-            return {}
-        where = f"{scoped.info.source}/{key}"
-        if waypoints_of(scoped.info):
-            return {} if self._has_working_waypoint(ctx, scoped) else self._waypoint_problem(where, scoped)
-        key = scoped.info.key
-        workloads = ctx.find(self._unreachable, key)
-        problems: dict[str, Diagnostic] = {}
-        use_waypoint = "use a waypoint for the Service (istio.io/use-waypoint), or use ambient"
-        for sidecar, reason, fix in (
-            (False, "are outside ambient", "add their Pods to the mesh (istio.io/dataplane-mode=ambient)"),
-            (True, "have a sidecar", use_waypoint if self._waypoints_know_names else "use ambient"),
-        ):
-            names = sorted(workload.name for workload in workloads if workload.sidecar == sidecar)
-            if names:
-                listed = ", ".join(names[:_NAMED_ENDPOINTS])
-                if len(names) > _NAMED_ENDPOINTS:
-                    listed += f" and {len(names) - _NAMED_ENDPOINTS} more"
-                callers = "other clusters cannot reach them"
-                port = ctx.get(self._sidecar_port, ONLY)
-                if sidecar and self.has_sidecar_port(ctx, scoped):
-                    callers = "only sidecars and ingress gateways of other clusters reach them"
-                elif sidecar and port:
-                    callers += ", because the gateway's port for sidecars cannot enforce export-to"
-                text = f"{len(names)} of its endpoints {reason}, {listed}: {callers}"
-                problems |= keyed((warning(where, "spec.selector", text, fix),), f"export {reason}")
-        return problems
-
-    def _waypoint_problem(self, where: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        text = f"its waypoint {scoped.waypoint} has no healthy Pod: other clusters cannot reach it"
-        fix = "repair the waypoint, or remove the label"
-        if not self._waypoints_know_names:
-            text = f"other clusters cannot reach it: waypoint {scoped.waypoint} accepts calls by address only"
-            fix = "run peerd with --mode=split, or remove the label"
-        return keyed((warning(where, f"metadata.labels[{labels.USE_WAYPOINT}]", text, fix),), "waypoint")
 
 
 def waypoints_of(info: ServiceInfo) -> tuple[GatewayAddress, ...]:

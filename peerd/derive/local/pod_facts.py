@@ -39,6 +39,7 @@ class PodShape(Record, frozen=True, cache_hash=True):
     namespace: str
     labels: labels.Labels
     ports: tuple[tuple[str, int], ...]  # the name and number of each named TCP port
+    declared_ports: tuple[int, ...] = ()  # all TCP ports; empty if a container lists none
 
     def port_numbers(self) -> dict[str, int]:
         """If two containers have a port of the same name, the first one is used."""
@@ -129,6 +130,14 @@ def named_ports(pod: Pod) -> tuple[tuple[str, int], ...]:
     )
 
 
+def declared_ports(pod: Pod) -> tuple[int, ...]:
+    """A container that lists no ports may listen anywhere. Then nothing is known about the Pod."""
+    if not all(container.ports for container in pod.spec.containers):
+        return ()
+    ports = (port for each in (*pod.spec.containers, *pod.spec.init_containers) for port in each.ports)
+    return tuple(sorted({port.container_port for port in ports if port.protocol == "TCP"}))
+
+
 def is_ready(pod: Pod) -> bool:
     if pod.metadata.deletion_timestamp:
         return False
@@ -139,7 +148,8 @@ def is_ready(pod: Pod) -> bool:
 
 
 def pod_shape(pod: Pod) -> PodShape:
-    return PodShape(pod.metadata.namespace, labels.freeze(pod.metadata.labels), named_ports(pod))
+    meta = pod.metadata
+    return PodShape(meta.namespace, labels.freeze(meta.labels), named_ports(pod), declared_ports(pod))
 
 
 def pod_facts(

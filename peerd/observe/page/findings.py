@@ -6,10 +6,11 @@ from enum import IntEnum
 import msgspec
 
 from peerd.identity.ca_checks import DAY, ends_soon, ends_very_soon
-from peerd.identity.rotation import Stage, Urgency, some, stages
+from peerd.identity.rotation import Stage, Urgency, stages
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
+from peerd.model.printable import some
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, AUTHORIZATION, SHORT_NAMES
 from peerd.model.routing import Affected, Effect, Reason

@@ -5,8 +5,9 @@ from collections.abc import Iterator
 import msgspec
 
 from peerd.derive.policy.authorization import convert_policy
+from peerd.derive.policy.callers import Callers, refusing
 from peerd.derive.policy.several_uris import find_misread_rules
-from peerd.model.authorization import Action, Authorization, Match, MatchKind
+from peerd.model.authorization import Action
 from peerd.model.kube.istio import AuthorizationPolicy, PolicyRule, PolicySource
 from peerd.operate.check.facts import TRUST_DOMAIN, ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Level, Line, only, summary
@@ -43,7 +44,7 @@ def policy(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         for service in exported(here)
         if (about := [(record, tree) for record, tree in policies if _is_about(tree, service, root)])
         for domain in sorted(others)
-        if not any(_admits(record, domain) for record, _ in about)
+        if refusing((record for record, _ in about), Callers(domain))
     ]
     if listed:
         findings += [finding for each, _ in written for finding in _changed(each, own, listed)]
@@ -112,23 +113,3 @@ def _is_about(policy: Tree, service: Tree, root: str) -> bool:
     wanted = (policy["spec"].get("selector") or {}).get("matchLabels") or {}
     selector = service["spec"].get("selector") or {}
     return all(selector.get(name, value) == value for name, value in wanted.items())
-
-
-def _admits(policy: Authorization, domain: str) -> bool:
-    return any(
-        all(any(_may_match(match, domain) for match in clause.matches) for clause in rule.clauses)
-        for rule in policy.rules
-    )
-
-
-def _may_match(match: Match, domain: str) -> bool:
-    begins = f"{domain}/"
-    excluded = (each.value for each in match.not_principals if each.kind is MatchKind.PREFIX)
-    if any(begins.startswith(value) for value in excluded):
-        return False
-    return not match.principals or any(
-        each.kind in {MatchKind.PRESENCE, MatchKind.SUFFIX}
-        or each.value.startswith(begins)
-        or (each.kind is MatchKind.PREFIX and begins.startswith(each.value))
-        for each in match.principals
-    )

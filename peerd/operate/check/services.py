@@ -2,15 +2,17 @@
 
 from collections.abc import Iterator
 
+from peerd.model.obstacles import Cause
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Finding, Level, Line, only, summary
 from peerd.operate.trees import Tree, conditions, key_of
 from peerd.publish.conditions import PROBLEM
-from peerd.publish.service_conditions import CONFLICT, FEDERATED, NO_WAY, REACHABLE, TAKEOVER
+from peerd.publish.service_conditions import CONFLICT, FEDERATED, NO_WAY, REACHABLE, ROUTED, TAKEOVER, WAITING
 
 _PROBLEMS = {
     CONFLICT: ("True", "clusters disagree about {}", "the service, with the oldest Service's values"),
     REACHABLE: ("False", "other clusters do not reach all Pods of {}", "calls inside this cluster"),
+    ROUTED: ("False", "no cluster serves {}", ""),
     TAKEOVER: ("False", "the ordinary name of {} stays local", "its global name"),
     PROBLEM: ("True", "{} has a field that does not work as written", "the Service without that field"),
 }
@@ -22,19 +24,32 @@ _FIELDS = {
     "LabelsConflict": "metadata.labels[solo.io/service-scope]",
     "OutsideMesh": "spec.selector",
     "Sidecars": "spec.selector",
+    "NoEndpoints": "spec.selector",
+    "NoTargetPort": "spec.ports",
     "Waypoint": "metadata.labels[istio.io/use-waypoint]",
 }
 """Maps the reason of a condition to the field that the user must correct."""
+
+_OBSTACLES = {
+    Cause.NO_TARGET_PORT: (Level.ERROR, "a port of {} leads to no Pod"),
+    Cause.NOT_READY: (Level.ERROR, "{} has no ready Pod"),
+    Cause.NO_ENDPOINTS: (Level.WARNING, "no cluster serves {}"),  # it may be scaled to zero
+    Cause.ONLY_ELSEWHERE: (Level.INFO, "only other clusters serve {}"),
+    Cause.POLICY: (Level.WARNING, "{} admits no caller from another cluster"),
+    WAITING: (Level.UNKNOWN, "{} is new, and has no ready Pod yet"),
+}
+"""The level and the text for those reasons that differ from their condition's."""
 
 
 def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that global services are the same everywhere, and that other clusters reach them."""
     shared = [tree for tree in here.items("services") if FEDERATED in conditions(tree)]
-    if not shared:
+    # A Service that a mistake keeps from being global has only the condition PROBLEM.
+    findings = [finding for tree in here.items("services") for finding in _service(here, tree)]
+    if not shared and not findings:
         fix = "kubectl label service NAME solo.io/service-scope=global"
         yield only(Level.INFO, "no service is shared with other clusters yet", fix=fix)
         return
-    findings = [finding for tree in shared for finding in _service(here, tree)]
     names = Finding(
         Level.OK,
         f"global services: {len(shared)}",
@@ -47,20 +62,26 @@ def _service(here: ClusterFacts, tree: Tree) -> Iterator[Finding]:
     by_type, metadata = conditions(tree), tree["metadata"]
     for kind, (bad, text, works) in _PROBLEMS.items():
         condition = by_type.get(kind)
-        # The check `calls` reports NO_WAY.
-        if condition is None or condition["status"] != bad or condition["reason"] == NO_WAY:
+        # The check `calls` reports NO_WAY. If there is REACHABLE, it says more than ROUTED.
+        if condition is None or condition["reason"] == NO_WAY or (kind == ROUTED and REACHABLE in by_type):
             continue
+        if condition["status"] != bad and condition["reason"] != WAITING:
+            continue
+        usual = Level.WARNING if kind == PROBLEM else Level.ERROR, text
+        level, title = _OBSTACLES.get(condition["reason"], usual)
         fix = here.kubectl("edit", "service", metadata["name"], "--namespace", metadata["namespace"])
-        if condition["reason"] == "OutsideMesh":
+        if "dataplane-mode=ambient" in condition["message"]:
             fix = here.kubectl("label", "namespace", metadata["namespace"], "istio.io/dataplane-mode=ambient")
+        elif condition["reason"] in {Cause.NOT_READY, Cause.POLICY, WAITING} or kind == ROUTED:
+            fix = ""  # the reason has it, or the Service is not at fault
         yield Finding(
-            Level.WARNING if kind == PROBLEM else Level.ERROR,
-            text.format(key_of(tree)),
+            level,
+            title.format(key_of(tree)),
             f"Service/{key_of(tree)}",
             _FIELDS.get(condition["reason"], ""),
             reason=condition["message"],
             since=condition["lastTransitionTime"],
-            works=works,
+            works="" if condition["reason"] in _OBSTACLES else works,
             fix=fix,
         )
 

@@ -21,7 +21,7 @@ from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.model.steps import run_to_end
 from peerd.publish.generated_manifests import manifest
-from peerd.publish.service_conditions import service_conditions, serving_clusters
+from peerd.publish.service_conditions import list_clusters, service_conditions
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.store import ResourceStore
@@ -120,7 +120,9 @@ class Mesh:
             if isinstance(entry, GeneratedServiceEntry):
                 served = next(each for each in cluster.federation.values() if each.service == entry.service)
                 tree = manifest(
-                    entry, None, "" if entry.service in services else ", ".join(serving_clusters(served))
+                    entry,
+                    None,
+                    "" if entry.service in services else list_clusters(served.clusters, served.others),
                 )
                 yield tree | {
                     "kind": "ServiceEntry",

@@ -33,7 +33,7 @@ GATEWAY = {
     "metadata": {"namespace": "istio-system", "name": "west", "generation": 1},
     "spec": {"gatewayClassName": "istio-remote", "addresses": [{"type": "IPAddress", "value": "192.0.2.1"}]},
 }
-NAME = FederatedName("shop/web", "web.shop.mesh.internal", True, ("west",), 1)
+NAME = FederatedName("shop/web", "web.shop.mesh.internal", True, ("west",), 1, called=("west",))
 COMMIT = Commit(1, network="east-net", federation=(("shop/web.shop.mesh.internal", NAME),))
 
 

@@ -19,7 +19,8 @@ PAY = "Service/shop/pay"
 
 
 def west(*objects, **settings):
-    return Cluster("west", [system(), link("east"), link("north"), *objects], **settings)
+    pay = pod("pay-0", "pay", "10.5.9.9")
+    return Cluster("west", [system(), link("east"), link("north"), pay, *objects], **settings)
 
 
 def gets(cluster, name="shop/pay"):

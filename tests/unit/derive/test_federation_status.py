@@ -18,7 +18,9 @@ def exporter(cluster):
 
 
 def test_the_status_names_our_own_export_and_peers():
-    cluster = a_cluster(service("reviews", GLOBAL), remote_gateway("west", "west"))
+    cluster = a_cluster(
+        service("reviews", GLOBAL), pod("a", "reviews", "10.5.0.1"), remote_gateway("west", "west")
+    )
     assert cluster.federation == {
         NAME: FederatedName("shop/reviews", "reviews.shop.mesh.internal", True, (), 0)
     }
@@ -45,12 +47,12 @@ def test_the_status_does_not_change_when_pods_are_replaced():
     outside = [pod(f"out-{i}", "reviews", f"10.5.1.{i + 1}", ambient=False) for i in range(3)]
     cluster = a_cluster(service("reviews", GLOBAL), *inside, *outside)
     before = dict(cluster.federation)
-    assert before[NAME].outside
+    assert before[NAME].obstacles
     for i in range(1, 3):
         cluster.apply([gone("Pod", "shop", f"in-{i}"), pod(f"in-{i}x", "reviews", f"10.6.0.{i + 1}")])
     assert cluster.federation == before
     cluster.apply([gone("Pod", "shop", f"out-{i}") for i in range(3)])
-    assert cluster.federation[NAME].outside == ()
+    assert cluster.federation[NAME].obstacles == ()
 
 
 def test_without_an_api_server_no_status_is_derived():

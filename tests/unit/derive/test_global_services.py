@@ -73,7 +73,7 @@ def test_an_export_is_a_summary_of_healthy_ambient_endpoints_by_locality():
     assert (export.scope, export.takeover) == (FederationScope.GLOBAL, False)
     assert export.created == "2026-02-03T00:00:00Z"
     (message,) = cluster.problems("Service/shop/reviews")
-    assert message.startswith("1 of its endpoints are outside ambient")
+    assert message.startswith("Pods of outside are outside ambient")
 
 
 def test_replacing_a_pod_does_not_change_the_export():
@@ -166,7 +166,8 @@ def test_a_remote_workload_has_a_number_for_a_named_target_port():
     """ztunnel never chooses a remote workload whose target port is 0 (wire-contract §3.3)."""
     ports = [{"name": "web", "port": 80, "targetPort": "web"}]
     named = manifest("Service", "reviews", {"selector": {"app": "reviews"}, "ports": ports}, labels=GLOBAL)
-    for exporter, target in ((west(), 8080), (west(named), 80)):
+    with_port = pod("a", "reviews", "10.5.0.8", ports={"web": 8081})
+    for exporter, target in ((west(), 8080), (west(named, with_port), 80)):
         (workload,) = remote(linked(east(named), exporter))
         assert workload.services[0].ports == (Port(80, target),)
 

@@ -58,7 +58,7 @@ def test_an_entry_without_endpoints_of_its_own_is_reported_and_not_exported():
 def test_endpoints_outside_the_mesh_are_reported():
     west = cluster(entry(), pod("l", "legacy", "10.1.0.1", ambient=False))
     (message,) = west.problems("ServiceEntry/shop/legacy")
-    assert "1 of its endpoints are outside ambient" in message
+    assert "Pods of l are outside ambient" in message
     assert west.exports["shop/legacy"].capacity == ()
 
 

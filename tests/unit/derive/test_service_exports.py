@@ -86,7 +86,7 @@ def test_the_name_has_the_ports_of_all_clusters_and_the_oldest_wins_a_conflict()
 def test_a_headless_service_in_one_cluster_is_a_conflict_only_for_service_exports():
     """Clusters that export the Service with the scope label report no conflict."""
     headless = service("reviews", GLOBAL, clusterIP="None", created="2026-02-01T00:00:00Z")
-    east = linked(service("reviews", GLOBAL), west=[headless])
+    east = linked(service("reviews", GLOBAL), pod("a", "reviews", "10.5.0.8"), west=[headless])
     assert east.problems("Service/shop/reviews") == []
     east.apply([EXPORT])
     east.pull("west", cluster("west", headless, EXPORT))

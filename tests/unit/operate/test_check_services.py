@@ -45,10 +45,21 @@ def test_healthy_global_services_are_counted():
     [
         (condition("Conflict", "True", "ports differ", "PortConflict"), "spec.ports", "edit service reviews"),
         (
-            condition("peering.peerd.io/Reachable", "False", "Pods outside", "OutsideMesh"),
+            condition("peering.peerd.io/Reachable", "False", "set dataplane-mode=ambient", "OutsideMesh"),
             "spec.selector",
             "label namespace shop istio.io/dataplane-mode=ambient",
         ),
+        (
+            condition("peering.peerd.io/Reachable", "False", "run them without hostNetwork", "OutsideMesh"),
+            "spec.selector",
+            "edit service reviews",
+        ),
+        (
+            condition("peering.peerd.io/Reachable", "False", "htp", "NoTargetPort"),
+            "spec.ports",
+            "edit service",
+        ),
+        (condition("peering.peerd.io/Reachable", "False", "none is ready", "NotReady"), "", ""),
         (
             condition("peering.peerd.io/Takeover", "False", "not allowed", "Refused"),
             "",
@@ -61,6 +72,22 @@ def test_a_bad_condition_names_object_field_and_fix(bad, field, fix):
     assert (problem.level, problem.object, problem.field) == (Level.ERROR, "Service/shop/reviews", field)
     assert problem.reason == bad["message"]
     assert fix in problem.fix
+
+
+@pytest.mark.parametrize(
+    ("conditions", "level"),
+    [
+        ([FEDERATED, condition("peering.peerd.io/Reachable", "False", "m", "NoEndpoints")], Level.WARNING),
+        ([FEDERATED, condition("peering.peerd.io/Routed", "False", "m", "NoEndpoints")], Level.WARNING),
+        ([FEDERATED, condition("peering.peerd.io/Reachable", "False", "m", "OnlyElsewhere")], Level.INFO),
+        ([FEDERATED, condition("peering.peerd.io/Reachable", "Unknown", "m", "Waiting")], Level.UNKNOWN),
+        ([condition("peering.peerd.io/Problem", "True", "it is a label", "NotAsMeant")], Level.WARNING),
+    ],
+)
+def test_what_may_be_meant_is_reported_but_is_no_error(conditions, level):
+    tree = service() | {"status": {"conditions": conditions}}
+    (line,) = lines(services.services, cluster("east", services=(tree,)))
+    assert line.level is level
 
 
 def policy(*principals, namespace="shop", labels=None, **spec):

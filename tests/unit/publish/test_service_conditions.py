@@ -3,13 +3,14 @@
 It also reports conflicts and unreachable endpoints.
 """
 
-import msgspec
 import pytest
 
 from peerd.limits import STATUS_NAMES, hits
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import FederatedName
+from peerd.model.obstacles import Cause, Obstacle
 from peerd.publish.conditions import PROBLEM
+from peerd.publish.events import TRANSITION_REASONS
 from peerd.publish.service_conditions import (
     CONFLICT,
     FEDERATED,
@@ -23,9 +24,9 @@ from peerd.publish.service_conditions import (
 HOST = "web.shop.mesh.internal"
 
 
-def name(*clusters, own=True, others=None, outside=(), sidecars=(), host=HOST):
+def name(*clusters, own=True, others=None, host=HOST, **more):
     count = len(clusters) if others is None else others
-    return FederatedName("shop/web", host, own, clusters, count, outside, sidecars)
+    return FederatedName("shop/web", host, own, clusters, count, **more)
 
 
 def warning(topic, field, message):
@@ -91,42 +92,42 @@ def test_conflicts_have_the_reasons_of_the_multi_cluster_services_api():
     assert conditions(name("west"), diagnostics=ports)[CONFLICT][0] == "True, PortConflict"
 
 
-def test_pods_outside_the_mesh_are_named_by_their_controller():
-    """The diagnostic that names Pods is left out, because it changes with every new Pod."""
-    pods = warning("export ", "spec.selector", "3 of its endpoints are outside ambient, web-1, web-2")
-    by_type = conditions(name(outside=("web-v1", "web-v2")), diagnostics=pods)
-    assert by_type[REACHABLE][0] == "False, OutsideMesh"
-    assert "Pods of web-v1, web-v2" in by_type[REACHABLE][1]
-    assert "web-1" not in str(by_type)
-
-
-def test_sidecars_are_distinguished_from_pods_outside_the_mesh():
-    """The two cases need different fixes."""
-    state, message = conditions(name(sidecars=("old",)))[REACHABLE]
-    assert state == "False, Sidecars"
-    assert "put a waypoint in front of the Service (istio.io/use-waypoint)" in message
-    offered = msgspec.structs.replace(name(sidecars=("old",)), passthrough=True)
-    _, message = conditions(offered)[REACHABLE]
-    assert "only sidecars and ingress gateways reach them from other clusters" in message
-    _, message = conditions(name(sidecars=("old",)), waypoints_help=False)[REACHABLE]
-    assert message.endswith("do not reach them; use ambient")
-    state, message = conditions(name(outside=("web",), sidecars=("old",)))[REACHABLE]
-    assert state == "False, OutsideMesh"
-    assert "Pods of web are outside ambient" in message
-    assert "Pods of old have a sidecar" in message
-
-
 @pytest.mark.parametrize(
-    ("topic", "label", "condition", "state"),
+    ("idle", "rest"),
     [
-        ("waypoint ", "istio.io/use-waypoint", REACHABLE, "False, Waypoint"),
-        ("takeover west ", "solo.io/service-takeover", TAKEOVER, "False, Refused"),
+        ({"idle": ("north",)}, "clusters east (this cluster), west; there is no usable endpoint in north"),
+        ({"idle_here": True}, "clusters north, west; there is no usable endpoint in east (this cluster)"),
+        (
+            {"idle_here": True, "idle": ("north", "west")},
+            "no cluster; there is no usable endpoint in east (this cluster), north, west",
+        ),
     ],
 )
-def test_an_unusable_waypoint_and_a_refused_takeover_have_a_reason(topic, label, condition, state):
-    problem = warning(topic, f"metadata.labels[{label}]", "why")
+def test_only_clusters_with_endpoints_are_said_to_serve(idle, rest):
+    assert conditions(name("north", "west", **idle))[FEDERATED][1] == f"{HOST} is served by {rest}"
+    _, ready, _ = export_conditions("east", [name("north", "west", host=EXPORTED, **idle)], {}, ())
+    assert ready.message == f"{EXPORTED} is served by {rest}"
+
+
+def test_the_worst_obstacle_gives_the_reason_and_all_are_described_once():
+    obstacles = (
+        Obstacle(Cause.OUTSIDE_MESH, "f", "outside", "join"),
+        Obstacle(Cause.POLICY, "f", "no", "allow"),
+    )
+    by_type = conditions(name(obstacles=obstacles), diagnostics=warning("export 0 ", "f", "outside"))
+    assert by_type[REACHABLE] == ("False, OutsideMesh", "outside; join | no; allow")
+    assert PROBLEM not in by_type
+
+
+@pytest.mark.parametrize("cause", Cause)
+def test_every_obstacle_has_an_event(cause):
+    assert (REACHABLE, cause.value) in TRANSITION_REASONS
+
+
+def test_a_refused_takeover_has_its_own_condition():
+    problem = warning("takeover west ", "metadata.labels[solo.io/service-takeover]", "why")
     by_type = conditions(name("west"), diagnostics=problem)
-    assert by_type[condition] == (state, "why; mend it")
+    assert by_type[TAKEOVER] == ("False, Refused", "why; mend it")
     assert PROBLEM not in by_type
 
 

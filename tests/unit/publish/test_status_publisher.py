@@ -13,9 +13,11 @@ from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
+from peerd.model.obstacles import Cause, Obstacle
+from peerd.model.routing import ClusterRoute, Effect, Reason, Route
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
-from peerd.publish.service_conditions import FEDERATED
+from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
 from peerd.publish.status_publisher import PEERD_CONDITIONS, StatusPublisher
 from tests.support.fakes.fake_objects import FakeObjects
 from tests.support.fakes.stepping import SteppedTime
@@ -310,3 +312,71 @@ async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(clas
     assert rig.conditions(*place)[condition] == "False, NamespaceNotTrusted"
     assert "add tenant to --trusted-gateway-namespaces" in rig.messages(*place)[condition]
     assert "Accepted" in rig.conditions(*place) or beside
+
+
+# -- while Pods come and go ------------------------------------------------------------------------------
+
+
+def lacking(cause):
+    return msgspec.structs.replace(NAME, obstacles=(Obstacle(cause, "f", cause, "fix"),), idle_here=True)
+
+
+def with_west(reason, effect=Effect.NONE):
+    unusual = () if reason is None else (ClusterRoute("west", "ns/west", Route(reason, 0)),)
+    called = () if unusual else ("west",)
+    return msgspec.structs.replace(
+        NAME, clusters=("west",), others=1, here=True, called=called, unusual=unusual, effect=effect
+    )
+
+
+async def play(rig, first, *states):
+    """Each of *states* is a name and its seconds. Return the number of writes after *first* was written."""
+    rig.service()
+    rig.statuses.update_names([(KEY, first)])
+    await rig.start()
+    before = len(rig.api.writes)
+    for name, seconds in states:
+        rig.statuses.update_names([(KEY, name)])
+        await rig.work(seconds)
+    return len(rig.api.writes) - before
+
+
+async def test_the_gap_between_an_old_pod_and_a_new_one_writes_nothing(rig):
+    assert (
+        await play(rig, NAME, (lacking(Cause.NO_ENDPOINTS), 3), (lacking(Cause.NOT_READY), 5), (NAME, 30))
+        == 0
+    )
+
+
+async def test_such_a_gap_in_another_cluster_writes_nothing(rig):
+    assert await play(rig, with_west(None), (with_west(Reason.NO_ENDPOINTS), 8), (with_west(None), 30)) == 0
+
+
+async def test_scaling_to_zero_is_one_write_and_the_return_is_written_at_once(rig):
+    assert await play(rig, NAME, (lacking(Cause.NOT_READY), 4), (lacking(Cause.NO_ENDPOINTS), 7)) == 1
+    assert rig.web[REACHABLE] == "False, NoEndpoints"
+    rig.statuses.update_names([(KEY, NAME)])
+    await rig.work()
+    assert rig.web[REACHABLE] == "True, InMesh"
+
+
+async def test_the_fault_of_a_cluster_does_not_wait(rig):
+    moved = with_west(Reason.UNREACHABLE, Effect.MOVED)
+    await play(rig, with_west(None), (with_west(Reason.NO_ENDPOINTS), 1), (moved, 0))
+    assert rig.web[ROUTED] == "True, Moved"
+
+
+async def test_a_new_service_waits_for_its_first_pod(rig):
+    await play(rig, None, (lacking(Cause.NO_ENDPOINTS), 2), (lacking(Cause.NOT_READY), 2))
+    assert rig.web[REACHABLE] == "Unknown, Waiting"
+    await rig.work(7)
+    assert rig.web[REACHABLE] == "False, NotReady"
+
+
+async def test_a_restart_does_not_wait_again(rig):
+    await play(rig, lacking(Cause.NO_ENDPOINTS))
+    again = rig.restarted()
+    again.statuses.update_names([(KEY, NAME)])  # its objects are not all read yet
+    again.statuses.update_names([(KEY, lacking(Cause.NO_ENDPOINTS))])
+    await again.start(20)
+    assert again.api.writes == []

@@ -51,3 +51,6 @@ start:
         ports: '80'
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Service/shop/reviews:
+      - none of its Pods is ready

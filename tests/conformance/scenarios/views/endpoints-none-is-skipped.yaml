@@ -24,6 +24,9 @@ start:
         ports: '80'
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Service/shop/reviews:
+      - none of its Pods is ready
   north:
     services:
       shop/reviews.shop.mesh.internal:

@@ -90,6 +90,9 @@ west's Pods are not ready, and its Service does not publish them:
         ports: '80'
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Service/shop/reviews:
+      - none of its Pods is ready
   east:
     services:
       shop/reviews.shop.mesh.internal:

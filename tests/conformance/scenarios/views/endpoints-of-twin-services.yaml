@@ -196,6 +196,11 @@ east's fail:
         ports: '7000'
         identities:
         - spiffe://cluster.local/ns/shop/sa/db
+    told:
+      Service/shop/db:
+      - none of its Pods is ready
+      Service/shop/db-nodes:
+      - none of its Pods is ready
 both are well again:
   west:
     services:

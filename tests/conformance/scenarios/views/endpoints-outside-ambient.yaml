@@ -33,8 +33,8 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Service/shop/reviews:
-      - '5 of its endpoints are outside ambient, reviews-us-1-0, reviews-us-1-1, reviews-us-1-2 and 2 more: other
-        clusters cannot reach them'
+      - 'Pods of reviews-us-1-0, reviews-us-1-1, reviews-us-1-2 and 2 more are outside ambient: other clusters do
+        not reach them'
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -77,8 +77,8 @@ none is left in the mesh:
         ports: '80'
     told:
       Service/shop/reviews:
-      - '5 of its endpoints are outside ambient, reviews-us-1-0, reviews-us-1-1, reviews-us-1-2 and 2 more: other
-        clusters cannot reach them'
+      - 'Pods of reviews-us-1-0, reviews-us-1-1, reviews-us-1-2 and 2 more are outside ambient: other clusters do
+        not reach them'
   east:
     services:
       shop/reviews.shop.mesh.internal:

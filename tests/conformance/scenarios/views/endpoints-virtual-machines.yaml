@@ -28,7 +28,7 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews-vm
     told:
       Service/shop/reviews:
-      - '1 of its endpoints are outside ambient, bare: other clusters cannot reach them'
+      - 'the machines behind WorkloadEntry bare run no ztunnel: other clusters do not reach them'
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -107,7 +107,7 @@ only the machines are left in west:
         - spiffe://cluster.local/ns/shop/sa/reviews-vm
     told:
       Service/shop/reviews:
-      - '1 of its endpoints are outside ambient, bare: other clusters cannot reach them'
+      - 'the machines behind WorkloadEntry bare run no ztunnel: other clusters do not reach them'
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -151,7 +151,7 @@ and the one that could be reached goes:
         ports: '80'
     told:
       Service/shop/reviews:
-      - '1 of its endpoints are outside ambient, bare: other clusters cannot reach them'
+      - 'the machines behind WorkloadEntry bare run no ztunnel: other clusters do not reach them'
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -169,3 +169,6 @@ and the one that could be reached goes:
         scope: global
         distribution: PreferNetwork
         ports: '80'
+    told:
+      Service/shop/reviews:
+      - no running Pod matches the selector app=reviews

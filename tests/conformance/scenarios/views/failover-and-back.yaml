@@ -141,6 +141,9 @@ all of east fails:
         ports: '80'
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Service/shop/reviews:
+      - none of its Pods is ready
 west fails too:
   west:
     services:
@@ -157,6 +160,9 @@ west fails too:
         scope: global
         distribution: PreferNetwork
         ports: '80'
+    told:
+      Service/shop/reviews:
+      - no running Pod matches the selector app=reviews
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -186,6 +192,9 @@ west fails too:
         ports: '80'
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Service/shop/reviews:
+      - none of its Pods is ready
 all are well again:
   west:
     services:

@@ -101,6 +101,9 @@ our own network is empty:
         scope: global
         distribution: PreferNetwork
         ports: '80'
+    told:
+      Service/shop/reviews:
+      - no running Pod matches the selector app=reviews
   east:
     services:
       shop/reviews.shop.mesh.internal:

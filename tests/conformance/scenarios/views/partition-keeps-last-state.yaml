@@ -82,6 +82,9 @@ the line is cut, and west scales meanwhile:
         capacity: 7 in west
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Service/shop/new:
+      - no running Pod matches the selector app=new
 it is stale, and nobody else has it: {}
 it is back:
   east:

@@ -114,6 +114,9 @@ north fails:
         scope: global
         distribution: PreferNetwork
         ports: '80'
+    told:
+      Service/shop/reviews:
+      - no running Pod matches the selector app=reviews
   east:
     services:
       shop/reviews.shop.mesh.internal:

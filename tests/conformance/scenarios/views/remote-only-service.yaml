@@ -51,6 +51,9 @@ nobody is left:
         scope: global
         distribution: PreferNetwork
         ports: '80'
+    told:
+      Service/shop/reviews:
+      - no running Pod matches the selector app=reviews
   east:
     services:
       shop/reviews.shop.mesh.internal:

@@ -64,6 +64,9 @@ west fails, and nobody stands in:
         ports: '80'
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Service/shop/reviews:
+      - none of its Pods is ready
   east:
     services:
       shop/reviews.shop.mesh.internal:
@@ -106,6 +109,9 @@ the label on both sides:
         ports: '80'
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Service/shop/reviews:
+      - none of its Pods is ready
   east:
     services:
       shop/reviews.shop.mesh.internal:

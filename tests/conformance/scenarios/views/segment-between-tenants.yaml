@@ -117,3 +117,6 @@ east's own fail, and the other tenant does not stand in:
         scope: global
         distribution: PreferNetwork
         ports: '80'
+    told:
+      Service/shop/reviews:
+      - no running Pod matches the selector app=reviews

@@ -90,6 +90,9 @@ nobody is left in the segment, and the other tenant does not stand in:
         scope: global
         distribution: PreferNetwork
         ports: '80'
+    told:
+      Service/shop/reviews:
+      - no running Pod matches the selector app=reviews
   east:
     services:
       shop/reviews.shop.mesh.acme:

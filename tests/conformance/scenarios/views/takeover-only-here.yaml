@@ -114,6 +114,9 @@ nobody is ready anywhere near:
         ports: '80'
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
+    told:
+      Service/shop/reviews:
+      - none of its Pods is ready
 and the other way round:
   west:
     services:

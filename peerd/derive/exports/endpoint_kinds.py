@@ -1,0 +1,123 @@
+"""Which kinds of endpoints each local service has.
+
+These tables change only when the first endpoint of a kind appears or the last one goes. So a rule that reads
+them does not run for each Pod of a large service (decision D3).
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from enum import IntEnum, auto
+from typing import Any, TypeVar
+
+from peerd.derive import labels
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.pod_facts import PodFacts, PodShape
+from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, takes_names
+from peerd.model.address import NetworkMode, ServicePorts, Workload
+from peerd.model.record import Record
+
+K = TypeVar("K")
+
+
+class Kind(Record, frozen=True, order=True):
+    """Endpoints that have the same ports and policies."""
+
+    entry: ServicePorts
+    namespace: str
+    policies: tuple[str, ...]
+    has_ztunnel: bool
+
+
+class Outsider(IntEnum):
+    """Why an endpoint has no ztunnel."""
+
+    POD = auto()
+    SIDECAR = auto()
+    HOST_NETWORK = auto()
+    MACHINE = auto()  # a WorkloadEntry
+    ADDRESS = auto()  # in a ServiceEntry or an EndpointSlice
+
+
+class Owner(Record, frozen=True, order=True):
+    """A Deployment, or a similar owner of endpoints that gateways cannot reach."""
+
+    service: str
+    name: str
+    why: Outsider
+
+
+class Template(Record, frozen=True, order=True):
+    """What the manifest of selected Pods says. Pods that are stopping do not count."""
+
+    service: str
+    declared_ports: tuple[int, ...]
+    dataplane_mode: str
+
+
+class EndpointKinds:
+    """`kinds`, `owners` and `templates`, each by the resource name of a service."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        workloads: Sequence[Collection[str, Workload]],
+        without_ztunnel: Collection[str, Workload],
+        pods: Collection[str, PodFacts],
+        endpoints: Endpoints,
+    ) -> None:
+        self._endpoints = endpoints
+        kinds = _distinct(engine, "kinds of endpoints", workloads, _kinds)
+        owners = _distinct(engine, "owners of unreachable endpoints", (without_ztunnel,), _owners)
+        shapes = _distinct(engine, "shapes of pods", (pods,), _shapes)
+        of_shapes = engine.derive("templates of shapes", shapes, self._templates)
+        templates = _distinct(engine, "templates of pods", (of_shapes,), lambda each: each)
+        self.kinds = _by_service(engine, kinds, lambda kind: kind.entry.service)
+        self.owners = _by_service(engine, owners, lambda owner: owner.service)
+        self.templates = _by_service(engine, templates, lambda template: template.service)
+
+    def _templates(self, ctx: Context, shape: PodShape, _shape: PodShape) -> tuple[Template, ...] | None:
+        mode = dict(shape.labels).get(labels.DATAPLANE_MODE, "")
+        services = ctx.ask(self._endpoints.pod, shape).services
+        return tuple(Template(entry.service, shape.declared_ports, mode) for entry in services) or None
+
+
+def _distinct(
+    engine: Engine, name: str, sources: Sequence[Collection[Any, Any]], values: Callable[[Any], Iterable[K]]
+) -> Collection[Any, K]:
+    """Make a collection that has each of the *values* of the sources' records once, as key and as record."""
+
+    def itself(_ctx: Context, value: Any, _total: Total) -> Any:
+        return value
+
+    sums = engine.aggregate(f"{name}: sums", sources, lambda _key, record: [(v, 1) for v in values(record)])
+    return engine.derive(name, engine.view(f"{name}: present", sums, lambda _old, _new: True), itself)
+
+
+def _by_service(
+    engine: Engine, table: Collection[Any, K], service: Callable[[K], str]
+) -> Collection[str, tuple[K, ...]]:
+    return engine.index(f"{table.name} by service", table, lambda _key, record: (service(record),))
+
+
+def _kinds(workload: Workload) -> Iterable[Kind]:
+    policies, ztunnel = workload.authorization_policies, has_ztunnel(workload)
+    return [Kind(entry, workload.namespace, policies, ztunnel) for entry in workload.services]
+
+
+def _shapes(pod: PodFacts) -> Iterable[PodShape]:
+    return () if pod.terminating else (pod.shape,)
+
+
+def _owners(workload: Workload) -> Iterable[Owner]:
+    name, why = workload.workload_name or workload.name, _why(workload)
+    return [
+        Owner(entry.service, name, why) for entry in workload.services if not takes_names(workload, entry)
+    ]
+
+
+def _why(workload: Workload) -> Outsider:
+    if workload.sidecar:
+        return Outsider.SIDECAR
+    if "//Pod/" in workload.uid:
+        return Outsider.HOST_NETWORK if workload.network_mode is NetworkMode.HOST_NETWORK else Outsider.POD
+    return Outsider.MACHINE if "/WorkloadEntry/" in workload.uid else Outsider.ADDRESS

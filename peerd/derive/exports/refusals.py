@@ -1,0 +1,151 @@
+"""Policies because of which an exported service admits no caller from another cluster.
+
+Behind a waypoint, Pods see only the waypoint's identity. So services with a waypoint are not judged.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from peerd.derive.exports.endpoint_kinds import EndpointKinds, Kind
+from peerd.derive.exports.summaries import waypoints_of
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.policy.callers import Callers, reads_addresses, refusing
+from peerd.derive.problems import keyed, warning
+from peerd.model.authorization import Action, Authorization, PolicyScope
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import RemotePeer
+from peerd.model.obstacles import Cause, Obstacle
+from peerd.model.printable import some
+from peerd.model.record import Record
+
+_BY_ADDRESS = "calls from other networks arrive from the address of our east-west gateway"
+_USE_IDENTITIES = "name callers by principals or namespaces, not by ipBlocks"
+
+
+class Refusal(Record, frozen=True):
+    """The policies of one service that are at fault. Without an `obstacle`, they only read addresses."""
+
+    service: str  # `<kind>/<namespace>/<name>`
+    policies: tuple[str, ...]
+    obstacle: Obstacle | None = None
+
+
+class Refusals:
+    """`table` has a Refusal under the `<namespace>/<name>` of each service that has one."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        mesh: Mesh,
+        scoped: Collection[str, ScopedService],
+        endpoints: EndpointKinds,
+        policies: Collection[str, Authorization],
+        peers: Collection[str, RemotePeer],
+    ) -> None:
+        self._mesh = mesh
+        self._endpoints = endpoints
+        self._policies = policies
+        self._unselective = engine.index("policies without a selector", policies, _scopes)
+        sums = engine.aggregate("peers by trust domain", (peers,), _domain)
+        domains = engine.derive("trust domains of peers", sums, _itself)
+        self._domains = engine.index("all trust domains of peers", domains, lambda _key, _domain: (ONLY,))
+        beyond = engine.derive("peers in other networks", peers, self._in_other_network)
+        count = engine.aggregate("number of peers in other networks", (beyond,), lambda _k, _v: ((ONLY, 1),))
+        self._uses_gateway = engine.view("whether peers use our gateway", count, lambda _old, _new: True)
+        self.table = engine.derive("refusals", scoped, self._refusal)
+        by_policy = engine.index("refusals by policy", self.table, lambda _key, refusal: refusal.policies)
+        self.diagnostics = (
+            engine.derive_many("diagnostics of refusing policies", by_policy, _of_policy),
+            engine.derive_many("diagnostics of policies that read addresses", self.table, _of_service),
+        )
+
+    def _in_other_network(self, ctx: Context, _key: str, peer: RemotePeer) -> bool | None:
+        return None if peer.self_peer or peer.network == self._mesh.of(ctx).network != "" else True
+
+    def _refusal(self, ctx: Context, key: str, scoped: ScopedService) -> Refusal | None:
+        if waypoints_of(scoped.info):
+            return None
+        kinds = [kind for kind in ctx.find(self._endpoints.kinds, scoped.info.key) if kind.has_ztunnel]
+        doors = [
+            (policies, port.target_port)
+            for kind, policies in ((kind, self._policies_of(ctx, kind)) for kind in kinds)
+            for port in kind.entry.ports
+        ]
+        if not any(policies for policies, _ in doors):
+            return None
+        where, domains = f"{scoped.info.source}/{key}", ctx.find(self._domains, ONLY)
+        if refusers := _refusers(doors, domains, in_blocks=True):
+            return Refusal(where, _names(refusers), _obstacle(refusers, domains, [port for _, port in doors]))
+        # An ALLOW policy that also admits callers by their identity is in order.
+        denying = (each for policies, _ in doors for each in policies if each.action is Action.DENY)
+        readers = [*filter(reads_addresses, (*denying, *_refusers(doors, domains, in_blocks=False)))]
+        uses_gateway = ctx.get(self._uses_gateway, ONLY) is not None
+        return Refusal(where, _names(readers)) if readers and uses_gateway else None
+
+    def _policies_of(self, ctx: Context, kind: Kind) -> list[Authorization]:
+        listed = (ctx.get(self._policies, name) for name in kind.policies)
+        general = (*ctx.find(self._unselective, kind.namespace), *ctx.find(self._unselective, ""))
+        return [*filter(None, listed), *general]
+
+
+def _refusers(
+    doors: Sequence[tuple[list[Authorization], int]], domains: Sequence[str], *, in_blocks: bool
+) -> list[Authorization]:
+    """Return the policies at fault if no caller is admitted at any port of any endpoint."""
+    refusers: list[Authorization] = []
+    for policies, port in doors:
+        for domain in domains:
+            here = refusing(policies, Callers(domain, port, in_blocks))
+            if not here:
+                return []
+            refusers += here
+    # A policy without rules only sets the default, so the mistake is more likely in another.
+    return [policy for policy in refusers if policy.rules] or refusers
+
+
+def _obstacle(policies: Sequence[Authorization], domains: Sequence[str], ports: Iterable[int]) -> Obstacle:
+    text = f"AuthorizationPolicy {some(_names(policies))} admits no caller from another cluster"
+    numbers = some([str(port) for port in sorted(set(ports))])
+    fix = f"allow a principal such as {domains[0]}/ns/NAMESPACE/sa/ACCOUNT on the Pods' port {numbers}"
+    if any(policy.action is Action.DENY for policy in policies):
+        fix = f"narrow the DENY rule: it matches all callers of trust domain {some(domains)}"
+    return Obstacle(Cause.POLICY, "spec.selector", text, fix)
+
+
+def _of_policy(_ctx: Context, policy: str, refusals: Sequence[Refusal]) -> dict[str, Diagnostic]:
+    where = f"AuthorizationPolicy/{policy}"
+    problems: dict[str, Diagnostic] = {}
+    if refused := [(each.service, each.obstacle) for each in refusals if each.obstacle is not None]:
+        text = f"admits no caller from another cluster to {some([service for service, _ in refused])}"
+        problems |= keyed((warning(where, "spec.rules", text, refused[0][1].fix),), "refuses")
+    if services := [each.service for each in refusals if each.obstacle is None]:
+        text = f"cannot tell the callers of {some(services)} apart: {_BY_ADDRESS}"
+        problems |= keyed((warning(where, "spec.rules", text, _USE_IDENTITIES),), "addresses")
+    return problems
+
+
+def _of_service(_ctx: Context, _key: str, refusal: Refusal) -> dict[str, Diagnostic]:
+    if refusal.obstacle is not None:
+        return {}
+    text = f"AuthorizationPolicy {some(refusal.policies)} looks at addresses, but {_BY_ADDRESS}"
+    return keyed((warning(refusal.service, "spec.selector", text, _USE_IDENTITIES),), "addresses")
+
+
+def _names(policies: Iterable[Authorization]) -> tuple[str, ...]:
+    return tuple(sorted({policy.resource_name for policy in policies}))
+
+
+def _scopes(_key: str, policy: Authorization) -> Iterator[str]:
+    """Yield the namespace to whose workloads *policy* applies; empty for the whole mesh."""
+    if policy.scope is not PolicyScope.WORKLOAD_SELECTOR:
+        yield policy.namespace if policy.scope is PolicyScope.NAMESPACE else ""
+
+
+def _domain(_key: str, peer: RemotePeer) -> Iterable[tuple[str, int]]:
+    return () if peer.self_peer else ((peer.trust_domain, 1),)
+
+
+def _itself(_ctx: Context, domain: str, _total: Total) -> str:
+    return domain

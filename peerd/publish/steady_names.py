@@ -1,0 +1,68 @@
+"""Keeps the status of a Service still while its Pods come and go.
+
+Between the old Pod and the new one, a Service may have no ready endpoint for a moment. Scaling to zero passes
+through several states. So bad news of this kind is published only after it has lasted a while. Good news, and
+faults of clusters, are published at once.
+"""
+
+from peerd.model.federation import FederatedName
+from peerd.model.routing import Effect
+
+SETTLE_SECONDS = 10.0
+
+
+class SteadyNames:
+    """Decides when a changed name is shown. Times are monotonic."""
+
+    def __init__(self) -> None:
+        self.shown: dict[str, FederatedName] = {}
+        self._waiting: dict[str, tuple[FederatedName, float]] = {}  # the latest state, and when it is due
+        self._new: set[str] = set()
+
+    def is_new(self, key: str) -> bool:
+        """Whether the name has only just appeared, so that its Pods may still be starting."""
+        return key in self._new
+
+    def put(self, key: str, name: FederatedName | None) -> None:
+        """Show a state at once."""
+        self._waiting.pop(key, None)
+        self._new.discard(key)
+        if name is None:
+            self.shown.pop(key, None)
+        else:
+            self.shown[key] = name
+
+    def update(self, key: str, name: FederatedName | None, now: float) -> None:
+        """Show a state at once, or keep it for `release`."""
+        shown = self.shown.get(key)
+        if name is None or not (lacks := _lacks(name)):
+            self.put(key, name)
+            return
+        due = self._waiting[key][1] if key in self._waiting else now + SETTLE_SECONDS
+        is_new = shown is None or (name.own and not shown.own)
+        if shown is not None and not lacks <= _lacks(shown) and _rest(name) == _rest(shown):
+            self._waiting[key] = name, due
+        elif is_new or key in self._new:
+            self.shown[key], self._waiting[key] = name, (name, due)
+            self._new.add(key)
+        else:
+            self.put(key, name)
+
+    def release(self, now: float) -> list[FederatedName]:
+        """Show the states that have waited long enough, and return them."""
+        due = {key: name for key, (name, time) in self._waiting.items() if time <= now}
+        for key, name in due.items():
+            self.put(key, name)
+        return list(due.values())
+
+
+def _lacks(name: FederatedName) -> set[object]:
+    return {*name.obstacles, *(each.cluster for each in name.unusual if each.route.reason.is_of_pods)}
+
+
+def _rest(name: FederatedName) -> object:
+    """Return the part of a state that does not depend on Pods."""
+    faults = [
+        (each.cluster, each.route.reason) for each in name.unusual if each.route.effect is not Effect.NONE
+    ]
+    return name.service, name.own, name.clusters, name.others, name.effect, faults

@@ -1,0 +1,299 @@
+"""The owner of a global service is told why other clusters cannot reach it, and gets a fix that fits."""
+
+import pytest
+
+from peerd.model.generated import Generate
+from peerd.model.mesh import Settings
+from peerd.model.obstacles import Cause
+from tests.support.builders import kube_objects
+from tests.support.rigs.clusters import (
+    Cluster,
+    gone,
+    namespace,
+    pod,
+    put,
+    remote_gateway,
+    service,
+    sidecar,
+    system,
+)
+from tests.support.rigs.worlds import from_scratch
+from tests.unit.derive.builders import GLOBAL, NAME
+
+SERVICE, POLICY = "Service/shop/reviews", "AuthorizationPolicy/shop/p0"
+AMBIENT = {"istio.io/dataplane-mode": "ambient"}
+REVIEWS, POD = service("reviews", GLOBAL), pod("a", "reviews", "10.5.0.1")
+
+
+def east(*objects, generate=Generate.STANDALONE):
+    return Cluster("east", [system("east"), *objects], generate=generate)
+
+
+def obstacles(cluster):
+    return cluster.federation[NAME].obstacles
+
+
+def causes(cluster):
+    return [each.cause for each in obstacles(cluster)]
+
+
+def make(kind, name, spec, place="shop", **metadata):
+    return put(kind, kube_objects.kube_object(kind, name, place, spec=spec, **metadata))
+
+
+def changed_pod(*, metadata=None, spec=None, name="a", **options):
+    tree = kube_objects.pod(name, "reviews", "10.5.0.1", **options)
+    return put(
+        "Pod", tree | {"metadata": tree["metadata"] | (metadata or {}), "spec": tree["spec"] | (spec or {})}
+    )
+
+
+def targeting(*targets):
+    ports = [{"name": f"p{at}", "port": 80 + at, "targetPort": each} for at, each in enumerate(targets)]
+    return service("reviews", GLOBAL, ports=ports)
+
+
+# -- endpoints and ports ---------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("objects", "cause", "text"),
+    [
+        ([REVIEWS, pod("a", "review", "10.5.0.1")], Cause.NO_ENDPOINTS, "the selector app=reviews"),
+        ([REVIEWS, pod("a", "reviews", "10.5.0.1", namespace="x")], Cause.NO_ENDPOINTS, "the selector"),
+        ([REVIEWS, pod("a", "reviews", "10.5.0.1", ready=False)], Cause.NOT_READY, "none of its Pods"),
+        ([service("reviews", GLOBAL, selector={}), POD], Cause.NO_ENDPOINTS, "it has no selector"),
+        ([targeting("htp"), changed_pod(ports={"http": 8080})], Cause.NO_TARGET_PORT, "'htp'"),
+    ],
+)
+def test_a_name_without_a_usable_endpoint_says_why(objects, cause, text):
+    cluster = east(*objects)
+    assert causes(cluster) == [cause]
+    assert cluster.federation[NAME].idle_here
+    assert cluster.exports["shop/reviews"].capacity == ()
+    (message,) = east(*objects, generate=Generate.NOTHING).problems(SERVICE)
+    assert text in message
+
+
+def test_pods_that_are_stopping_are_not_called_unready():
+    stopping = changed_pod(metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
+    assert obstacles(east(REVIEWS, stopping)) == obstacles(east(REVIEWS))
+
+
+def test_a_service_without_pods_is_no_problem_while_a_peer_serves_the_name():
+    cluster = east(REVIEWS, remote_gateway("west", "west", "198.51.100.20"))
+    cluster.pull("west", Cluster("west", [system("west"), REVIEWS, POD]))
+    assert (causes(cluster), cluster.problems(SERVICE)) == ([Cause.ONLY_ELSEWHERE], [])
+    cluster.pull("west", Cluster("west", [system("west"), REVIEWS]))
+    assert (causes(cluster), cluster.federation[NAME].idle) == ([Cause.NO_ENDPOINTS], ("west",))
+
+
+def test_one_wrong_port_leaves_the_others_served():
+    udp = [{"name": "http", "containerPort": 8080}, {"name": "dns", "containerPort": 53, "protocol": "UDP"}]
+    cluster = east(targeting("http", "dns"), changed_pod(spec={"containers": [{"name": "c", "ports": udp}]}))
+    (obstacle,) = obstacles(cluster)
+    assert obstacle.message.startswith("port 81 has the targetPort 'dns'")
+    assert cluster.exports["shop/reviews"].capacity[0].healthy == 1
+
+
+def test_a_rollout_that_adds_a_port_is_no_mistake():
+    cluster = east(targeting("http"), POD, pod("b", "reviews", "10.5.0.2", ports={"http": 8080}))
+    assert obstacles(cluster) == ()
+    assert cluster.exports["shop/reviews"].capacity[0].healthy == 1
+
+
+@pytest.mark.parametrize(
+    ("listed", "is_doubted"),
+    [([[8081]], True), ([[8081], [9090]], True), ([[8081], [8080]], False), ([[9090], []], False)],
+)
+def test_a_port_number_is_doubted_if_all_containers_list_other_ports(listed, is_doubted):
+    containers = [{"name": "c", "ports": [{"containerPort": port} for port in each]} for each in listed]
+    cluster = east(REVIEWS, changed_pod(spec={"containers": containers}))
+    assert ("no Pod lists the targetPort 8080" in str(cluster.problems(SERVICE))) is is_doubted
+    assert obstacles(cluster) == ()
+
+
+# -- advice ----------------------------------------------------------------------------------------------
+
+
+OUTSIDE = pod("a", "reviews", "10.5.0.1", ambient=False)
+OPTED_OUT = {"labels": {"app": "reviews", "istio.io/dataplane-mode": "none"}}
+MACHINE = {"address": "192.0.2.7", "labels": {"app": "reviews"}}
+ENTRY = {
+    "hosts": ["db.example.com"],
+    "ports": [{"number": 80, "name": "tcp"}],
+    "resolution": "STATIC",
+    "endpoints": [{"address": "192.0.2.8"}],
+}
+
+
+@pytest.mark.parametrize(
+    ("objects", "fix"),
+    [
+        ([REVIEWS, OUTSIDE], "label the namespace istio.io/dataplane-mode=ambient"),
+        ([REVIEWS, OUTSIDE, namespace("shop", AMBIENT)], "see why istio-cni"),
+        ([REVIEWS, changed_pod(ambient=False, metadata=OPTED_OUT)], "remove their label"),
+        ([REVIEWS, changed_pod(ambient=False, spec={"hostNetwork": True})], "without hostNetwork, or put a"),
+        ([REVIEWS, make("WorkloadEntry", "vm", MACHINE)], "`peerd machine`, or put a waypoint"),
+        ([REVIEWS, sidecar("a", "reviews", "10.5.0.1")], "use ambient, or put a waypoint"),
+        ([make("ServiceEntry", "reviews", ENTRY, labels=GLOBAL)], "a waypoint in front of the ServiceEntry"),
+    ],
+)
+def test_the_advice_fits_the_endpoint(objects, fix):
+    (problem,) = east(*objects).diagnostics.values()
+    assert fix in problem.fix
+    assert ("dataplane-mode=ambient" in problem.fix) is fix.startswith("label the namespace")
+
+
+def test_beside_istiod_a_waypoint_alone_is_not_advised():
+    cluster = east(REVIEWS, sidecar("a", "reviews", "10.5.0.1"), generate=Generate.BESIDE)
+    assert "--mode=split and put a waypoint" in obstacles(cluster)[0].fix
+
+
+def test_a_machine_in_another_network_is_said_not_to_be_offered():
+    in_mesh = {"ambient.istio.io/redirection": "enabled"}
+    machine = make("WorkloadEntry", "vm", MACHINE | {"network": "vm-net"}, annotations=in_mesh)
+    cluster = from_scratch([system("east"), REVIEWS, machine], Settings(generate=Generate.STANDALONE))
+    assert cluster.exports["shop/reviews"].capacity == ()
+    assert causes(cluster) == [Cause.OTHER_NETWORK]
+
+
+# -- policies --------------------------------------------------------------------------------------------
+
+
+def rule(ports=(), **source):
+    return ({"from": [{"source": source}]} if source else {}) | (
+        {"to": [{"operation": {"ports": list(ports)}}]} if ports else {}
+    )
+
+
+def allow(*rules, **spec):
+    return {"rules": list(rules), **spec}
+
+
+def deny(*rules):
+    return allow(*rules, action="DENY")
+
+
+def guarded(*specs, place="shop", **metadata):
+    link = remote_gateway(
+        "west", "west", "198.51.100.20", annotations={"gateway.istio.io/trust-domain": "west.example"}
+    )
+    policies = [
+        make("AuthorizationPolicy", f"p{at}", each, place, **metadata) for at, each in enumerate(specs)
+    ]
+    return east(REVIEWS, POD, link, *policies)
+
+
+OURS, THEIRS = "cluster.local/ns/web/sa/web", "west.example/ns/web/sa/web"
+
+
+@pytest.mark.parametrize(
+    "specs",
+    [
+        [allow(rule(principals=[OURS]))],
+        [allow(rule(principals=[OURS]), selector={"matchLabels": {"app": "reviews"}}), allow()],
+        [allow(rule(principals=["cluster.local/*"]))],
+        [allow(rule(principals=["*cluster.local/ns/web/sa/web"]))],
+        [allow(rule(principals=["west.example/web/web"]))],
+        [allow(rule(trustDomains=["cluster.local"]))],
+        [allow({"when": [{"key": "source.principal", "values": [OURS]}]})],
+        [allow(rule(["80"], principals=[THEIRS]))],  # the Service's port, not the Pod's
+        [allow()],
+        [deny(rule(notPrincipals=["cluster.local/*"]))],
+        [deny(rule(notPrincipals=[OURS])), allow(rule(principals=[THEIRS]))],
+        [deny(rule(["8080"]))],
+    ],
+)
+def test_a_policy_that_admits_no_other_cluster_is_told_on_both_objects(specs):
+    cluster = guarded(*specs)
+    (obstacle,) = obstacles(cluster)
+    assert obstacle.message == "AuthorizationPolicy shop/p0 admits no caller from another cluster"
+    assert f"admits no caller from another cluster to {SERVICE}" in cluster.problems(POLICY)
+    cluster.apply([gone("Gateway", "istio-system", "west")])
+    assert obstacles(cluster) == ()
+
+
+@pytest.mark.parametrize(
+    "specs",
+    [
+        [allow(rule(principals=[OURS, THEIRS]))],
+        [allow(rule(principals=[OURS])), allow(rule(["8080"], principals=["west.example/ns/web/*"]))],
+        [allow(rule(principals=["*/ns/web/sa/web"]))],
+        [allow(rule(namespaces=["web"]))],
+        [allow({})],
+        [allow(rule(principals=[OURS]), selector={"matchLabels": {"app": "other"}})],
+        [allow(rule(ipBlocks=["10.0.0.0/8"]), rule(namespaces=["web"]))],
+        [deny(rule(principals=[THEIRS]))],
+        [deny(rule(notPrincipals=["*"]))],
+    ],
+)
+def test_a_policy_that_admits_some_caller_is_left_alone(specs):
+    cluster = guarded(*specs)
+    assert cluster.problems(SERVICE) == cluster.problems(POLICY) == []
+
+
+def test_a_policy_of_the_whole_mesh_counts_and_a_dry_run_does_not():
+    assert causes(guarded(allow(), place="istio-system")) == [Cause.POLICY]
+    assert causes(guarded(allow(), annotations={"istio.io/dry-run": "true"})) == []
+
+
+@pytest.mark.parametrize("action", [allow, deny])
+def test_a_policy_that_relies_on_addresses_is_told_that_it_sees_the_gateway(action):
+    cluster = guarded(action(rule(ipBlocks=["10.9.0.0/16"])))
+    for place in (SERVICE, POLICY):
+        (message,) = cluster.problems(place)
+        assert "the address of our east-west gateway" in message
+
+
+# -- labels in the wrong place ---------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("options", "fix"),
+    [
+        ({"annotations": GLOBAL}, "move it to metadata.labels"),
+        ({"annotations": {"istio.io/global": "true"}}, "move it to metadata.labels"),
+        ({"annotations": {"istio.io/use-waypoint": "waypoint"}}, "move it to metadata.labels"),
+        ({"annotations": {"solo.io/service-scop": "global"}}, "solo.io/service-scope under metadata.labels"),
+        ({"labels": {"networking.istio.io/traffic-distribution": "Any"}}, "move it to metadata.annotations"),
+        ({"selector": {"app": "reviews", **GLOBAL}}, "move it to metadata.labels"),
+    ],
+)
+def test_a_label_or_annotation_in_the_wrong_place_is_told(options, fix):
+    (problem,) = east(service("reviews", **options)).diagnostics.values()
+    assert problem.object == SERVICE
+    assert fix in problem.fix
+
+
+def test_a_scope_as_annotation_of_a_namespace_or_a_service_entry_is_told():
+    shop = put("Namespace", kube_objects.kube_object("Namespace", "shop", annotations=GLOBAL))
+    cluster = east(shop, make("ServiceEntry", "db", ENTRY, annotations=GLOBAL))
+    for place in ("Namespace/shop", "ServiceEntry/shop/db"):
+        assert cluster.problems(place) == ["has no effect here: it is a label"]
+
+
+def test_a_pair_that_stands_in_both_places_is_in_order():
+    assert east(service("reviews", GLOBAL, annotations=GLOBAL), POD).diagnostics == {}
+
+
+# -- work ------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("ambient", [True, False])
+def test_replacing_a_pod_changes_no_status_and_costs_the_same_in_a_large_service(ambient):
+    def replica(number):
+        tree = kube_objects.pod(f"web-{number}", "reviews", f"10.5.1.{number}", ambient=ambient)
+        tree["metadata"]["labels"]["service.istio.io/workload-name"] = "web"
+        return put("Pod", tree)
+
+    def cost(size):
+        cluster = guarded(allow(rule(principals=[OURS])))
+        cluster.apply([replica(number) for number in range(1, size)])
+        before, runs = (dict(cluster.federation), dict(cluster.diagnostics)), cluster.world.transformations
+        for change in (gone("Pod", "shop", "web-1"), replica(250)):
+            cluster.apply([change])
+            assert (cluster.federation, cluster.diagnostics) == before
+        return cluster.world.transformations - runs
+
+    assert cost(60) == cost(3)
