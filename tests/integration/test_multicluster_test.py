@@ -13,6 +13,9 @@ import pytest
 import pytest_asyncio
 import yaml
 
+from peerd.operate.clusters import open_clusters
+from peerd.operate.connectivity.plan import read_member
+from peerd.operate.connectivity.run import Run, Wanted
 from tests.integration.test_documented_commands import blocks
 from tests.integration.test_multicluster import running
 from tests.support.apiserver import kubeconfig
@@ -55,6 +58,7 @@ async def linked(running, tmp_path_factory):
     rules = [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get", "create"]}]
     east.api.admin.create(kube_object("ClusterRole", "secrets", rules=rules))
     rbac.bind(east.api, "secrets", "operator")
+    contexts["twin"] = contexts["east"]
     config = kubeconfig.write(tmp_path_factory.mktemp("operator") / "config", contexts)
     await east.until(lambda: may(east, "get", "secrets"), 30, "the effect of the new roles")
     await west.until(lambda: may(west, "list", "pods"), 30, "the effect of the new role")
@@ -161,6 +165,29 @@ async def test_a_pod_that_cannot_start_and_a_cluster_that_is_away_are_named(rig)
     assert away.startswith("context away: ")
     assert ended == "west: the test's Pod client has ended: OutOfcpu: the node is full"
     assert (result["passed"], result["directions"][0]["steps"]["name"]["result"]) == (False, "skipped")
+
+
+async def in_process(rig, *contexts, **labels):
+    async with open_clusters(str(rig.config), contexts) as clusters:
+        return await Run(Wanted(NAMESPACE, labels, 60), print, asyncio.Event()).test(clusters)
+
+
+async def test_a_cluster_that_is_named_twice_and_a_refused_label_fail_the_run(rig):
+    (problem,) = (await in_process(rig, "east", "west", "twin")).problems
+    assert problem.startswith("contexts east and twin: both have the cluster id east")
+    in_east, _ = sorted((await in_process(rig, "east", "west", team="not valid")).problems)
+    assert in_east.startswith("east: create Namespace: 422 Invalid")
+
+
+async def test_the_names_of_a_cluster_have_the_domain_of_its_segment(rig):
+    admin, system = rig.west.api.admin, kube_object("Namespace", SYSTEM)
+    admin.create(kube_object("Segment", "acme", SYSTEM, spec={"domain": "mesh.acme"}))
+    admin.patch(system, {"metadata": {"labels": {"admin.solo.io/segment": "acme"}}})
+    try:
+        async with open_clusters(str(rig.config), ["west"]) as (west,):
+            assert (await read_member(west, 1)).host("server", "probe") == "server.probe.mesh.acme"
+    finally:
+        admin.patch(system, {"metadata": {"labels": {"admin.solo.io/segment": None}}})
 
 
 @pytest.mark.parametrize(

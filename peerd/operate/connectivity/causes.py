@@ -1,7 +1,7 @@
 """Finds the cause of a failed step with `peerd explain`, while the test's Pods still exist."""
 
 from peerd.explain.facts import Call
-from peerd.explain.hops import Step
+from peerd.explain.hops import Explanation, Step
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.operate.connectivity.plan import Direction
 from peerd.operate.connectivity.steps import StepError
@@ -17,15 +17,20 @@ async def cause_of(namespace: str, direction: Direction, error: StepError) -> st
         explanation, _ = await explain_call(call, source, [target], connect=False)
     except (ApiError, ApiUnreachableError) as problem:
         return f"The cause is not known: {explain(problem)}."
-    notes = "".join(f" Note: {note}." for note in explanation.notes)
-    if error.call.is_denied:
-        is_faulty = explanation.decisive is None or explanation.decisive.step is not Step.POLICY
-    else:
-        is_faulty = explanation.fails
-    if is_faulty:
-        return explanation.verdict + notes
+    return " ".join(
+        [*_sentences(explanation, direction, error), *(f"Note: {each}." for each in explanation.notes)]
+    )
+
+
+def _sentences(explanation: Explanation, direction: Direction, error: StepError) -> list[str]:
     hint = error.hint or (
         f"Run `peerd multicluster check`, and read the logs of the ztunnels in {direction.source.name} and of"
         f" the gateway and the ztunnels in {direction.target.name}."
     )
-    return f"`peerd explain` finds no fault. {hint}{notes}"
+    hop = explanation.decisive
+    if hop is not None and not explanation.fails:  # something could not be read
+        return [explanation.verdict, hint]
+    should_end_at = Step.POLICY if error.call.is_denied else None
+    if (hop and hop.step) == should_end_at:
+        return ["The configuration is as it should be.", hint]
+    return [explanation.verdict]

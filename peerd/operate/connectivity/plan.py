@@ -30,18 +30,23 @@ _SHORT_LABEL = re.compile(r"(?!.*--)[a-z]([-a-z0-9]{0,22}[a-z0-9])?")  # two fit
 class Member(Record, frozen=True):
     """A cluster of the test.
 
-    `word` stands for the cluster in the names of Services. `domain` is the domain of its global names.
+    No other cluster of the test has its `number`. `domain` is the domain of its global names.
     `replicas` are the Pods of its peerd, ready ones first.
     """
 
     side: Side
-    word: str
+    number: int
     domain: str
     replicas: tuple[Tree, ...]
 
     @property
     def name(self) -> str:
         return self.side.name
+
+    @property
+    def word(self) -> str:
+        """What stands for the cluster in the names of Services."""
+        return self.name if _SHORT_LABEL.fullmatch(self.name) else str(self.number)
 
     @property
     def service(self) -> str:
@@ -72,11 +77,10 @@ class Direction(Record, frozen=True):
 
 
 async def read_member(cluster: Cluster, number: int) -> Member:
-    """Raises the same errors as `read_side`. Each cluster of a test has its own *number*."""
+    """Raises the same errors as `read_side`."""
     side = await read_side(cluster)
-    word = side.name if _SHORT_LABEL.fullmatch(side.name) else str(number)
     replicas = tuple(each.tree for each in await running_replicas(cluster))
-    return Member(side, word, await _domain(cluster, side.overview.system_namespace), replicas)
+    return Member(side, number, await _domain(cluster, side.overview.system_namespace), replicas)
 
 
 async def _domain(cluster: Cluster, system_namespace: str) -> str:

@@ -26,7 +26,7 @@ from peerd.operate.connectivity.pods import Pod, reach
 from peerd.operate.connectivity.report import Report
 from peerd.operate.connectivity.sandbox import Sandbox
 from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NotDoneError, explain
+from peerd.operate.errors import NotDoneError, explain, refusals_of
 from peerd.transport.tasks import first_of
 
 _REMOVAL_SECONDS = 120.0
@@ -141,7 +141,8 @@ class Run:
         """Do *work* in all clusters at once. Return those in which it succeeded."""
 
         async def one(sandbox: Sandbox) -> Sandbox:
-            await work(sandbox)
+            with refusals_of(sandbox.member.name):
+                await work(sandbox)
             return sandbox
 
         done = await asyncio.gather(*(self._attempt(each.member.name, one(each)) for each in sandboxes))

@@ -1,9 +1,12 @@
 """Clusters as `peerd multicluster test` sees them."""
 
+from itertools import count
 from types import SimpleNamespace
 
 from peerd.operate.connectivity.plan import Member
 from peerd.operate.links import Link, Side
+
+_numbers = count(1)
 
 
 def member(name, *linked, network="", trust_domain="cluster.local", domain="mesh.internal"):
@@ -11,5 +14,5 @@ def member(name, *linked, network="", trust_domain="cluster.local", domain="mesh
     links = tuple(Link({"metadata": {"namespace": "istio-system", "name": "peer"}}, each) for each in linked)
     replica = {"spec": {"nodeName": "node", "containers": [{"name": "peerd", "image": "peerd:1"}]}}
     return Member(
-        Side(SimpleNamespace(option=f"--context {name}"), overview, links), name, domain, (replica,)
+        Side(SimpleNamespace(option=f"--context {name}"), overview, links), next(_numbers), domain, (replica,)
     )

@@ -1,4 +1,6 @@
-"""What ztunnels make of the policies of `peerd multicluster test`."""
+"""The Services and policies of `peerd multicluster test`."""
+
+import re
 
 import pytest
 
@@ -35,3 +37,11 @@ def test_only_the_client_may_call_the_guarded_port(theirs, ours, mesh_wide):
     calls = [(account, port) for account in ("client", "neighbour") for port in (8080, 8081)]
     assert [call for call in calls if not admits(*call)] == [("neighbour", 8081)]
     assert not [each for each in diagnostics(seen) if each.object.startswith("AuthorizationPolicy/shop")]
+
+
+def test_any_cluster_ids_give_valid_and_different_names_of_services():
+    ids = ["Kubernetes", "eu.prod", "1", "a", "a-b", "b-c", "c", "a--b", "x" * 24, "y" * 24, "z" * 63]
+    members = [member(name, *ids) for name in ids]
+    names = [each.service for each in members] + [each.shared_service for each in linked_directions(members)]
+    assert len(set(names)) == len(ids) ** 2
+    assert all(re.fullmatch(r"[a-z][-a-z0-9]{0,61}[a-z0-9]", name) for name in names)
