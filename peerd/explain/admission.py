@@ -37,7 +37,7 @@ class Connection(Record, frozen=True):
         who = self.identity
         if who is None:
             return ""
-        return f"{who.trust_domain or 'cluster.local'}/ns/{who.namespace}/sa/{who.service_account}"
+        return f"{who.trust_domain}/ns/{who.namespace}/sa/{who.service_account}"
 
 
 class Admission(Record, frozen=True):
@@ -117,14 +117,13 @@ def _meets(match: Match, connection: Connection) -> bool | None:
 
 
 def _names(pattern: StringMatch, connection: Connection) -> bool | None:
-    """In a policy, `cluster.local` stands for the own trust domain. Any other one may be the unknown one."""
     principal = connection.principal
     if _is_like(pattern, principal):
         return True
     if connection.identity is None or connection.identity.trust_domain:
         return False
-    in_its_domain = f"{pattern.value.partition('/')[0]}/{principal.partition('/')[2]}"
-    return None if _is_like(pattern, in_its_domain) else False
+    # The unknown trust domain may be the one that the pattern names.
+    return None if _is_like(pattern, pattern.value.partition("/")[0] + principal) else False
 
 
 def _is_like(pattern: StringMatch, text: str) -> bool:

@@ -11,16 +11,14 @@ from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STR
 from peerd.explain.admission import Admission, Connection, admission
 from peerd.explain.caller import NO_ZTUNNEL_FIX, Caller
 from peerd.explain.facts import Door, Tree, condition, dig
-from peerd.explain.hops import Hop, Result, Step, listed
-from peerd.explain.records import Chosen
+from peerd.explain.hops import Finding, Hop, Result, Step, listed
+from peerd.explain.records import Chosen, behind_ztunnel
 from peerd.explain.view import View
 from peerd.model.address import TunnelProtocol, Workload
 from peerd.model.authorization import Action
 from peerd.model.kube.meta import LabelSelector
 
-_Finding = tuple[Result, str, str]  # with its text and its fix
 _Ports = Callable[[Workload], int]
-_OUTSIDER = "a caller outside the mesh"
 
 
 def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> list[Hop]:
@@ -34,7 +32,7 @@ def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int
             door = Door(view.context, each.namespace, each.name, port(each))
             doors.setdefault((each.workload_name, port(each)), door)
 
-    def port_of(each: Workload) -> _Finding:
+    def port_of(each: Workload) -> Finding:
         return _port(view, caller, each, port(each), doors.get((each.workload_name, port(each))))
 
     hops = list(_grouped(view, Step.PODS, chosen, port_of))
@@ -47,25 +45,23 @@ def policy_hops(view: View, caller: Caller, chosen: Chosen, port: _Ports, called
     return _grouped(view, Step.POLICY, chosen, lambda each: _policy(view, caller, each, port(each), called))
 
 
-def _grouped(view: View, step: Step, chosen: Chosen, judge: Callable[[Workload], _Finding]) -> Iterator[Hop]:
+def _grouped(view: View, step: Step, chosen: Chosen, judge: Callable[[Workload], Finding]) -> Iterator[Hop]:
     """Yield one hop for all endpoints with the same finding. `{pods}` in its text stands for their names."""
-    groups: dict[_Finding, list[Workload]] = defaultdict(list)
+    groups: dict[Finding, list[Workload]] = defaultdict(list)
     for workload in chosen:
         groups[judge(workload)].append(workload)
     for (result, text, fix), workloads in groups.items():
-        names, share = (
-            tuple(each.name for each in workloads),
-            sum(map(chosen.__getitem__, workloads), Fraction()),
-        )
+        names = tuple(each.name for each in workloads)
+        share = sum((chosen[each] for each in workloads), Fraction())
         yield Hop(step, result, text.replace("{pods}", listed(names)), fix, view.cluster, share, names)
 
 
 # -- the port --------------------------------------------------------------------------------------------
 
 
-def _port(view: View, caller: Caller, workload: Workload, port: int, door: Door | None) -> _Finding:
+def _port(view: View, caller: Caller, workload: Workload, port: int, door: Door | None) -> Finding:
     pod, place = view.pod(workload), f"port {port} of {{pods}}"
-    has_ztunnel = workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.native_tunnel
+    has_ztunnel = behind_ztunnel(workload)
     if has_ztunnel and view.lacks_ztunnel(workload.node):
         return Result.FAILED, f"node {workload.node} of {{pods}} has no ready ztunnel", NO_ZTUNNEL_FIX
     if "//Pod/" not in workload.uid:
@@ -75,15 +71,12 @@ def _port(view: View, caller: Caller, workload: Workload, port: int, door: Door 
     on_wire = HBONE_PORT if has_ztunnel and caller.identity is not None else port
     if closed := _closed_by(view, pod, on_wire):
         text = f"NetworkPolicy {listed(closed)} does not open port {on_wire} of {{pods}}"
-        return (
-            Result.SUSPECT,
-            text,
-            "allow that port too; calls in the mesh arrive there" if on_wire != port else "allow it",
-        )
+        fix = "open that port" + (", on which calls in the mesh arrive" if on_wire != port else "")
+        return Result.SUSPECT, text, fix
     return _program(pod, port, listens=True if door is None else view.objects.listening.get(door))
 
 
-def _program(pod: Tree, port: int, *, listens: bool | None) -> _Finding:
+def _program(pod: Tree, port: int, *, listens: bool | None) -> Finding:
     place, declared = f"port {port} of {{pods}}", sorted(_declared(pod).values())
     if listens or (listens is None and port in declared):
         return Result.OK, f"the call goes to {place}" + (", where a program listens" if listens else ""), ""
@@ -95,11 +88,7 @@ def _program(pod: Tree, port: int, *, listens: bool | None) -> _Finding:
         return Result.SUSPECT if port in declared else Result.FAILED, f"nothing listens on {place}", fix
     if declared:
         return Result.SUSPECT, f"no container declares {place}", fix
-    return (
-        Result.UNKNOWN,
-        f"it is not known whether a program listens on {place}",
-        "declare the containerPort",
-    )
+    return Result.UNKNOWN, f"it is not known whether a program listens on {place}", "declare that port"
 
 
 def _containers(pod: Tree) -> list[Tree]:
@@ -149,7 +138,7 @@ def _closed_by(view: View, pod: Tree, port: int) -> list[str]:
 # -- policies --------------------------------------------------------------------------------------------
 
 
-def _policy(view: View, caller: Caller, workload: Workload, port: int, called: int) -> _Finding:
+def _policy(view: View, caller: Caller, workload: Workload, port: int, called: int) -> Finding:
     if workload.tunnel_protocol is TunnelProtocol.NONE:
         return (
             Result.WARNING,
@@ -162,13 +151,9 @@ def _policy(view: View, caller: Caller, workload: Workload, port: int, called: i
         return Result.OK, "policies are judged for a named caller only", ""
     connection = Connection(caller.identity, caller.address, next(iter(workload.addresses), None), port)
     answer = admission(workload, view.records.policies, connection)
-    who, names = connection.principal or _OUTSIDER, _names(answer)
-    unread = _unread(view, workload)
+    who, names, unread = _who(connection), _names(answer), _unread(view, workload)
     if answer.admitted is None:
-        depends = "the caller's trust domain, which only peerd knows"
-        if caller.address is None and not view.from_objects:
-            depends = f"the source address, which is that of {view.cluster}'s gateway and not the caller's"
-        return Result.UNKNOWN, f"{names} may depend on {depends}", ""
+        return _undecided(view, workload, answer, connection)
     if answer.admitted:
         text = f"{names} allows {who}" if answer.policies else f"no policy restricts {who}"
         return (
@@ -177,15 +162,35 @@ def _policy(view: View, caller: Caller, workload: Workload, port: int, called: i
     return _refusal(view, workload, answer, connection, called)
 
 
+def _undecided(view: View, workload: Workload, answer: Admission, connection: Connection) -> Finding:
+    """The trust domain or the source address is not known."""
+    who = connection.identity
+    if who is not None and not who.trust_domain:
+        usual = msgspec.structs.replace(who, trust_domain="cluster.local")
+        guess = admission(
+            workload, view.records.policies, msgspec.structs.replace(connection, identity=usual)
+        )
+        if guess.admitted is False and guess.policies[0].action is Action.DENY:
+            text = f"{_names(guess)} denies {_who(connection)}, if its trust domain is cluster.local"
+            return Result.SUSPECT, text, "change or delete that policy"
+        if guess.admitted is not None:
+            text = f"{_names(answer)} allows {_who(connection)} only in some trust domains"
+            return Result.UNKNOWN, text, "let an operator run this command"
+    text = f"{_names(answer)} depends on the source address, which is that of {view.cluster}'s gateway"
+    return Result.UNKNOWN, text, "name the caller by its principal"
+
+
+def _who(connection: Connection) -> str:
+    who = connection.identity
+    if who is None:
+        return "a caller outside the mesh"
+    return connection.principal if who.trust_domain else f"the account {who.namespace}/{who.service_account}"
+
+
 def _refusal(
     view: View, workload: Workload, answer: Admission, connection: Connection, called: int
-) -> _Finding:
-    first, who, names, port = (
-        answer.policies[0],
-        connection.principal or _OUTSIDER,
-        _names(answer),
-        connection.port,
-    )
+) -> Finding:
+    first, who, names, port = answer.policies[0], _who(connection), _names(answer), connection.port
     if first.name == STATIC_STRICT or first.name.startswith(CONVERTED_PREFIX):
         text = "a PeerAuthentication in mode STRICT refuses callers outside the mesh"
         return Result.FAILED, text, "add the caller to the mesh"
@@ -194,7 +199,7 @@ def _refusal(
     fix = _fix(
         view,
         answer,
-        f"add {who} to a rule's principals" if connection.principal else "add the caller to the mesh",
+        f"add {who} to a rule" if connection.principal else "add the caller to the mesh",
     )
     if admission(workload, answer.policies, msgspec.structs.replace(connection, port=called)).admitted:
         fix = f"write the Pod's port {port} in the policy, not the Service's port {called}"
@@ -211,11 +216,11 @@ def _names(answer: Admission) -> str:
 
 
 def _fix(view: View, answer: Admission, fix: str) -> str:
-    """Add to *fix* what peerd has to say about the refusing policies."""
+    """Put before *fix* what peerd has to say about the refusing policies."""
     problems = view.served.problems_of(
         *(f"AuthorizationPolicy/{each.resource_name}" for each in answer.policies)
     )
-    return next((f"{fix}, or {each.fix} (in {each.field}, {each.message})" for each in problems), fix)
+    return next((f"in {each.field}, {each.message}; {each.fix}, or {fix}" for each in problems), fix)
 
 
 def _unread(view: View, workload: Workload) -> str:

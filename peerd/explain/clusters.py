@@ -3,10 +3,11 @@
 from collections.abc import Mapping
 from fractions import Fraction
 
-from peerd.explain.hops import Destination, Hop, Result, Step, listed, percent
+from peerd.explain.hops import Destination, Finding, Hop, Result, Step, listed, percent
 from peerd.explain.records import Chosen, key_of, own_port, target_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
+from peerd.model.audience import IMPORTERS
 from peerd.model.routing import Reason
 
 CHECK = "run `peerd multicluster check`"
@@ -42,6 +43,8 @@ def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home
         destinations.append(Destination(cluster, share, reason, text))
     total = sum(shares.values(), Fraction())
     text = listed(f"{cluster} gets {percent(share)}" for cluster, share in shares.items())
+    if text and home.served.steered_by:
+        text += f", by the annotations in {home.served.steered_by}"
     result = Result.OK if shares else Result.WARNING
     return Hop(
         Step.CLUSTERS, result, text or "none gets calls", "", home.cluster, total, (), tuple(destinations)
@@ -55,34 +58,22 @@ def gateway_hop(service: Service | None, port: int, chosen: Chosen, home: View) 
     return Hop(Step.GATEWAY, result, text, fix, cluster, sum(chosen.values(), Fraction()))
 
 
-def _way(
-    service: Service | None, port: int, endpoints: list[Workload], home: View
-) -> tuple[Result, str, str]:
+def _way(service: Service | None, port: int, endpoints: list[Workload], home: View) -> Finding:
     first = endpoints[0]
     cluster, link = first.cluster_id, home.served.link(first.cluster_id)
     gateways = [each.network_gateway for each in endpoints if each.network_gateway is not None]
-    way, answer = (
-        "none, because the clusters share a network",
-        f"the Pods of {cluster} do not answer on port 15008",
-    )
-    if first.network != home.served.network:
-        if not gateways or any(home.records.gateway(each, first.namespace) is None for each in gateways):
-            return (
-                Result.FAILED,
-                f"no gateway into network {first.network} is known",
-                "create one, and link to it",
-            )
-        way = listed(f"{key_of(each).rpartition('/')[2]}:{each.hbone_mtls_port}" for each in gateways)
-        answer = f"{cluster}'s gateway {way} does not answer peerd's probes"
-        if cluster in {"", home.cluster}:
-            return (
-                Result.UNKNOWN,
-                f"the call goes through {way} into network {first.network}, and no further is known",
-                "",
-            )
-        way = f"the call enters at {way}"
+    places = listed(f"{key_of(each).rpartition('/')[2]}:{each.hbone_mtls_port}" for each in gateways)
+    way, silent = f"the call enters at {places}", f"{cluster}'s gateway {places} does not answer"
+    if first.network == home.served.network:
+        way, silent = "none, because the clusters share a network", f"{cluster}'s Pods do not answer"
+    elif not gateways or any(home.records.gateway(each, first.namespace) is None for each in gateways):
+        return Result.FAILED, f"no gateway into network {first.network} is known", "link to one"
+    elif cluster in {"", home.cluster}:
+        return Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known", ""
     if link is not None and link.unreachable:
-        return Result.FAILED, answer, f"check its Pods, load balancer and firewall, or {CHECK}"
+        return Result.FAILED, f"{silent} peerd's probes", f"check the Pods and firewalls there, or {CHECK}"
+    if link is not None and IMPORTERS in link.error and first.network != home.served.network:
+        return Result.FAILED, link.error, ""
     is_member = service is not None and first in home.records.members(service)
     if service is not None and is_member and own_port(service, first, port) is None and not first.addresses:
         return Result.FAILED, *no_port(cluster, port)

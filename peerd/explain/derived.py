@@ -84,10 +84,12 @@ def derived_view(call: Call, objects: Objects, context: str) -> View:
 
 
 def _changes(objects: Objects) -> Iterator[Change]:
-    for (name, _), trees in objects.lists.items():
+    for (name, namespace), trees in objects.lists.items():
         kind = KINDS_BY_NAME.get(name)
+        if kind is None or (name == "Service" and not objects.has_services(namespace)):
+            continue
         for tree in trees:
-            if kind is None or (name in GENERATED_KINDS and is_generated(tree["metadata"])):
+            if name in GENERATED_KINDS and is_generated(tree["metadata"]):
                 continue
             try:
                 value, _, _ = decode_checked(kind, _as_exported(tree) if name == "Service" else dict(tree))
@@ -106,7 +108,8 @@ def _as_exported(service: Tree) -> dict[str, object]:
 
 def _generated(objects: Objects) -> Iterator[Tree]:
     entries = (tree for (kind, _), trees in objects.lists.items() if kind == "ServiceEntry" for tree in trees)
-    return (tree for tree in entries if is_generated(tree["metadata"]))
+    known = (tree for tree in entries if objects.has_services(tree["metadata"]["namespace"]))
+    return (tree for tree in known if is_generated(tree["metadata"]))
 
 
 def _with_generated(
@@ -146,7 +149,7 @@ def _also_in(
 
 def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
     """Read the status of a name. If this cluster *has_own* endpoints and prefers them, others stand by."""
-    tree = view.objects.get("Service", service.namespace, service.name)
+    tree = view.service_object(service)
     entry = next(
         (each for each in _generated(view.objects) if service.hostname in dig(each, "spec", "hosts")), None
     )

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.record import Record
 
@@ -53,6 +54,8 @@ class Served(Record, frozen=True, rename="camel"):
     addresses: tuple[bytes, ...] = ()
     policies: tuple[bytes, ...] = ()
     shares: tuple[Share, ...] = ()
+    steered_by: str = ""  # the cluster whose annotations set the shares
+    importers: tuple[str, ...] = (EVERYBODY,)  # who may call this cluster at all
     links: tuple[Link, ...] = ()
     problems: tuple[Diagnostic, ...] = ()
     nearby: tuple[str, ...] = ()  # host names that the caller may have meant
@@ -85,6 +88,10 @@ class Objects(Record, frozen=True):
 
     def has(self, kind: str, namespace: str) -> bool:
         return (kind, namespace) in self.lists
+
+    def has_services(self, namespace: str) -> bool:
+        """Without their Pods, Services would seem to have no endpoints."""
+        return self.has("Service", namespace) and self.has("Pod", namespace)
 
     def of(self, kind: str, namespace: str) -> tuple[Tree, ...]:
         return self.lists.get((kind, namespace), ())

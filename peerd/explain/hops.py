@@ -32,6 +32,10 @@ class Result(StrEnum):
     FAILED = "failed"
 
 
+Finding = tuple[Result, str, str]
+"""A result with its text and its fix."""
+
+
 class Destination(Record, frozen=True):
     """A cluster that has the called name."""
 

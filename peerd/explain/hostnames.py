@@ -1,7 +1,7 @@
 """The forms of host names."""
 
 from peerd.derive.names.clusterset import DOMAIN as CLUSTERSET
-from peerd.model.address import parse_ip
+from peerd.model.address import Service, parse_ip
 from peerd.model.federation import DEFAULT_DOMAIN
 
 GLOBAL_DOMAINS = (f".{DEFAULT_DOMAIN}", f".{CLUSTERSET}")
@@ -10,6 +10,11 @@ GLOBAL_DOMAINS = (f".{DEFAULT_DOMAIN}", f".{CLUSTERSET}")
 def expansions(host: str, namespace: str, domain: str) -> tuple[str, ...]:
     """Return the names that a Pod in *namespace* tries for *host*, in order."""
     return host, f"{host}.{namespace}.svc.{domain}", f"{host}.svc.{domain}", f"{host}.{domain}"
+
+
+def object_of(service: Service) -> tuple[str, str]:
+    """Return the namespace and the name of the Service behind a record, even that of one cluster or Pod."""
+    return service.namespace, service.name.rpartition(".")[2]
 
 
 def service_of(host: str, namespace: str) -> tuple[str, str]:

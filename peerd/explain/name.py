@@ -214,9 +214,8 @@ def _not_chosen(call: Call, home: View, far: View) -> _Cause | None:
     if is_listed and (chosen is None or home.cluster in chosen):
         return None
     if not far.from_objects:
-        for problem in far.served.problems_of(
-            f"Service/{namespace}/{name}", f"ServiceEntry/{namespace}/{name}"
-        ):
+        objects = (f"{kind}/{namespace}/{name}" for kind in ("Service", "ServiceEntry"))
+        for problem in far.served.problems_of(*objects):
             is_mistake = problem.message.endswith(TO_NOBODY)
             if is_mistake or (
                 is_listed and problem.message.startswith(LEFT_OUT) and home.cluster in problem.message

@@ -1,14 +1,23 @@
 """Why a cluster has no endpoint that a call could use."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
+from fractions import Fraction
 
+from peerd.explain import waypoint
 from peerd.explain.caller import outside_mesh
-from peerd.explain.facts import Tree, condition, dig
-from peerd.explain.hops import listed
+from peerd.explain.clusters import CHECK, no_port, unseen
+from peerd.explain.facts import Share, Tree, condition, dig
+from peerd.explain.hops import Hop, Result, Step
+from peerd.explain.hostnames import object_of
 from peerd.explain.records import own_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service, TunnelProtocol
 from peerd.model.record import Record
+from peerd.model.routing import REFUSALS, Reason
+
+# How much a cause tells, from most to least.
+_CLEAR, _UNSEEN, _VAGUE, _VAGUE_HERE = range(4)
+_Ranked = tuple[int, Hop]
 
 
 class Lack(Record, frozen=True):
@@ -18,6 +27,57 @@ class Lack(Record, frozen=True):
     fix: str
     vague: bool = False
 
+    def hop(self, view: View, share: Fraction) -> Hop:
+        """Endpoints that are no Pods may be among the objects that could not be read."""
+        kinds = {kind for kind, _ in view.objects.lists}
+        is_sure = not (self.vague and view.from_objects) or {"EndpointSlice", "WorkloadEntry"} <= kinds
+        return view.hop(Step.PODS, Result.FAILED if is_sure else Result.SUSPECT, self.text, self.fix, share)
+
+
+def causes(
+    service: Service, port: int, home: View, others: Mapping[str, View], exporters: Sequence[str]
+) -> list[Hop]:
+    """Return why each cluster has no endpoint for a call from *home*. The most telling cause comes first."""
+    peers = {each.cluster: each for each in home.served.shares if each.link}
+    ranked = [
+        _of_peer(cluster, peers.get(cluster), service, port, home)
+        or _inside(cluster, others.get(cluster), service, port, home)
+        for cluster in (*peers, *exporters)
+    ]
+    is_ours = any(not each.link for each in home.served.shares) or home.service_object(service) is not None
+    if is_ours or not ranked:
+        lack = lack_of(service, port, home, from_afar=False)
+        ranked.append((_VAGUE_HERE if lack.vague else _CLEAR, lack.hop(home, Fraction())))
+    return [hop for _, hop in sorted(ranked, key=lambda each: each[0])]
+
+
+def _of_peer(cluster: str, share: Share | None, service: Service, port: int, home: View) -> _Ranked | None:
+    """Return the cause if *home* itself knows why it does not call a peer."""
+    if any(each.cluster_id == cluster and not each.addresses for each in home.records.ready(service)):
+        text, fix = no_port(cluster, port)
+    elif share is None or share.reason in {Reason.SERVING, Reason.NO_ENDPOINTS}:
+        return None
+    elif share.reason == Reason.NO_GATEWAY:
+        text, fix = f"{cluster} {share.text}", "run `peerd multicluster expose` there"
+    else:
+        text, fix = f"{cluster} {share.text}", CHECK
+        for problem in home.served.problems_of(f"Gateway/{share.link}"):
+            if share.reason in REFUSALS and "trust-domain" in problem.field:
+                text, fix = problem.message, problem.fix
+    return _CLEAR, Hop(Step.GATEWAY, Result.FAILED, text, fix, cluster, Fraction())
+
+
+def _inside(cluster: str, far: View | None, called: Service, port: int, home: View) -> _Ranked:
+    service = None if far is None else far.same(called)
+    if far is None or service is None:
+        text = f"{cluster} offers no ready endpoint for port {port}"
+        return _UNSEEN, Hop(Step.PODS, Result.FAILED, text, unseen(cluster, home), cluster, Fraction())
+    for address in far.records.waypoints(service):
+        if not waypoint.pods(far, None, address):
+            return _CLEAR, waypoint.down(far, address, Fraction())
+    lack = lack_of(service, port, far, from_afar=True)
+    return _VAGUE if lack.vague else _CLEAR, lack.hop(far, Fraction())
+
 
 def lack_of(service: Service, port: int, view: View, *, from_afar: bool) -> Lack:
     """Say why *view* has no endpoint for a port of *service*. A caller *from_afar* is in another cluster."""
@@ -25,8 +85,8 @@ def lack_of(service: Service, port: int, view: View, *, from_afar: bool) -> Lack
 
 
 def _lacks(service: Service, port: int, view: View, *, from_afar: bool) -> Iterator[Lack]:
-    what = f"Service {service.namespace}/{service.name}"
-    tree = view.objects.get("Service", service.namespace, service.name)
+    what = "Service {}/{}".format(*object_of(service))
+    tree = view.service_object(service)
     ready = [each for each in view.records.ready(service) if each.cluster_id == view.cluster]
     with_port = [each for each in ready if own_port(service, each, port) is not None]
     if ready and not with_port:
@@ -47,10 +107,12 @@ def _lacks(service: Service, port: int, view: View, *, from_afar: bool) -> Itera
         yield Lack(text, "run a Pod on that node, or remove the field")
     if with_port:
         yield Lack(f"{what} has ready Pods, but they are not offered yet", "try again", vague=True)
+    for workload in filter(view.owns, view.records.members(service)):
+        yield _unready(service.hostname, view.pod(workload), workload.namespace, workload.name)
+    if service.name.count(".") == 2:  # the name of one Pod
+        yield Lack(f"no running Pod has the hostname {service.name.partition('.')[0]}", "start that Pod")
     if tree is not None and view.objects.has("Pod", service.namespace):
         yield from _of_selector(what, tree, view)
-    if unready := [each.name for each in view.records.members(service) if each.cluster_id == view.cluster]:
-        yield Lack(f"no endpoint of {what} is ready ({listed(unready)})", "see their Events and logs")
     yield Lack(f"{what} has no endpoint", "check its selector and its Pods", vague=True)
 
 
@@ -59,14 +121,18 @@ def _of_selector(what: str, service: Tree, view: View) -> Iterator[Lack]:
     if not selector:
         yield Lack(f"{what} has no selector and no ready endpoint", "give it a selector", vague=True)
     pods = [pod for pod in view.objects.of("Pod", namespace) if dig(pod, "status", "phase") != "Succeeded"]
-    if selected := [
-        pod for pod in pods if selector.items() <= (dig(pod, "metadata", "labels") or {}).items()
-    ]:
-        name = selected[0]["metadata"]["name"]
-        text = f"no Pod of {what} is ready ({name} {_state(selected[0])})"
-        yield Lack(text, f"see `kubectl describe pod {name} -n {namespace}`")
+    for pod in pods:
+        if selector.items() <= (dig(pod, "metadata", "labels") or {}).items():
+            yield _unready(what, pod, namespace, pod["metadata"]["name"])
     written = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
     yield Lack(f"the selector {written} of {what} matches no Pod", "correct it, or start Pods", vague=True)
+
+
+def _unready(what: str, pod: Tree | None, namespace: str, name: str) -> Lack:
+    if pod is None:
+        return Lack(f"no endpoint of {what} is ready, such as {name}", "see its Events and logs")
+    fix = f"see `kubectl describe pod {name} -n {namespace}`"
+    return Lack(f"no Pod of {what} is ready ({name} {_state(pod)})", fix)
 
 
 def _state(pod: Tree) -> str:

@@ -43,6 +43,11 @@ def identity_of(workload: Workload) -> SpiffeId:
     return SpiffeId(workload.trust_domain or "cluster.local", workload.namespace, account)
 
 
+def behind_ztunnel(workload: Workload) -> bool:
+    """Sidecars and Istio's waypoints accept HBONE themselves."""
+    return workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.native_tunnel
+
+
 def by_weight(workloads: Iterable[Workload], share: Fraction) -> Chosen:
     weights = {each: each.weight for each in workloads}
     total = sum(weights.values())

@@ -45,7 +45,7 @@ def _hop(hop: Hop, *, exact: bool) -> dict[str, Any]:
         "share": float(hop.share) if exact else None,
         "endpoints": hop.endpoints,
         "clusters": [
-            {"cluster": each.cluster, "share": float(each.share), "reason": each.reason}
+            {"cluster": each.cluster, "share": float(each.share), "reason": each.reason, "text": each.text}
             for each in hop.destinations
         ],
     }

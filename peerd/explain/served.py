@@ -7,7 +7,7 @@ import msgspec
 from peerd.derive.local.pod_facts import pod_uid
 from peerd.derive.routing.served_names import ServedNames
 from peerd.explain.facts import Call, Served, Share
-from peerd.explain.hostnames import expansions, service_of
+from peerd.explain.hostnames import expansions, object_of, service_of
 from peerd.explain.records import Records, key_of
 from peerd.model.address import NetworkAddress, Service, Workload, parse_ip
 from peerd.model.authorization import Authorization, PolicyScope
@@ -47,9 +47,7 @@ def collect(
             yield
     policies = yield from _policies(store.collection(AUTHORIZATION), records)
     service = Records(records, (), cluster).service(call)
-    namespace, name = (
-        service_of(call.host, call.namespace) if service is None else (service.namespace, service.name)
-    )
+    namespace, name = service_of(call.host, call.namespace) if service is None else object_of(service)
     served = None if service is None else names.get(service.resource_name)
     objects = {
         f"Namespace/{namespace}",
@@ -68,6 +66,7 @@ def collect(
             Share(each.cluster, each.gateway, each.reason.value, each.reason.text)
             for each in (() if served is None else served.clusters)
         ),
+        steered_by="" if served is None else served.steered_by,
         problems=tuple(problem for problem in cluster.problems if problem.object in objects),
         exported_to=None if served is None else served.exported_to,
         nearby=tuple(sorted(nearby)) if service is None else (),

@@ -10,16 +10,24 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.explain import name, waypoint
 from peerd.explain.arrival import arrive, policy_hops
 from peerd.explain.caller import Caller, find_caller
-from peerd.explain.clusters import CHECK, clusters_hop, gateway_hop, no_port, unseen
+from peerd.explain.clusters import CHECK, clusters_hop, gateway_hop, unseen
 from peerd.explain.derived import Routed, routed
 from peerd.explain.facts import Call
 from peerd.explain.hops import Explanation, Hop, Result, Step, listed
 from peerd.explain.hostnames import GLOBAL_DOMAINS
-from peerd.explain.no_endpoint import Lack, lack_of
-from peerd.explain.records import Chosen, by_weight, identity_of, key_of, own_port, target_port
+from peerd.explain.no_endpoint import causes, lack_of
+from peerd.explain.records import (
+    Chosen,
+    behind_ztunnel,
+    by_weight,
+    identity_of,
+    key_of,
+    own_port,
+    target_port,
+)
 from peerd.explain.view import View
-from peerd.model.address import GatewayAddress, LoadBalancing, Mode, Service, TunnelProtocol, Workload
-from peerd.model.routing import Reason
+from peerd.model.address import GatewayAddress, LoadBalancing, Mode, Service, Workload
+from peerd.model.audience import EVERYBODY, EXPORT_TO, IMPORTERS
 
 _ALL = Fraction(1)
 
@@ -67,13 +75,13 @@ class _Trace:
             share = Fraction(1, len(workloads))
             if workload.waypoint is None or caller.identity is None:
                 direct[workload] = share
-            elif pods := self._waypoint_pods(home, caller, workload.waypoint):
+            elif pods := waypoint.pods(home, caller.workload, workload.waypoint):
                 text = f"{workload.name} has the waypoint {key_of(workload.waypoint)}"
                 yield home.hop(Step.WAYPOINT, Result.OK, text, share=share)
                 yield from waypoint.waypoint_policies(None, pods[0], home, share)
                 yield from arrive(home, Caller.of(pods[0], home), {workload: share}, lambda _: self._port, 0)
             else:
-                yield _waypoint_down(home, workload.waypoint, share)
+                yield waypoint.down(home, workload.waypoint, share)
         for cluster, chosen in _by_cluster(direct, home).items():
             if cluster == home.cluster:
                 yield from arrive(home, caller, chosen, lambda _: self._port, 0)
@@ -99,9 +107,7 @@ class _Trace:
         """Kubernetes sends the call to any ready Pod of this cluster."""
         home = self._home
         if not name.is_ordinary(service.hostname, home):
-            yield home.hop(
-                Step.PODS, Result.UNKNOWN, "a ServiceEntry has no effect on a caller outside the mesh"
-            )
+            yield home.hop(Step.PODS, Result.UNKNOWN, "a ServiceEntry has no effect outside the mesh")
             return
         if service.waypoint is not None:
             yield home.hop(Step.WAYPOINT, Result.WARNING, "a caller outside the mesh bypasses the waypoint")
@@ -109,22 +115,12 @@ class _Trace:
 
     # -- waypoints ---------------------------------------------------------------------------------------
 
-    def _waypoint_pods(self, view: View, caller: Caller, address: GatewayAddress) -> list[Workload]:
-        behind = view.records.gateway(address, caller.workload.namespace)
-        if not isinstance(behind, Service):
-            return [] if behind is None else [behind]
-        has_port = any(each.service_port == address.hbone_mtls_port for each in behind.ports)
-        usable = [each for each in view.records.ready(behind) if has_port or each.application_tunnel]
-        if view is self._home:
-            return view.records.nearest(behind, usable, caller.workload)
-        return [each for each in usable if _is_own(each, view)]
-
     def _to_waypoint(
         self, caller: Caller, service: Service, address: GatewayAddress, share: Fraction
     ) -> Iterator[Hop]:
         home = self._home
-        pods = home.records.choose(key_of(address), self._waypoint_pods(home, caller, address), share)
-        own = {each: part for each, part in pods.items() if _is_own(each, home)}
+        pods = home.records.choose(key_of(address), waypoint.pods(home, caller.workload, address), share)
+        own = {each: part for each, part in pods.items() if home.owns(each)}
         if own:
             yield from self._through(home, caller, service, own)
         if detour := {each: part for each, part in pods.items() if each not in own}:
@@ -134,16 +130,15 @@ class _Trace:
         elif not own and home.from_objects and (status := routed(service, home)).others and not status.fault:
             yield from self._by_status(caller, service, status, share)
         elif not own:
-            yield _waypoint_down(home, address, share)
+            yield waypoint.down(home, address, share)
 
     def _through(self, view: View, caller: Caller, service: Service, pods: Chosen) -> Iterator[Hop]:
         """The waypoint opens a connection of its own, so the Pods behind it see its identity."""
         first, share = next(iter(pods)), sum(pods.values(), Fraction())
         names = tuple(each.name for each in pods)
-        yield Hop(
-            Step.WAYPOINT, Result.OK, f"the call goes through {listed(names)}", "", view.cluster, share, names
-        )
-        captured = {each: part for each, part in pods.items() if _has_ztunnel(each)}
+        text = f"the call goes through {listed(names)}"
+        yield Hop(Step.WAYPOINT, Result.OK, text, "", view.cluster, share, names)
+        captured = {each: part for each, part in pods.items() if behind_ztunnel(each)}
         for hop in policy_hops(view, caller, captured, self._tunnel_port, 0):
             if hop.result is not Result.OK:
                 yield hop
@@ -167,9 +162,7 @@ class _Trace:
     def _choose(self, caller: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
         home = self._home
         if (service.load_balancing or LoadBalancing()).mode is Mode.PASSTHROUGH:
-            text = (
-                "the ServiceEntry has resolution NONE, so the call goes to the dialled address as plain TCP"
-            )
+            text = "with resolution NONE, the call goes to the dialled address as plain TCP"
             yield home.hop(Step.PODS, Result.UNKNOWN, text, share=share)
             return
         usable = [each for each in home.records.ready(service) if target_port(service, each, self._port)]
@@ -225,50 +218,18 @@ class _Trace:
 
     def _may_serve(self, cluster: str, called: Service) -> bool:
         far = self._others.get(cluster)
-        service = None if far is None else _same(called, far)
+        service = None if far is None else far.same(called)
         if far is None or service is None:
             return True
         return bool(far.records.waypoints(service) or self._behind_gateway(far, service))
 
     def _nowhere(self, service: Service, share: Fraction, exporters: Sequence[str] = ()) -> Iterator[Hop]:
-        """No cluster has an endpoint. The most telling cause comes first, and stands for all calls."""
-        home = self._home
-        if home.served.shares:
-            yield clusters_hop(service, self._port, {}, home)
-        causes: list[tuple[int, Hop]] = []
-        peers = {each.cluster: each for each in home.served.shares if each.link}
-        for cluster in (*peers, *exporters):
-            far, known = self._others.get(cluster), peers.get(cluster)
-            if known is not None and known.reason == Reason.NO_GATEWAY:
-                fix = "run `peerd multicluster expose` there, and link the clusters again"
-                causes.append((0, Hop(Step.GATEWAY, Result.FAILED, f"{cluster} {known.text}", fix, cluster)))
-            elif any(
-                each.cluster_id == cluster and not each.addresses for each in home.records.ready(service)
-            ):
-                causes.append((0, Hop(Step.GATEWAY, Result.FAILED, *no_port(cluster, self._port), cluster)))
-            elif known is not None and known.reason not in {Reason.SERVING, Reason.NO_ENDPOINTS}:
-                causes.append(
-                    (1, Hop(Step.CLUSTERS, Result.FAILED, f"{cluster} {known.text}", CHECK, cluster))
-                )
-            elif far is None or (theirs := _same(service, far)) is None:
-                text, fix = f"{cluster} offers no ready endpoint for port {self._port}", unseen(cluster, home)
-                causes.append((1, Hop(Step.PODS, Result.FAILED, text, fix, cluster)))
-            elif down := self._dead_waypoint(far, theirs):
-                causes.append((0, _waypoint_down(far, down, _ALL)))
-            else:
-                lack = lack_of(theirs, self._port, far, from_afar=True)
-                causes.append((2 if lack.vague else 0, _lack_hop(far, lack, _ALL)))
-        is_ours = any(not each.link for each in home.served.shares)
-        if not causes or is_ours or home.objects.get("Service", service.namespace, service.name):
-            lack = lack_of(service, self._port, home, from_afar=False)
-            causes.append((3 if lack.vague else 0, _lack_hop(home, lack, _ALL)))
-        for position, (_, hop) in enumerate(sorted(causes, key=lambda cause: cause[0])):
-            yield msgspec.structs.replace(hop, share=Fraction() if position else share)
-
-    def _dead_waypoint(self, far: View, service: Service) -> GatewayAddress | None:
-        anybody = Caller.of(Workload("", "", service.namespace), far)
-        waypoints = far.records.waypoints(service)
-        return next((each for each in waypoints if not self._waypoint_pods(far, anybody, each)), None)
+        """No cluster has an endpoint. The first cause stands for all calls."""
+        if self._home.served.shares:
+            yield clusters_hop(service, self._port, {}, self._home)
+        first, *rest = causes(service, self._port, self._home, self._others, exporters)
+        yield msgspec.structs.replace(first, share=share)
+        yield from rest
 
     # -- other clusters ----------------------------------------------------------------------------------
 
@@ -297,23 +258,27 @@ class _Trace:
     def _enter(self, caller: Caller, cluster: str, called: Service, share: Fraction) -> Iterator[Hop]:
         """Follow the call from the gateway of *cluster*."""
         far = self._others.get(cluster)
-        if far is None or (far.from_objects and not far.objects.has("Service", called.namespace)):
+        if far is None or not far.sees(called.namespace):
             yield self._unseen(cluster, share)
             return
-        service = _same(called, far)
+        service = far.same(called)
         if service is None or all(each.service_port != self._port for each in service.ports):
             text = f"{cluster} does not serve {called.hostname}:{self._port}"
             yield far.hop(Step.GATEWAY, Result.FAILED, text, f"if that lasts, {CHECK}", share)
             return
+        admitted = far.served.importers if far.served.exported_to is None else far.served.exported_to
+        if {EVERYBODY, self._home.cluster}.isdisjoint(admitted):
+            text = f"{cluster} does not let {self._home.cluster} call {called.hostname}"
+            fix = f"add {self._home.cluster} to the annotation {EXPORT_TO} or {IMPORTERS} there"
+            yield far.hop(Step.GATEWAY, Result.FAILED, text, fix, share)
+            return
         caller = msgspec.structs.replace(caller, address=None)
         if waypoints := far.records.waypoints(service):
             for address, part in waypoints.items():
-                pods = by_weight(self._waypoint_pods(far, caller, address), share * part)
-                yield from (
-                    self._through(far, caller, service, pods)
-                    if pods
-                    else [_waypoint_down(far, address, share * part)]
-                )
+                if pods := by_weight(waypoint.pods(far, None, address), share * part):
+                    yield from self._through(far, caller, service, pods)
+                else:
+                    yield waypoint.down(far, address, share * part)
             return
         if (hop := waypoint.without_waypoint(service, far, share)).result is not Result.OK:
             yield hop
@@ -321,7 +286,7 @@ class _Trace:
                 return
         chosen = by_weight(self._behind_gateway(far, service), share)
         if not chosen:
-            yield _lack_hop(far, lack_of(service, self._port, far, from_afar=True), share)
+            yield lack_of(service, self._port, far, from_afar=True).hop(far, share)
             return
         if not far.from_objects and not self._home.from_objects:
             strangers = [each for each in chosen if str(identity_of(each)) not in called.subject_alt_names]
@@ -335,32 +300,20 @@ class _Trace:
         return [
             each
             for each in far.records.ready(service)
-            if _is_own(each, far)
+            if far.owns(each)
             and own_port(service, each, self._port) is not None
-            and (_has_ztunnel(each) or own_port(service, each, HBONE_PORT) is not None)
+            and (behind_ztunnel(each) or own_port(service, each, HBONE_PORT) is not None)
         ]
 
     def _to_own(self, view: View, caller: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
-        ready = (each for each in view.records.ready(service) if _is_own(each, view))
+        ready = (each for each in view.records.ready(service) if view.owns(each))
         if chosen := by_weight((each for each in ready if target_port(service, each, self._port)), share):
             yield from self._arrive(view, caller, service, chosen)
         else:
-            yield _lack_hop(view, lack_of(service, self._port, view, from_afar=False), share)
+            yield lack_of(service, self._port, view, from_afar=False).hop(view, share)
 
     def _arrive(self, view: View, caller: Caller, service: Service, chosen: Chosen) -> list[Hop]:
         return arrive(view, caller, chosen, lambda each: target_port(service, each, self._port), self._port)
-
-
-def _same(service: Service, far: View) -> Service | None:
-    return far.records.service(Call(service.hostname, namespace=service.namespace))
-
-
-def _is_own(workload: Workload, view: View) -> bool:
-    return workload.network == view.served.network and workload.cluster_id in {"", view.cluster}
-
-
-def _has_ztunnel(workload: Workload) -> bool:
-    return workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.native_tunnel
 
 
 def _by_cluster(chosen: Chosen, home: View) -> dict[str, Chosen]:
@@ -369,14 +322,3 @@ def _by_cluster(chosen: Chosen, home: View) -> dict[str, Chosen]:
     for workload, share in chosen.items():
         clusters[workload.cluster_id or home.cluster][workload] = share
     return dict(sorted(clusters.items(), key=lambda item: (item[0] != home.cluster, item[0])))
-
-
-def _waypoint_down(view: View, address: GatewayAddress, share: Fraction) -> Hop:
-    text = f"the waypoint {key_of(address).partition('/')[2]} has no ready Pod"
-    return view.hop(
-        Step.WAYPOINT, Result.FAILED, text, "repair it, or remove the label istio.io/use-waypoint", share
-    )
-
-
-def _lack_hop(view: View, lack: Lack, share: Fraction) -> Hop:
-    return view.hop(Step.PODS, Result.FAILED, lack.text, lack.fix, share)

@@ -3,10 +3,11 @@
 from collections.abc import Mapping
 from fractions import Fraction
 
-from peerd.explain.facts import Objects, Served, Tree, dig
+from peerd.explain.facts import Call, Objects, Served, Tree, dig
 from peerd.explain.hops import Hop, Result, Step
+from peerd.explain.hostnames import object_of
 from peerd.explain.records import Records
-from peerd.model.address import Workload
+from peerd.model.address import Service, Workload
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.authorization import decode_policy
 
@@ -38,6 +39,20 @@ class View:
 
     def pod(self, workload: Workload) -> Tree | None:
         return self._pods.get((workload.namespace, workload.name)) if "//Pod/" in workload.uid else None
+
+    def service_object(self, service: Service) -> Tree | None:
+        return self.objects.get("Service", *object_of(service))
+
+    def owns(self, workload: Workload) -> bool:
+        return workload.network == self.served.network and workload.cluster_id in {"", self.cluster}
+
+    def same(self, service: Service) -> Service | None:
+        """Return this cluster's record of a name that another cluster calls."""
+        return self.records.service(Call(service.hostname, namespace=service.namespace))
+
+    def sees(self, namespace: str) -> bool:
+        """Whether the services of a namespace and their endpoints are known."""
+        return not self.from_objects or self.objects.has_services(namespace)
 
     def inherited(self, tree: Tree, part: str, key: str) -> str | None:
         """Return a label or an annotation of an object, or else of its Namespace."""

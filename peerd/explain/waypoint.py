@@ -1,4 +1,4 @@
-"""What the objects say about a service's waypoint. The waypoint's own rules are named, but not judged."""
+"""A service's waypoint and its Pods. The waypoint's own rules are named, but not judged."""
 
 from collections.abc import Iterator
 from fractions import Fraction
@@ -6,15 +6,32 @@ from fractions import Fraction
 from peerd.derive import labels
 from peerd.explain.facts import Tree, dig
 from peerd.explain.hops import Hop, Result, Step, listed
+from peerd.explain.records import key_of
 from peerd.explain.view import View
-from peerd.model.address import Service, Workload
+from peerd.model.address import GatewayAddress, Service, Workload
 
 ROUTE_KINDS = ("HTTPRoute", "GRPCRoute")
 
 
+def pods(view: View, caller: Workload | None, address: GatewayAddress) -> list[Workload]:
+    """Return the Pods of a waypoint that *caller* may reach. None stands for the cluster's gateway."""
+    behind = view.records.gateway(address, "" if caller is None else caller.namespace)
+    if not isinstance(behind, Service):
+        return [] if behind is None else [behind]
+    has_port = any(each.service_port == address.hbone_mtls_port for each in behind.ports)
+    usable = [each for each in view.records.ready(behind) if has_port or each.application_tunnel]
+    return list(filter(view.owns, usable)) if caller is None else view.records.nearest(behind, usable, caller)
+
+
+def down(view: View, address: GatewayAddress, share: Fraction) -> Hop:
+    text = f"the waypoint {key_of(address).partition('/')[2]} has no ready Pod"
+    fix = f"repair it, or remove the label {labels.USE_WAYPOINT}"
+    return view.hop(Step.WAYPOINT, Result.FAILED, text, fix, share)
+
+
 def without_waypoint(service: Service, view: View, share: Fraction) -> Hop:
     """Return the hop of a service to which ztunnels go directly."""
-    tree = view.objects.get("Service", service.namespace, service.name)
+    tree = view.service_object(service)
     name = None if tree is None else view.inherited(tree, "labels", labels.USE_WAYPOINT)
     if tree is not None and name not in {None, "none"} and view.from_objects:
         namespace = view.inherited(tree, "labels", labels.USE_WAYPOINT_NAMESPACE) or service.namespace

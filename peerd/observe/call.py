@@ -33,6 +33,7 @@ def _cluster(snapshot: Snapshot) -> Served:
         domain=snapshot.cluster_domain,
         mode=snapshot.mode,
         ztunnel=min(filter(release_of, versions), key=lambda each: release_of(each) or (), default=""),
+        importers=snapshot.importers,
         links=tuple(
             Link(
                 key=str(peer.key),

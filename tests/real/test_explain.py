@@ -22,12 +22,18 @@ SECURITY = "security.istio.io/v1"
 
 
 class Case(NamedTuple):
-    """`hop` is where the call ends, or empty if it works. The verdict has the `words`."""
+    """`hop` is where the call ends, or empty if it works. The verdict has the `words`.
+
+    `{west}` stands for the id of that cluster.
+    """
 
     target: str
     hop: str
     words: str
     caller: str = "client"
+
+    def filled(self, mesh):
+        return Case(*(each.format(west=mesh.west.id) for each in self))
 
 
 HEALTHY = {
@@ -37,6 +43,8 @@ HEALTHY = {
     "a policy that allows the caller": Case(f"{host('ruled')}:81", "", "The call works"),
     "a waypoint in the other cluster": Case(host("behind"), "", "The call works"),
     "a short name": Case("near", "", "The call works"),
+    "the name of one cluster": Case(host("{west}.single"), "", "The call works"),
+    "weights that send all calls away": Case(host("steered"), "", "answered in {west}."),
     "a local Pod of a global name": Case(host("near"), "", "The call works"),
 }
 MISTAKES = {
@@ -46,6 +54,7 @@ MISTAKES = {
     "no scope": Case(host("private"), "name", "is not global"),
     "the scope as an annotation": Case(host("annotated"), "name", "as an annotation"),
     "an unknown scope": Case(host("misspelt"), "name", "unknown scope 'globl'"),
+    "an export to another cluster": Case(host("chosen"), "name", "exports it only to elsewhere"),
     "the ordinary name of a remote Service": Case("only-west", "name", "call the global name"),
     "the Pod's port instead of the Service's": Case(f"{host('named')}:8080", "name", "call port 80"),
     "a local waypoint without Pods": Case("unguarded", "waypoint", "has no ready Pod"),
@@ -104,13 +113,14 @@ def _rule(port, account="default", **operation):
     return {"from": [{"source": source}], "to": [{"operation": {"ports": [str(port)], **operation}}]}
 
 
-def _in_east(east):
+def _in_east(east, west):
     strict = {"selector": {"matchLabels": {"app": "client"}}, "mtls": {"mode": "STRICT"}}
     return [
         _pod("client", east.context),
         _pod("outsider", "", labels=OUTSIDE_MESH),
         _pod("no-dns", "", annotations={"ambient.istio.io/dns-capture": "false"}),
         _service("near", "client"),
+        _service("steered", "client", annotations={"peering.peerd.io/weights": f"{east.id}=0,{west.id}=100"}),
         _service("uneven", "nobody", {80: 8080, 81: 8080}),
         _service("unguarded", "client", labels={"istio.io/use-waypoint": "dead"}),
         *_waypoint("dead"),
@@ -129,6 +139,9 @@ def _in_west(west):
         _service("named", "plain", {80: "http"}),
         _service("undeclared", "plain", {80: 9090}),
         _service("near", "plain"),
+        _service("steered", "plain"),
+        _service("single", "plain", annotations={"peering.peerd.io/cluster-names": "true"}),
+        _service("chosen", "plain", annotations={"peering.peerd.io/export-to": "elsewhere"}),
         _service("private", "plain", labels={}),
         _service("annotated", "plain", labels={}, annotations=GLOBAL),
         _service("misspelt", "plain", labels={SCOPE: "globl"}),
@@ -173,12 +186,13 @@ def _applied(cluster, objects):
 @pytest.fixture(scope="module")
 def mistakes(mesh):
     """All mistakes exist at once. East's objects come first, so its Services are the older ones."""
-    plans = {mesh.east: _in_east(mesh.east), mesh.west: _in_west(mesh.west)}
+    plans = {mesh.east: _in_east(mesh.east, mesh.west), mesh.west: _in_west(mesh.west)}
     with _applied(mesh.east, plans[mesh.east]), _applied(mesh.west, plans[mesh.west]):
         for cluster, objects in plans.items():
             pods = [f"pod/{each['metadata']['name']}" for each in objects if each["kind"] == "Pod"]
             cluster.kubectl("wait", *pods, "--for=jsonpath={.status.phase}=Running", "--timeout=3m")
-        until(lambda: all(_answers(mesh, HEALTHY.values()).values()), "the healthy names answer", pause=2)
+        healthy = [case.filled(mesh) for case in HEALTHY.values()]
+        until(lambda: all(_answers(mesh, healthy).values()), "the healthy names answer", pause=2)
         yield
 
 
@@ -205,6 +219,7 @@ def _explain(mesh, case):
 
 
 def _disagreements(mesh, cases):
+    cases = {what: case.filled(mesh) for what, case in cases.items()}
     answers = _answers(mesh, cases.values())
     # A new process for each command would take three times as long.
     with ProcessPoolExecutor(4, multiprocessing.get_context("spawn")) as processes:
@@ -237,4 +252,4 @@ def test_explain_agrees_with_real_calls_while_a_gateway_is_blocked(mesh):
         (hop,) = (each for each in _explain(mesh, moved)["hops"] if each["clusters"])
     until(lambda: mesh.west.id in _explain(mesh, moved)["verdict"], "west gets calls again", pause=5)
     assert wrong == []
-    assert {"cluster": mesh.west.id, "share": 0, "reason": "unreachable"} in hop["clusters"]
+    assert {each["cluster"]: each["reason"] for each in hop["clusters"]}[mesh.west.id] == "unreachable"

@@ -16,6 +16,8 @@ from peerd.explain.facts import Call, Link, Objects, Served
 from peerd.explain.served import collect
 from peerd.explain.trace import explain
 from peerd.explain.view import View
+from peerd.model.changes import TrustChange
+from peerd.model.federation import ListedDomain, Root, Trust
 from peerd.model.generated import Generate, GeneratedServiceEntry
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
@@ -50,9 +52,12 @@ def page(cluster, call, basis):
 
 
 class Mesh:
-    """Clusters with these objects. The first one calls, and is linked to all others."""
+    """Clusters with these objects. The first one calls, and is linked to all others.
 
-    def __init__(self, networks=None, **trees):
+    With *trusted*, each cluster has its name as its trust domain, and lists these trust domains.
+    """
+
+    def __init__(self, networks=None, trusted=None, **trees):
         self.trees = {name: [kube_objects.namespace("shop"), *each] for name, each in trees.items()}
         self.home, *self.others = trees
         self.links = {name: Link(f"istio-system/{name}", name) for name in self.others}
@@ -62,9 +67,12 @@ class Mesh:
             known = {(tree["kind"], *map(tree["metadata"].get, ("namespace", "name"))): tree for tree in each}
             self.trees[name] = list(known.values())
             changes = [put(tree["kind"], tree) for tree in known.values() if tree["kind"] in KINDS_BY_NAME]
-            self.clusters[name] = Cluster(
-                name, [system(networks[name]), *changes], generate=Generate.STANDALONE
-            )
+            domain = "cluster.local" if trusted is None else name
+            listed = tuple(ListedDomain(each) for each in trusted or () if each != name)
+            trust = Trust((Root("root", trust_domain=domain),), "root", listed=listed, signs=True)
+            changes += [system(networks[name]), TrustChange(trust)]
+            self.clusters[name] = Cluster(name, changes, generate=Generate.STANDALONE, trust_domain=domain)
+            self.clusters[name].info = msgspec.structs.replace(self.clusters[name].info, trust=trust)
         for number, name in enumerate(self.others, 1):
             self.clusters[self.home].apply([remote_gateway(name, networks[name], f"198.51.100.{number}")])
             self.clusters[self.home].pull(name, self.clusters[name])

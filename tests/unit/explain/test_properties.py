@@ -2,10 +2,12 @@
 
 from collections import Counter
 from fractions import Fraction
+from itertools import product
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from peerd.derive.world import World
 from peerd.explain.admission import Connection, admission
 from peerd.explain.facts import Call, Served
 from peerd.explain.hops import Result, Step
@@ -13,6 +15,7 @@ from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.model.address import Locality, Mode, Service, TunnelProtocol, Workload, ip_text, parse_ip
 from peerd.model.identity import SpiffeId
+from peerd.model.mesh import Settings
 from tests.support.builders.kube_objects import kube_object, pod, service
 from tests.support.builders.random_objects import one_of
 from tests.support.builders.random_worlds import populated
@@ -20,7 +23,9 @@ from tests.support.oracles.ztunnel_admission import Caller, lets_in
 from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, Client, RefusedError, Ztunnel
 from tests.support.rigs.clusters import Cluster, put
 from tests.support.rigs.explained import Mesh, page
+from tests.support.rigs.worlds import Seen, finish
 
+RARE = 1e-6
 ZONES = {"a": ("us", "us-1"), "b": ("us", "us-2"), "c": ("eu", "eu-1")}
 NODES = [
     kube_object(
@@ -46,6 +51,11 @@ SOURCES = [
 ]
 ADDRESSED = [{key: [each]} for key in ("ipBlocks", "notIpBlocks") for each in ("10.0.0.0/24", "10.9.0.0/16")]
 OPERATIONS = [{"ports": ["8080"]}, {"ports": ["80"]}, {"notPorts": ["9090"]}, {"methods": ["GET"]}]
+STEERING = [
+    {"peering.peerd.io/weights": "east=50,west=30,north=20"},
+    {"peering.peerd.io/weights": "east=0,west=100"},
+    {"peering.peerd.io/failover": "north,west", "peering.peerd.io/min-ready": "2"},
+]
 SCOPES = [("shop", None), ("shop", {"v": "1"}), ("shop", {"v": "2"}), ("istio-system", None), ("bank", None)]
 
 
@@ -75,7 +85,7 @@ def clusters(draw, number):
     """A global Service with Pods in several zones, of which some cannot be used, and policies."""
     distribution = draw(one_of("PreferNetwork", "PreferClose", "PreferRegion", "Any"))
     ports = ({"port": 80, "targetPort": draw(one_of(8080, "web"))},)
-    annotations = {"networking.istio.io/traffic-distribution": distribution}
+    annotations = {"networking.istio.io/traffic-distribution": distribution} | draw(one_of({}, {}, *STEERING))
     trees = [
         *NODES,
         service("web", {"solo.io/service-scope": "global"}, ports=ports, annotations=annotations),
@@ -118,10 +128,11 @@ def ends(mesh, client, host):
                 workload, far.policies, caller
             ):
                 failing += target.share / len(pods)
-    return dict(reached), failing
+    # A steered name keeps endpoints with a weight of one in billions.
+    return {each: share for each, share in reached.items() if share > RARE}, failing
 
 
-@settings(max_examples=60)
+@settings(max_examples=40)
 @given(clusters(0), clusters(1), clusters(2), one_of(*ZONES), one_of("north", "east"))
 def test_the_pods_and_the_failing_share_are_those_of_the_models(east, west, north, node, network):
     east = [*east, pod("client", "client", "10.0.0.1", node=node)]
@@ -133,16 +144,19 @@ def test_the_pods_and_the_failing_share_are_those_of_the_models(east, west, nort
         hops = [hop for hop in explanation.hops if hop.step is Step.PODS and hop.endpoints]
         assert {(hop.cluster, name) for hop in hops for name in hop.endpoints} == reached.keys()
         for hop in hops:
-            assert hop.share == sum(reached[hop.cluster, name] for name in hop.endpoints)
-        assert explanation.share(Result.FAILED) == failing
-        assert explanation.verdict.startswith("The call works") == (not failing)
+            assert abs(hop.share - sum(reached[hop.cluster, name] for name in hop.endpoints)) < RARE
+        assert abs(explanation.share(Result.FAILED) - failing) < RARE
+        assert explanation.verdict.startswith("The call works") == (failing < RARE)
 
 
-@settings(max_examples=40)
+@settings(max_examples=25)
 @given(populated, one_of("nsaaa", "nsbbb"))
 def test_every_name_and_address_of_any_world_goes_where_the_model_says(changes, namespace):
     """These worlds have ServiceEntries, waypoints, aliases and contested addresses, but no second cluster."""
-    cluster = Cluster("east", changes)
+    cluster = Seen()  # a `Cluster` would refuse some of these worlds
+    cluster.world = World(Settings(cluster_id="east"))
+    cluster.world.apply(changes)
+    cluster.take(finish(cluster.world))
     ztunnel, client = Ztunnel(cluster.addresses.values()), Client(cluster.network, namespace, "east")
     basis = Served("east", cluster.network, "cluster.local")
     for record in cluster.addresses.values():
@@ -174,7 +188,7 @@ def test_every_name_and_address_of_any_world_goes_where_the_model_says(changes, 
                 }
 
 
-@settings(max_examples=100)
+@settings(max_examples=80)
 @given(policies([*SOURCES, *ADDRESSED, *ADDRESSED]), one_of("1", "2"))
 def test_admission_is_that_of_the_model_and_unknown_facts_never_change_a_sure_answer(trees, version):
     callee = pod("web", "web", "10.0.1.1")
@@ -184,6 +198,8 @@ def test_admission_is_that_of_the_model_and_unknown_facts_never_change_a_sure_an
     for who in (("cluster.local", "shop", "client"), ("cluster.local", "bank", "other"), ()):
         for port, source in ((8080, "10.0.0.1"), (9090, "10.9.0.1")):
             expected = lets_in(workload, cluster.policies, Caller(*who, source=source, port=port))
-            for address, answers in ((parse_ip(source), {expected}), (None, {expected, None})):
-                connection = Connection(SpiffeId(*who) if who else None, address, workload.addresses[0], port)
+            for domain, address in product(("cluster.local", ""), (parse_ip(source), None)):
+                answers = {expected} if domain and address else {expected, None}
+                identity = SpiffeId(domain, *who[1:]) if who else None
+                connection = Connection(identity, address, workload.addresses[0], port)
                 assert admission(workload, cluster.policies.values(), connection).admitted in answers

@@ -1,9 +1,12 @@
 """Each mistake is named at its hop, with its fix, and healthy variants are not taken for mistakes."""
 
+import re
+
 import pytest
 
 from peerd.explain import report
 from peerd.explain.facts import Door, Link
+from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.changes import ProbeChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Health, Probed, ProbedAddress
@@ -153,7 +156,7 @@ def test_a_mistake_in_another_cluster_is_named_to_operators_and_developers(objec
     limited = mesh.explain(NAME, developer=True)
     assert outcome(limited).split()[1:] == expected.split()[1:]
     assert limited.fails
-    assert words in limited.verdict
+    assert re.sub(r"cluster.local/ns/shop/sa/", "the account shop/", words) in limited.verdict
 
 
 HEALTHY = {
@@ -195,6 +198,40 @@ def test_the_name_of_one_cluster_or_pod_is_explained(objects, front, words, deve
     explanation = in_west(*objects).explain(f"{front}.{NAME}", developer=developer)
     assert explanation.fails == (words != "works")
     assert words == "works" or words in f"{explanation.verdict} {explanation.decisive.fix}"
+
+
+def test_the_name_of_a_pod_fails_with_that_pod_even_if_others_are_ready():
+    other = changed(server("reviews-1", "10.1.0.2"), "spec", hostname="reviews-1", subdomain="reviews")
+    mesh = in_west(service("reviews", GLOBAL, clusterIP="None"), other, MEMBER)
+    assert "reviews-0 fails its readiness check" in mesh.explain(f"reviews-0.west.{NAME}").verdict
+    assert outcome(mesh.explain(f"reviews-1.west.{NAME}")) == "works"
+
+
+def test_a_name_that_is_withdrawn_while_the_link_is_down_fails_at_the_gateway():
+    mesh = in_west(REVIEWS, server())
+    chosen = service("reviews", GLOBAL, annotations={EXPORT_TO: "north"})
+    mesh.clusters["west"] = in_west(chosen, server()).clusters["west"]
+    assert "west does not let east call" in mesh.explain(NAME).verdict
+
+
+def test_a_cluster_that_no_longer_lets_us_import_refuses_our_calls():
+    mesh = in_west(REVIEWS, server())
+    mesh.links["west"] = Link("istio-system/west", "west", "refused", f"add east to {IMPORTERS}")
+    assert outcome(mesh.explain(NAME, contexts=False)) == "failed gateway west"
+
+
+def test_with_a_trust_domain_for_each_cluster_policies_see_the_callers_own():
+    def verdict(trusted, principal, **options):
+        west = [REVIEWS, server(), policy(source(principals=[principal]))]
+        return Mesh(trusted=trusted, east=[CLIENT, REVIEWS], west=west).explain(NAME, **options).verdict
+
+    assert "works" in verdict(["east", "west"], "east/ns/shop/sa/client")
+    assert "allows east/ns/shop/sa/client on port 8080" in verdict(
+        ["east", "west"], "north/ns/shop/sa/client"
+    )
+    assert "at the gateway in west" in verdict(["west"], "east/ns/shop/sa/client")
+    assert "west does not list east" in verdict(["west"], "east/ns/shop/sa/client", contexts=False)
+    assert "not listed on both sides" in verdict(["west"], "east/ns/shop/sa/client", developer=True)
 
 
 def test_without_contexts_knowledge_ends_at_the_gateway():
@@ -340,12 +377,18 @@ def test_a_developer_is_told_what_is_hidden():
     assert "policies for the whole mesh" in mesh.explain("reviews", developer=True).verdict
     hidden = mesh.explain("reviews", developer=True, hidden=["AuthorizationPolicy"])
     assert "AuthorizationPolicies of namespace shop" in hidden.verdict
+    only_services = in_west(REVIEWS, server(), east=[REVIEWS]).explain(
+        NAME, "", developer=True, hidden=["Pod"]
+    )
+    assert "may not list the kind Pod" in only_services.verdict
     assert outcome(mesh.explain("vault.bank.mesh.internal", developer=True)) == "unknown name east"
 
 
 def test_a_developer_does_not_know_the_trust_domain():
     mesh = in_west(REVIEWS, server(), policy(source(principals=["east/ns/shop/sa/client"])), east=[REVIEWS])
-    assert "the caller's trust domain" in mesh.explain(NAME, developer=True).verdict
+    assert "only in some trust domains" in mesh.explain(NAME, developer=True).verdict
+    denied = in_west(REVIEWS, server(), policy(source(principals=[PRINCIPAL]), action="DENY"))
+    assert outcome(denied.explain(NAME, developer=True)) == "suspect policy west"
 
 
 def test_the_report_of_a_call_that_fails_in_one_of_two_clusters():
