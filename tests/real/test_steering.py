@@ -41,7 +41,7 @@ class Steered(NamedTuple):
         return {answer: 100 * times / number for answer, times in answers.items()}
 
     def settle(self, expected, host=None, seconds=60):
-        """Wait until calls have about the *expected* shares."""
+        """Wait until calls have about the *expected* shares. Return all answers that were seen meanwhile."""
         seen = []
 
         def has_settled():
@@ -52,6 +52,7 @@ class Steered(NamedTuple):
             until(has_settled, f"calls go to {expected}", seconds, pause=0.5)
         finally:
             print(f"expected {expected}, saw {_rounded(seen[-1]) if seen else 'nothing'}")
+        return {answer for shares in seen for answer in shares}
 
 
 def _is_near(shares, expected, points):
@@ -133,7 +134,8 @@ def test_a_service_moves_from_east_to_west_in_four_steps_without_a_failed_call(s
         for moved in (25, 50, 75, 100):
             weights = {east: 100 - moved, west: moved}
             steered.annotate(weights=weights)
-            steered.settle({cluster: weight for cluster, weight in weights.items() if weight})
+            answers = steered.settle({cluster: weight for cluster, weight in weights.items() if weight})
+            assert answers <= {east.context, west.context}
     print(caller.calls())
     assert not caller.calls().failed()
     # East's Pods have no weight now, but their named port is still found: by its own callers, and for peers.
