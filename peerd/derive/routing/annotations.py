@@ -70,7 +70,7 @@ class Wishes:
         )
         of_entries = engine.derive(
             "steering of entries",
-            engine.filter("entries that steer", (entries,), lambda each: _steers(each.metadata.known)),
+            engine.filter("entries that steer", (entries,), _service_steers),
             lambda _ctx, _key, entry: _Annotated("ServiceEntry", entry.metadata.known),
         )
         self._of_objects = engine.union("steering of objects", of_services, of_entries)
@@ -154,7 +154,7 @@ def _steers(annotations: Annotations) -> bool:
     return any((annotations.failover, annotations.weights, annotations.min_ready, annotations.allow_steering))
 
 
-def _service_steers(service: Service) -> bool:
+def _service_steers(service: Service | ServiceEntry) -> bool:
     return not _NAMES.isdisjoint(service.metadata.annotations)
 
 

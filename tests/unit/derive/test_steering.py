@@ -281,6 +281,22 @@ def test_the_service_wins_over_its_namespace_one_annotation_at_a_time():
     assert percent(mesh) == {"east": 100}
 
 
+def test_a_global_service_entry_can_have_the_annotations_too():
+    spec = {
+        "hosts": ["reviews.example"],
+        "ports": [{"number": 80, "name": "http", "protocol": "HTTP"}],
+        "resolution": "STATIC",
+        "workloadSelector": {"labels": {"app": "reviews"}},
+    }
+    annotations = notes(weights="east=30,west=70")
+    entry = kube_objects.kube_object(
+        "ServiceEntry", "reviews", "shop", labels=GLOBAL, annotations=annotations, spec=spec
+    )
+    mesh = Mesh([*pods("east"), put("ServiceEntry", entry)])
+    assert percent(mesh) == {"east": 30, "west": 70}
+    assert mesh.east.exports["shop/reviews"].steering == Steering(weights=(("east", 30), ("west", 70)))
+
+
 def test_a_caller_without_annotations_follows_the_oldest_service_that_has_some():
     mesh = Mesh()
     change(mesh, "west", steered(weights="west=80,north=20"))

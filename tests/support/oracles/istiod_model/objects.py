@@ -3,7 +3,7 @@
 from typing import TypeVar
 
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, NetworkAddress, parse_ip
-from peerd.model.kube.core import Namespace, Node, Service
+from peerd.model.kube.core import Namespace, Node
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import KubeObject
 
@@ -26,8 +26,8 @@ class Held:
 
 
 def annotations(obj):
-    """Return the annotations that peerd knows. A Service's record has them in a separate field."""
-    return obj.metadata.known if isinstance(obj, Service) else obj.metadata.annotations
+    """Return the annotations that peerd knows. A Service or ServiceEntry has them in a separate field."""
+    return obj.metadata.known if isinstance(obj.metadata.annotations, dict) else obj.metadata.annotations
 
 
 def gateway_address(namespace, network, value, port):
