@@ -60,12 +60,8 @@ EXCEPTIONS: dict[str, Differs] = {
     ),
     "names-of-pods": _differs(
         "a ServiceEntry cannot say that unready endpoints count",
-        *(
-            f"{name}.data.{domain}: {field}"
-            for domain in ("mesh.internal", "svc.clusterset.local")
-            for name in ("db", "db-0.west.db", "db-1.west.db")
-            for field in ("prefers", *(() if name == "db-0.west.db" else ("endpoints",)))
-        ),
+        *(f"{name}.data.mesh.internal: prefers" for name in ("db", "db-0.west.db", "db-1.west.db")),
+        *(f"{name}.data.mesh.internal: endpoints" for name in ("db", "db-1.west.db")),
         asks=("west calls db-1.west.db.data.mesh.internal",),
     ),
     "network-flat": _differs(

@@ -16,7 +16,7 @@ _LABEL_VALUE = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 def refusals(kind, tree):
     """Return the webhook's complaints about an object, or an empty list if the object is accepted."""
     rules = {"ServiceEntry": _service_entry, "WorkloadEntry": _workload_entry}
-    return [] if kind == "ServiceImport" else list(rules[kind](tree["spec"]))
+    return list(rules[kind](tree["spec"]))
 
 
 def _service_entry(spec):

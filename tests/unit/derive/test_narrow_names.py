@@ -212,10 +212,14 @@ def test_a_service_entry_can_ask_for_the_name_of_its_cluster():
     assert behind_gateway(exporter, OF_WEST) == ["10.5.0.1"]
 
 
-def test_a_service_export_gets_one_service_import():
+def test_a_service_export_adds_the_standards_name_for_pods_only():
     objects = [put("Namespace", kube_objects.namespace("shop")), manifest("ServiceExport", "db")]
     exporter = west(*objects, headless({}, annotations=ASKS), member(0), generate=Generate.STANDALONE)
-    assert narrow(exporter) == [FIRST, "shop/db-0.west.db.shop.svc.clusterset.local", OF_WEST]
+    standard = "shop/db-0.west.db.shop.svc.clusterset.local"
+    for cluster in (exporter, near(exporter), linked(east(), exporter)):
+        assert narrow(cluster) == [FIRST, standard, OF_WEST]
+        assert cluster.workloads_of(standard) == cluster.workloads_of(FIRST) != []
+    assert behind_gateway(exporter, standard) == ["10.5.0.1"]
     assert [key for key in exporter.generated if key.startswith("ServiceImport")] == ["ServiceImport/shop/db"]
 
 

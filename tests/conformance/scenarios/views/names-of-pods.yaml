@@ -7,20 +7,8 @@ start:
         prefers: failover network
         endpoints:
         - db-0
-      data/db-0.west.db.data.svc.clusterset.local:
-        addresses: 240.109.26.93, fdf0:6d65:7368:0:b734:ed07:b3d7:f83
-        ports: 80 to 8080
-        prefers: failover network
-        endpoints:
-        - db-0
       data/db-1.west.db.data.mesh.internal:
         addresses: 240.97.184.119, fdf0:6d65:7368:0:2cc:d7b6:fbe3:4d63
-        ports: 80 to 8080
-        prefers: failover network
-        endpoints:
-        - db-1, not ready
-      data/db-1.west.db.data.svc.clusterset.local:
-        addresses: 240.94.127.92, fdf0:6d65:7368:0:16ae:f9e9:9f09:86a6
         ports: 80 to 8080
         prefers: failover network
         endpoints:
@@ -37,25 +25,15 @@ start:
         endpoints:
         - db-0
         - db-1, not ready
-      data/db.data.svc.clusterset.local:
-        addresses: 240.114.96.92, fdf0:6d65:7368:0:d2f0:a17a:8bf1:cfd4
-        ports: 80 to 8080
-        prefers: failover network
-        endpoints:
-        - db-0
-        - db-1, not ready
     exports:
       data/db:
-        names: db.data.mesh.internal, db.data.svc.clusterset.local
+        names: db.data.mesh.internal
         scope: global
         distribution: PreferNetwork
         ports: '80'
         capacity: 1 in west
         identities:
         - spiffe://cluster.local/ns/data/sa/db
-    told:
-      ServiceExport/data/db:
-      - the Service is headless, but its global name resolves to one address, not to the Pods' addresses
   east:
     services:
       data/db-0.east.db.data.mesh.internal:
@@ -72,22 +50,8 @@ start:
         - spiffe://cluster.local/ns/data/sa/db
         endpoints:
         - 1 in west, through 198.51.100.10:15008
-      data/db-0.west.db.data.svc.clusterset.local:
-        addresses: 240.109.26.93, fdf0:6d65:7368:0:b734:ed07:b3d7:f83
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - 1 in west, through 198.51.100.10:15008
       data/db-1.west.db.data.mesh.internal:
         addresses: 240.97.184.119, fdf0:6d65:7368:0:2cc:d7b6:fbe3:4d63
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-      data/db-1.west.db.data.svc.clusterset.local:
-        addresses: 240.94.127.92, fdf0:6d65:7368:0:16ae:f9e9:9f09:86a6
         ports: 80 to 8080
         prefers: failover network
         identities:
@@ -105,14 +69,6 @@ start:
         ports: 80 to 8080
         endpoints:
         - db-0
-      data/db.data.svc.clusterset.local:
-        addresses: 240.114.96.92, fdf0:6d65:7368:0:d2f0:a17a:8bf1:cfd4
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - 1 in west, through 198.51.100.10:15008
     ways:
     - NetworkGateway/west/198.51.100.10/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
     exports:
@@ -134,14 +90,6 @@ start:
         - spiffe://cluster.local/ns/data/sa/db
         endpoints:
         - autogenflat.west.data.db-0.6e3c9762b6b0
-      data/db-0.west.db.data.svc.clusterset.local:
-        addresses: 240.109.26.93, fdf0:6d65:7368:0:b734:ed07:b3d7:f83
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - autogenflat.west.data.db-0.6e3c9762b6b0
       data/db-1.west.db.data.mesh.internal:
         addresses: 240.97.184.119, fdf0:6d65:7368:0:2cc:d7b6:fbe3:4d63
         ports: 80 to 8080
@@ -150,25 +98,8 @@ start:
         - spiffe://cluster.local/ns/data/sa/db
         endpoints:
         - autogenflat.west.data.db-1.478931606ce2, not ready
-      data/db-1.west.db.data.svc.clusterset.local:
-        addresses: 240.94.127.92, fdf0:6d65:7368:0:16ae:f9e9:9f09:86a6
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - autogenflat.west.data.db-1.478931606ce2, not ready
       data/db.data.mesh.internal:
         addresses: 240.122.222.181, fdf0:6d65:7368:0:fd01:8e48:dd49:5767
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - autogenflat.west.data.db-0.6e3c9762b6b0
-        - autogenflat.west.data.db-1.478931606ce2, not ready
-      data/db.data.svc.clusterset.local:
-        addresses: 240.114.96.92, fdf0:6d65:7368:0:d2f0:a17a:8bf1:cfd4
         ports: 80 to 8080
         prefers: failover network
         identities:
@@ -187,20 +118,8 @@ the Service publishes Pods that are not ready:
         prefers: failover network, unready too
         endpoints:
         - db-0
-      data/db-0.west.db.data.svc.clusterset.local:
-        addresses: 240.109.26.93, fdf0:6d65:7368:0:b734:ed07:b3d7:f83
-        ports: 80 to 8080
-        prefers: failover network, unready too
-        endpoints:
-        - db-0
       data/db-1.west.db.data.mesh.internal:
         addresses: 240.97.184.119, fdf0:6d65:7368:0:2cc:d7b6:fbe3:4d63
-        ports: 80 to 8080
-        prefers: failover network, unready too
-        endpoints:
-        - db-1, not ready
-      data/db-1.west.db.data.svc.clusterset.local:
-        addresses: 240.94.127.92, fdf0:6d65:7368:0:16ae:f9e9:9f09:86a6
         ports: 80 to 8080
         prefers: failover network, unready too
         endpoints:
@@ -218,25 +137,15 @@ the Service publishes Pods that are not ready:
         endpoints:
         - db-0
         - db-1, not ready
-      data/db.data.svc.clusterset.local:
-        addresses: 240.114.96.92, fdf0:6d65:7368:0:d2f0:a17a:8bf1:cfd4
-        ports: 80 to 8080
-        prefers: failover network, unready too
-        endpoints:
-        - db-0
-        - db-1, not ready
     exports:
       data/db:
-        names: db.data.mesh.internal, db.data.svc.clusterset.local
+        names: db.data.mesh.internal
         scope: global
         distribution: PreferNetwork
         ports: '80'
         capacity: 2 in west
         identities:
         - spiffe://cluster.local/ns/data/sa/db
-    told:
-      ServiceExport/data/db:
-      - the Service is headless, but its global name resolves to one address, not to the Pods' addresses
   east:
     services:
       data/db-0.east.db.data.mesh.internal:
@@ -253,24 +162,8 @@ the Service publishes Pods that are not ready:
         - spiffe://cluster.local/ns/data/sa/db
         endpoints:
         - 1 in west, through 198.51.100.10:15008
-      data/db-0.west.db.data.svc.clusterset.local:
-        addresses: 240.109.26.93, fdf0:6d65:7368:0:b734:ed07:b3d7:f83
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - 1 in west, through 198.51.100.10:15008
       data/db-1.west.db.data.mesh.internal:
         addresses: 240.97.184.119, fdf0:6d65:7368:0:2cc:d7b6:fbe3:4d63
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - 1 in west, through 198.51.100.10:15008
-      data/db-1.west.db.data.svc.clusterset.local:
-        addresses: 240.94.127.92, fdf0:6d65:7368:0:16ae:f9e9:9f09:86a6
         ports: 80 to 8080
         prefers: failover network
         identities:
@@ -290,14 +183,6 @@ the Service publishes Pods that are not ready:
         ports: 80 to 8080
         endpoints:
         - db-0
-      data/db.data.svc.clusterset.local:
-        addresses: 240.114.96.92, fdf0:6d65:7368:0:d2f0:a17a:8bf1:cfd4
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - 2 in west, through 198.51.100.10:15008
     ways:
     - NetworkGateway/west/198.51.100.10/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
     exports:
@@ -319,14 +204,6 @@ the Service publishes Pods that are not ready:
         - spiffe://cluster.local/ns/data/sa/db
         endpoints:
         - autogenflat.west.data.db-0.6e3c9762b6b0
-      data/db-0.west.db.data.svc.clusterset.local:
-        addresses: 240.109.26.93, fdf0:6d65:7368:0:b734:ed07:b3d7:f83
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - autogenflat.west.data.db-0.6e3c9762b6b0
       data/db-1.west.db.data.mesh.internal:
         addresses: 240.97.184.119, fdf0:6d65:7368:0:2cc:d7b6:fbe3:4d63
         ports: 80 to 8080
@@ -335,25 +212,8 @@ the Service publishes Pods that are not ready:
         - spiffe://cluster.local/ns/data/sa/db
         endpoints:
         - autogenflat.west.data.db-1.478931606ce2
-      data/db-1.west.db.data.svc.clusterset.local:
-        addresses: 240.94.127.92, fdf0:6d65:7368:0:16ae:f9e9:9f09:86a6
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - autogenflat.west.data.db-1.478931606ce2
       data/db.data.mesh.internal:
         addresses: 240.122.222.181, fdf0:6d65:7368:0:fd01:8e48:dd49:5767
-        ports: 80 to 8080
-        prefers: failover network
-        identities:
-        - spiffe://cluster.local/ns/data/sa/db
-        endpoints:
-        - autogenflat.west.data.db-0.6e3c9762b6b0
-        - autogenflat.west.data.db-1.478931606ce2
-      data/db.data.svc.clusterset.local:
-        addresses: 240.114.96.92, fdf0:6d65:7368:0:d2f0:a17a:8bf1:cfd4
         ports: 80 to 8080
         prefers: failover network
         identities:
