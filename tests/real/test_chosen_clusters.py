@@ -74,14 +74,9 @@ def _imports(cluster, service):
 
 def test_an_export_to_east_is_closed_to_north(mesh):
     east, west, north = mesh
-    links = {cluster: west.link_to(cluster)["metadata"] for cluster in (east, north)}
-    ids = {cluster: link["labels"]["topology.istio.io/cluster"] for cluster, link in links.items()}
-    domains = {
-        cluster: link.get("annotations", {}).get("gateway.istio.io/trust-domain", "cluster.local")
-        for cluster, link in links.items()
-    }
+    domains = {cluster: cluster.trust_domain() for cluster in (east, north)}
     cas = {cluster: _ca(cluster) for cluster in mesh}
-    pins = [f"{name}={public_key_sha256(cas[cluster].certificate)}" for cluster, name in ids.items()]
+    pins = [f"{cluster.id}={public_key_sha256(cas[cluster].certificate)}" for cluster in (east, north)]
 
     def status(signer, domain_of, host):
         uri = f"spiffe://{domains[domain_of]}/ns/{NAMESPACE}/sa/default"
@@ -93,7 +88,7 @@ def test_an_export_to_east_is_closed_to_north(mesh):
         return answer
 
     name, ordinary = sample.host(CHOSEN), f"{CHOSEN}.{NAMESPACE}.svc.cluster.local"
-    with _annotated(west, ",".join(["*", *pins])), _service(west, ids[east]):
+    with _annotated(west, ",".join(["*", *pins])), _service(west, east.id):
         until(lambda: _imports(east, CHOSEN), "east imports the Service")
         with calling(east, CHOSEN, [west]) as caller:
             print()
