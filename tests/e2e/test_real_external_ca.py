@@ -1,10 +1,14 @@
 """Calls between two clusters in which peerd has no signing key. A real istiod is the external CA of each.
 
-make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout
+    make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout
+
+East is in mode standalone, and its istiod only signs. West is in mode split, and has a waypoint.
 """
 
 import asyncio
+import json
 import time
+import urllib.request
 from functools import partial
 
 import pytest
@@ -12,7 +16,16 @@ import pytest
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.own_certificate import server_certificate
 from tests.e2e.test_installed import ADDRESSES, WITH_HELM, check, clusters, commands, files, in_west, is_well
-from tests.e2e.test_real_istiod import GLOBAL, ISTIO, ZTUNNEL, pytestmark
+from tests.e2e.test_real_istiod import (
+    BEHIND_WAYPOINT,
+    GLOBAL,
+    ISTIO,
+    ZTUNNEL,
+    apply,
+    definitions,
+    pytestmark,
+    waypoint,
+)
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.rigs.installed.ambient import Ambient, wait_until
 from tests.support.rigs.installed.istiod import CA_NAMESPACE, Istio
@@ -27,13 +40,17 @@ def install(istio, name, cluster, shell):
     """Follow the manual, but give the CA's key to the external CA. Return that CA's address."""
     own = str if name == "east" else in_west
     prepare, helm, flags = own(commands(CONTROL_PLANE)).partition("helm install peerd ")
-    shell.run("\n".join(line for line in prepare.splitlines() if "cacerts" not in line))
-    address = istio.install_as_ca(name, cluster, shell)
+    if name == "east":
+        shell.run("\n".join(line for line in prepare.splitlines() if "cacerts" not in line))
+        address, service = istio.install_as_ca(name, cluster, shell), "istiod"
+    else:
+        shell.run(prepare)
+        istio.install(name, cluster, shell)
+        address, service = f"istiod.{SYSTEM}.svc:15012", "peerd"
+        helm += "--set mode=split "
     # cert-manager would write this Secret.
-    now = time.time()
-    issued = server_certificate(
-        load_bundle(shell.directory / "certs" / name, now), (f"istiod.{SYSTEM}.svc",), now
-    )
+    ca = load_bundle(shell.directory / "certs" / name, time.time())
+    issued = server_certificate(ca, (f"{service}.{SYSTEM}.svc",), time.time())
     (shell.directory / "tls.crt").write_bytes(issued.certificate_chain)
     (shell.directory / "tls.key").write_bytes(issued.private_key)
     shell.run(f"kubectl create secret tls istiod-tls --namespace {SYSTEM} --cert tls.crt --key tls.key")
@@ -48,27 +65,28 @@ def install(istio, name, cluster, shell):
 
 @pytest.fixture
 def istio():
-    istio = Istio(ISTIO, ISTIO / "out", ISTIO)
+    istio = Istio(ISTIO, ISTIO / "out", definitions())
     yield istio
     istio.close()
 
 
 async def test_clusters_call_each_other_without_a_key_in_peerd(two_api_servers, clusters, istio):
     installed = dict(zip(ADDRESSES, map(clusters.add, ADDRESSES, two_api_servers), strict=True))
-    (east, in_east), (_, there) = installed.values()
+    (east, in_east), (west, there) = installed.values()
     in_east.run(commands(CERTIFICATES))
     (there.directory / "certs").symlink_to(in_east.directory / "certs")
-    address, _ = await asyncio.gather(
+    east_ca, west_ca = await asyncio.gather(
         *(asyncio.to_thread(install, istio, name, *each) for name, each in installed.items())
     )
     meshes = {}
     try:
-        for name, (cluster, _) in installed.items():
-            meshes[name] = Ambient(ZTUNNEL, cluster, name, ca=address)
-        calls = await asyncio.to_thread(call_both_ways, meshes)
-        assert f"peerd has its certificate from {address}" in await check(east, in_east)
+        meshes["east"] = Ambient(ZTUNNEL, east, "east", ca=east_ca)
+        meshes["west"] = Ambient(ZTUNNEL, west, "west", "peerd", ca=west_ca)
+        calls = await asyncio.to_thread(call_both_ways, meshes, there)
+        assert f"peerd has its certificate from {east_ca}" in await check(east, in_east)
         await asyncio.to_thread(has_no_key, in_east)
         await asyncio.to_thread(lose_the_ca, east, in_east, calls)
+        await asyncio.to_thread(add_a_root, east, in_east, calls)
     except AssertionError as error:
         for name, mesh in meshes.items():
             error.add_note(f"{name}:\n{mesh.cluster.trouble()}\n{mesh.words()}")
@@ -78,19 +96,25 @@ async def test_clusters_call_each_other_without_a_key_in_peerd(two_api_servers, 
             mesh.close()
 
 
-def call_both_ways(meshes):
+def call_both_ways(meshes, in_the_west):
     """Return a function that repeats the calls."""
-    for name, mesh in meshes.items():
-        mesh.serve(f"only-{name}", **GLOBAL)
+    east, west = meshes["east"], meshes["west"]
+    east.serve("ratings", **GLOBAL)
+    west.serve("details", **GLOBAL)
+    west.serve("reviews", **BEHIND_WAYPOINT)
+    apply(in_the_west, waypoint())
+    west.cluster.until(partial(west.cluster.ready, "waypoint", "shop"), "the waypoint is ready")
     fronts = {name: mesh.pod("web", "front") for name, mesh in meshes.items()}
 
     def calls():
-        for name, there in OTHER.items():
-            expected = f"only-{there} in {there}"
-            call = partial(fronts[name].get, f"http://only-{there}.shop.mesh.internal/")
+        for name, service in (("west", "ratings"), ("east", "details"), ("east", "reviews")):
+            expected = f"{service} in {OTHER[name]}"
+            call = partial(fronts[name].get, f"http://{service}.shop.mesh.internal/")
             assert wait_until(call, expected, 120) == expected
 
     calls()
+    denied = partial(fronts["east"].get, "http://reviews.shop.mesh.internal/admin")
+    assert wait_until(lambda: denied()[-3:], "403") == "403", "the waypoint's policy applies"
     return calls
 
 
@@ -121,4 +145,24 @@ def lose_the_ca(cluster, shell, calls):
     shell.run(f"kubectl scale deployment istiod --namespace {CA_NAMESPACE} --replicas 1")
     cluster.until(lambda: old not in pods("peerd-") and cluster.ready("peerd"), "the rollout has ended")
     cluster.until(partial(is_well, cluster, "istio-remote-peer-west"), "the link is well")
+    calls()
+
+
+def add_a_root(cluster, shell, calls):
+    """The first step of a rotation reaches a running peerd."""
+    shell.run(
+        "peerd certs root --dir next\n"
+        "cat next/root-cert.pem >> certs/east/root-cert.pem\n"
+        f"kubectl delete secret cacerts --namespace {CA_NAMESPACE}\n"
+        f"kubectl create secret generic cacerts --namespace {CA_NAMESPACE} --from-file=certs/east\n"
+        f"kubectl rollout restart deployment istiod --namespace {CA_NAMESPACE}"
+    )
+    (name,) = (pod.name for pod in list(cluster.pods.values()) if pod.name.startswith("peerd-"))
+    port = cluster.pod_port(f"{SYSTEM}/{name}", 15014)
+
+    def roots():
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/debug/overview", timeout=60) as page:
+            return json.load(page)["certificates"]["roots"]
+
+    cluster.until(lambda: len(roots()) == 2, "peerd trusts both roots")
     calls()
