@@ -13,7 +13,7 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
 from peerd.operate.install.description import Description
 from peerd.operate.install.releases import Release, releases, with_defaults
-from peerd.operate.install.script import GATEWAYS, NO_CA, chart, inline, mode_guard
+from peerd.operate.install.script import GATEWAYS, NO_CA, chart, inline, mode_guard, running_arguments
 from peerd.operate.install.tools import Tools, ask, run
 
 _CLUSTER_KINDS = ("namespaces", "customresourcedefinitions", "clusterroles", "clusterrolebindings")
@@ -97,7 +97,12 @@ class Preflight:
         if wanted.ca_address:
             yield from self._external_ca(planned)
         if wanted.keeps_key and _error_of(f"{kubectl} get secret cacerts --namespace {wanted.namespace}"):
-            if not wanted.certificates:
+            if not wanted.certificates and self._has_external_ca():
+                yield (
+                    "caAddress: is missing, but peerd uses an external CA here and would replace its root;"
+                    " write that field, or give peerd a CA under the same root in peerd.certificates"
+                )
+            elif not wanted.certificates:
                 self.warnings.append(NO_CA)
             elif not Path(wanted.certificates).is_dir():
                 fix = "make it with `peerd certs cluster`"
@@ -128,6 +133,9 @@ class Preflight:
         for what, fix in needs.items():
             if _error_of(f"{self._tools.kubectl} get {what} --namespace {wanted.namespace}"):
                 yield f"caAddress: needs the {what} in {wanted.namespace}; {fix} (docs/identity.md)"
+
+    def _has_external_ca(self) -> bool:
+        return not self.wanted.ca_address and "--ca-addr=" in ask(running_arguments(self.wanted, self._tools))
 
     def _moves(self, planned: tuple[Release, ...]) -> Iterator[str]:
         """A second copy in another namespace would fight with the first."""

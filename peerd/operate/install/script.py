@@ -87,13 +87,20 @@ def steps(wanted: Description, tools: Tools) -> Iterator[Step]:
         yield Step(f"{release.purpose} (release {release.name})", commands, awaits)
 
 
-def mode_guard(wanted: Description, tools: Tools) -> str:
-    """Refuse a change of mode, because calls would fail unless istiod and the ztunnels are prepared."""
+def running_arguments(wanted: Description, tools: Tools) -> str:
+    """Return the command that prints the arguments of the installed peerd."""
     path = "{.items[*].spec.template.spec.containers[0].args}"
     return (
-        f'case "$({tools.kubectl} get deployments --namespace {wanted.namespace}'
+        f"{tools.kubectl} get deployments --namespace {wanted.namespace}"
         " --selector app.kubernetes.io/name=peerd \\\n"
-        f"  --output 'jsonpath={path}')\" in\n"
+        f"  --output 'jsonpath={path}'"
+    )
+
+
+def mode_guard(wanted: Description, tools: Tools) -> str:
+    """Refuse a change of mode, because calls would fail unless istiod and the ztunnels are prepared."""
+    return (
+        f'case "$({running_arguments(wanted, tools)})" in\n'
         f"  '' | *--mode={wanted.mode}*) ;;\n"
         "  *) echo 'peerd runs in another mode here; first follow docs/migration.md' >&2\n"
         "     exit 1 ;;\n"

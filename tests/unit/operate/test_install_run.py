@@ -18,6 +18,7 @@ case "$told" in
   "helm list"*) echo "$RELEASES" ;;
   "helm upgrade"*) echo "NOTES: a long text" ;;
   */version) echo '{"gitVersion": "'$KUBERNETES'"}' ;;
+  "kubectl get deployments --"*) echo "$ARGUMENTS" ;;
   "kubectl get deployments,"*) echo '{"items": ['"$ITEMS"']}' ;;
 esac
 """
@@ -56,6 +57,10 @@ def install(tmp_path, monkeypatch):
         ({"FAIL": "helm template peering*"}, "chart peering: cannot be used; check peerd.charts"),
         ({"FAIL": "kubectl get secret*"}, "peerd.certificates certs: is not a folder"),
         ({"FAIL": "kubectl get secret*", "ca": "caAddress: ca:443"}, "needs the secret istiod-tls in"),
+        (
+            {"FAIL": "kubectl get secret*", "ca": "", "ARGUMENTS": "--mode=standalone --ca-addr=ca:443"},
+            "caAddress: is missing, but peerd uses an external CA here",
+        ),
         ({"FAIL": "kubectl get configmap*", "ca": "caAddress: ca:443"}, "install the CA first"),
         ({"FAIL": "kubectl [gc][er][te]* [c-][r-][d]*"}, "gatewayApi.url https://github.com/"),
         ({"RELEASES": '[{"name": "ztunnel", "namespace": "x"}]'}, "write `ztunnelNamespace: x`"),

@@ -3,6 +3,7 @@
 import os
 import subprocess
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 import yaml
@@ -13,6 +14,7 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
 from peerd.operate.machines.folder import Access, files_of, write_folder
 from peerd.operate.machines.objects import Machine, Port, objects_of, read_machine
+from tests.support.builders.cards import overview
 from tests.support.rigs.derived import derive
 
 PORTS = (Port("http-web", 80, 8080), Port("tcp-9", 9, 9))
@@ -172,3 +174,9 @@ async def test_a_load_balancer_for_the_ztunnel_port_is_found(
     else:
         with pytest.raises(NotDoneError, match=f"kubectl --context east {expected}"):
             await work.find_entrance(cluster, overview)
+
+
+async def test_a_cluster_with_an_external_ca_takes_no_machine(monkeypatch):
+    monkeypatch.setattr(work, "read_overview", AsyncMock(return_value=overview(ca_address="ca:443")))
+    with pytest.raises(NotDoneError, match="the CA at ca:443 signs in this cluster"):
+        await work.plan(SimpleNamespace(context="east"), None)
