@@ -432,6 +432,12 @@ NAMES_PAGE = Limit("names_page", 10_000, "entries",
 PAGE_ROWS = Limit("page_rows", 50, "rows",
     "The other rows of the table are on further pages.",
     "Applies to each table of the page at `/`. The worst rows come first.")
+CHANGES = Limit("changes", 200, "changes",
+    "The oldest change is forgotten.",
+    "The page at `/` remembers this many changes of peers, and as many of global names.")
+CHANGE_NAMES = Limit("change_names", 100, "names",
+    "Further names are only counted. The change is then shown for all names of its cluster.",
+    "One change on the page at `/` can concern all names of a peer.")
 PAGE_NAMES = Limit("page_names", 100_000, "entries",
     "The page at `/` shows only the first names. A search finds the others.",
     "To find serious problems, the page checks each name and each cluster that serves it. Checking this"

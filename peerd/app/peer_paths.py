@@ -10,6 +10,7 @@ from peerd.model.federation import Answers
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Affected, Probed, Reason
 from peerd.model.trust_domains import Refusal
+from peerd.observe.page.findings import Paths
 from peerd.peering.peers import PeerTable
 from peerd.peering.targets import resolve_host, resolver_of_announced
 from peerd.publish.gateway_conditions import Path, PathFacts, with_affected
@@ -90,6 +91,9 @@ class PeerPaths:
                 Path.RENEWING if refusal.reason is Reason.RENEWING else Path.UNTRUSTED, str(refusal)
             )
         return with_affected(facts, self.affected.get(key, Affected()))
+
+    def of(self, key: ObjectKey) -> Paths:
+        return Paths(self._network, {key: self.facts(key).path}, self.affected)
 
     def present(self) -> dict[ObjectKey, Path]:
         return {row.key: self.facts(row.key).path for row in self._table.snapshot()}

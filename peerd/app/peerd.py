@@ -46,6 +46,8 @@ from peerd.model.resource import (
     RENEW_TOKEN_METHOD,
 )
 from peerd.observe.debug import Snapshot, StreamView
+from peerd.observe.page.history import History
+from peerd.observe.page.pages import Pages
 from peerd.observe.peer_dials import PeerDials
 from peerd.observe.problems import DERIVED, WAITING_FOR_POLICIES, Problems, waiting_for
 from peerd.peering.shared_view import OwnView, share
@@ -109,6 +111,7 @@ class Peerd:
         self.problems = Problems(None if publishing is None else publishing.problem)
         self.objects = Intake(self.problems)
 
+        self._history = History(parts.clock, config.cluster_id, self._world.served_names)
         self.registry = ConnectionRegistry()
         self.federation = Federation(
             config,
@@ -134,7 +137,7 @@ class Peerd:
             steering=config.steering,
             emit=self.pipeline.submit,
             learned=self.federation.learned,
-            changed=(lambda _key: None) if publishing is None else publishing.peer_changed,
+            changed=self._path_changed,
         )
         if publishing is not None:
             publishing.follow(self.federation.table, self.paths.facts)
@@ -160,6 +163,13 @@ class Peerd:
             registry=self.registry,
             store=self.store,
             names=self._world.served_names,
+            pages=Pages(
+                store=self.store,
+                names=self._world.served_names,
+                history=self._history,
+                pods=self._world.inputs.pods.values,
+                path=self.paths.facts,
+            ),
             probe=self._dials.page,
             not_ready=self._why_not_ready,
             prometheus=connect_prometheus(config),
@@ -205,9 +215,13 @@ class Peerd:
             table=lambda: self._table(state / "links"),
         )
 
-    def _peer_changed(self, key: ObjectKey) -> None:
+    def _path_changed(self, key: ObjectKey) -> None:
+        self._history.peer_changed(key, self.federation.table.row(key), self.paths.of(key))
         if self._own_cluster is not None:
             self._own_cluster.publishing.peer_changed(key)
+
+    def _peer_changed(self, key: ObjectKey) -> None:
+        self._path_changed(key)
         if self._links is not None:
             self._links.wake()
 
@@ -377,6 +391,7 @@ class Peerd:
         self.federation.committed(commit)
         self._dials.committed(commit)
         self.paths.committed(commit)
+        self._history.committed(commit, is_starting=not self._ready.is_set())
         self.gateways.committed(commit)
         if self._own_cluster is not None:
             self._own_cluster.committed(commit)

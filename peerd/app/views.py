@@ -4,7 +4,6 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from http import HTTPStatus
 
 import msgspec
 from cryptography import x509
@@ -38,7 +37,7 @@ from peerd.observe.http import Answer, HttpServer, Query
 from peerd.observe.mesh import mesh_page
 from peerd.observe.metrics import Metrics
 from peerd.observe.names import names_page
-from peerd.observe.page import page
+from peerd.observe.page.pages import Pages
 from peerd.observe.prometheus import Prometheus
 from peerd.observe.traffic import Traffic, traffic_page
 from peerd.transport.address import split_address
@@ -73,6 +72,7 @@ class Views:
         registry: ConnectionRegistry,
         store: ResourceStore,
         names: ServedNames,
+        pages: Pages,
         probe: Callable[[Query], Awaitable[object]],
         not_ready: Callable[[], str],
         prometheus: Prometheus | None = None,
@@ -80,6 +80,7 @@ class Views:
         self._snapshot = snapshot
         self._registry = registry
         self._names = names
+        self._pages = pages
         self._probe = probe
         self._not_ready = not_ready
         self._store = store
@@ -132,9 +133,7 @@ class Views:
     async def _page(self, query: Query) -> Answer:
         traffic = await self._traffic()
         async with self._drawing:  # build one page at a time, because each may take a second
-            snapshot = await self._snapshot_in_slices()
-            body = await asyncio.to_thread(page.page, snapshot, self._names, query, traffic)
-        return Answer(HTTPStatus.OK, "text/html; charset=utf-8", body, page.POLICY)
+            return await self._pages.answer(await self._snapshot_in_slices(), query, traffic)
 
     async def _traffic(self) -> Traffic | None:
         return None if self._prometheus is None else await self._prometheus.traffic()
@@ -241,4 +240,5 @@ def _stream_view(connection: Connection) -> StreamView:
         cluster=connection.node.text("CLUSTER_ID"),
         version=connection.node.text("ISTIO_VERSION"),
         types=connection.views(),
+        node=connection.node.text("NODE_NAME"),
     )

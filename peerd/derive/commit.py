@@ -14,8 +14,9 @@ from peerd.model.federation import (
 )
 from peerd.model.gateway_config import GatewayCluster, GatewayEndpoints, GatewayListener, OwnGateway
 from peerd.model.generated import Generated
+from peerd.model.obstacles import Obstacle
 from peerd.model.record import Record
-from peerd.model.routing import Affected
+from peerd.model.routing import Affected, ClusterRoute
 from peerd.model.trust_domains import Refusal
 
 
@@ -61,6 +62,10 @@ class Commit(Record, frozen=True):
     paths: tuple[tuple[tuple[str, str, str], NetworkGateway | None], ...] = ()
     # The endpoints of peers on our own network, by the link's key and the endpoint's uid at the peer.
     peer_pods: tuple[tuple[tuple[str, str], Workload | None], ...] = ()
+    # The routes that need an explanation, by the name's resource name and the link's key.
+    routes: tuple[tuple[tuple[str, str], ClusterRoute | None], ...] = ()
+    # What keeps other clusters from our services, by `<namespace>/<name>`.
+    obstacles: tuple[tuple[str, tuple[Obstacle, ...] | None], ...] = ()
     # How many names the fault of a peer affects, by the link's key.
     affected: tuple[tuple[str, Affected | None], ...] = ()
     # Why a peer would refuse our ztunnels' certificates, by the link's key.

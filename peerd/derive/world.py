@@ -393,6 +393,7 @@ class World:
         self._commit_as("addresses", services, gateways, *workloads, weights.copies)
         self._commit_as("exports", calls.drained.offers)
         self._commit_as("peer_pods", flat.owned)
+        self._commit_as("routes", calls.unusual.table)
         self._commit_as("affected", calls.unusual.affected)
         self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
         self._report(*wishes.diagnostics, calls.routing.diagnostics)
@@ -427,6 +428,7 @@ class World:
             is_imported=self._calls.routing.ranks.has,
             waypoints_know_names=self._settings.generate.waypoints_know_names,
         )
+        self._commit_as("obstacles", self._obstacles.table)
         self._report(*self._obstacles.diagnostics)
 
     def _configure_gateways(self) -> None:

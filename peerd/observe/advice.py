@@ -61,6 +61,8 @@ ADVICE: dict[str, Advice] = {
     "conflict": Advice(
         "Make the Services equal in all clusters. Until then the oldest Service wins.", "services"
     ),
+    "ztunnel-missing": Advice("Look at the DaemonSet ztunnel: its Pods, their logs, and the node's taints."),
+    "ztunnel-silent": Advice("If this lasts, look at the ztunnel's log. It says why it cannot connect."),
     "clients": Advice("Correct the object that the reason names, or update the client."),
     "clients-stale": Advice("If the client stays stale, look at its log and restart the client."),
 }

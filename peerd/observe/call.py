@@ -17,6 +17,10 @@ async def call_page(snapshot: Snapshot, store: ResourceStore, names: ServedNames
     if not query.get("host"):
         raise QueryError("host: is missing; write ?host=NAME&namespace=NAMESPACE&pod=POD")
     call = Call(query["host"].lower(), 0, query.get("namespace", ""), query.get("pod", ""))
+    return await served_for(call, snapshot, store, names)
+
+
+async def served_for(call: Call, snapshot: Snapshot, store: ResourceStore, names: ServedNames) -> Served:
     return await run_in_turns(collect(call, _cluster(snapshot), store, names))
 
 

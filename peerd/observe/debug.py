@@ -35,6 +35,7 @@ class StreamView(Record, frozen=True):
     cluster: str = ""
     version: str = ""
     types: tuple[TypeView, ...] = ()
+    node: str = ""
 
 
 class CaView(Record, frozen=True):

@@ -9,6 +9,7 @@ from peerd.kube.resources import POD, resource_of
 from peerd.model.kube import kinds
 from peerd.model.record import Record
 from peerd.model.resource import SHORT_NAMES
+from peerd.observe.ztunnels import SERVES_ZTUNNELS
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, Replica, read_page, running_replicas
 from peerd.operate.namespaces import component_namespaces
@@ -21,8 +22,6 @@ _CORE = ("CDS", "LDS", "EDS", "RDS")
 _LATE_SECONDS = 10.0
 """A client counts as late if it has not answered a push after this many seconds."""
 
-_SERVES_ZTUNNELS = {"standalone", "split"}
-"""Modes of peerd in which every ztunnel should be connected."""
 
 _NODES_AT_ONCE = 8
 _REDIRECTION = "ambient.istio.io/redirection"
@@ -94,7 +93,7 @@ async def read_clients(cluster: Cluster) -> list[Client]:
     clients = [
         client(row, replica.name, now) for replica, page in zip(replicas, pages, strict=True) for row in page
     ]
-    if overview["mode"] not in _SERVES_ZTUNNELS:
+    if overview["mode"] not in SERVES_ZTUNNELS:
         return clients
     names = {each.name for each in clients}
     expected = await expected_ztunnels(cluster, await component_namespaces(cluster, [overview]))

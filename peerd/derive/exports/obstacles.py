@@ -1,5 +1,6 @@
 """Why other clusters cannot reach endpoints of an exported service, and what its owner can do about that."""
 
+import shlex
 from collections.abc import Callable, Iterator, Sequence
 
 from peerd.derive import labels
@@ -96,7 +97,8 @@ class Obstacles:
     def _no_endpoint(self, ctx: Context, info: ServiceInfo, name: str) -> Obstacle:
         field, selector = _selector_field(info), ",".join(f"{key}={value}" for key, value in info.selector)
         if ctx.find(self._endpoints.templates, info.key):
-            fix = f"see `kubectl describe pods --namespace {info.object.namespace} --selector {selector}`"
+            options = shlex.join(("--namespace", info.object.namespace, "--selector", selector))
+            fix = f"see `kubectl describe pods {options}`"
             return Obstacle(Cause.NOT_READY, field, "none of its Pods is ready", fix)
         if selector:
             text, fix = f"no running Pod matches the selector {selector}", "correct it, or start Pods"

@@ -53,6 +53,17 @@ class ServedNames:
         routes = list(self._unusual.items())
         return sorted(key for key, each in routes if effect_of(each) is not Effect.NONE)
 
+    def has(self, key: str, link: str) -> bool:
+        """Whether the peer behind *link* exports a name. The empty link stands for this cluster."""
+        name = self._names.get(key)
+        if name is None:
+            return False
+        service = f"{name.namespace}/{name.name}"
+        return (link, service) in self._imports if link else self.is_exported(service)
+
+    def is_exported(self, service: str) -> bool:
+        return service in self._exports
+
     def get(self, key: str) -> ServedName | None:
         """Return the clusters that serve a name, with our own cluster first; None for an unknown name."""
         name, definitions = self._names.get(key), self._definitions.get(key, ())

@@ -20,7 +20,7 @@ _Routes = dict[tuple[str, str], ClusterRoute]  # by the name's resource name and
 
 
 class UnusualRoutes:
-    """`by_name` has the routes by the resource name of a name. `affected` has their numbers by link."""
+    """`table` and `by_name` have the routes of each name. `affected` has their numbers by link."""
 
     def __init__(
         self,
@@ -36,7 +36,7 @@ class UnusualRoutes:
         self._routing = routing
         self._detours = detours
         unusual = engine.filter("unusual imports", (global_services.imports,), _is_unusual)
-        routes = engine.union(
+        self.table = routes = engine.union(
             "unusual routes",
             engine.derive_many(
                 "routes of unusual imports", unusual, self._of_import, joined=(global_services.taken_over,)

@@ -10,6 +10,7 @@ from peerd.identity.rotation import Stage, Urgency, stages
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
+from peerd.model.kube.meta import ObjectKey
 from peerd.model.printable import some
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, AUTHORIZATION, SHORT_NAMES
@@ -24,6 +25,7 @@ from peerd.observe.debug import (
 )
 from peerd.observe.mesh import MeshCluster
 from peerd.observe.traffic import MINUTES, UNKNOWN, Pair, Traffic
+from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 from peerd.publish.gateway_conditions import Path, PathFacts, with_affected
@@ -146,7 +148,15 @@ _STATES = {
 }
 
 
-def peer(snapshot: PeerSnapshot, whole: Snapshot) -> tuple[Finding, ...]:
+class Paths(Record, frozen=True):
+    """The part of a Snapshot that the findings about a peer need."""
+
+    network: str
+    paths: dict[ObjectKey, Path]
+    affected: dict[ObjectKey, Affected]
+
+
+def peer(snapshot: PeerSnapshot, whole: Snapshot | Paths) -> tuple[Finding, ...]:
     path, affected = whole.paths.get(snapshot.key, Path.UNKNOWN), whole.affected.get(snapshot.key, Affected())
     flat = snapshot.counts.info is not None and snapshot.counts.info.network == whole.network != ""
     findings = [_connection(snapshot)]
@@ -268,6 +278,17 @@ def served_name(name: ServedName) -> tuple[Finding, ...]:
     return worst_first(state, Finding(Level.WARNING, "conflict", name.conflict, "conflict"))
 
 
+def serving(cluster: ServingCluster) -> Finding:
+    """Return one cluster's part in a name."""
+    reason = cluster.reason
+    if reason is Reason.SERVING and cluster.healthy == 0:
+        return Finding(Level.NONE, "not offered", "it has no ready endpoint that other clusters reach")
+    if reason is Reason.SERVING:
+        return Finding(Level.GOOD, "serving")
+    level = Level.NONE if reason in _NO_FAULTS else Level.WARNING
+    return Finding(level, reason.replace("-", " "), f"it {reason.text}")
+
+
 def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Finding:
     faults = [f"{each.cluster} {each.reason.text}" for each in clusters if each.reason not in _NO_FAULTS]
     if effect is Effect.FAILING:
@@ -308,6 +329,14 @@ def client(stream: StreamView, now: float) -> Finding:
     if not stream.types:
         return Finding(Level.GOOD, "connected")
     return worst_first(*(_subscription(view, now) for view in stream.types))[0]
+
+
+def ztunnel(missing: MissingZtunnel) -> Finding:
+    pods = f"{missing.pods:,} Pod{'s' * (missing.pods > 1)} of the mesh on its node"
+    if missing.is_ready:
+        return Finding(Level.WARNING, "not connected", f"changes do not reach the {pods}", "ztunnel-silent")
+    text = f"the {pods} can neither call nor be called"
+    return Finding(Level.ERROR, "not ready" if missing.pod else "missing", text, "ztunnel-missing")
 
 
 def _subscription(view: TypeView, now: float) -> Finding:

@@ -47,6 +47,8 @@ def name(text: str) -> Markup:
 
 def prose(text: str) -> Markup:
     """Return HTML for one of peerd's own texts. Parts between backticks are formatted as code."""
+    if text.count("`") % 2:  # it quotes a user's text that has a backtick
+        return join(text)
     return join(element("code", part) if number % 2 else part for number, part in enumerate(text.split("`")))
 
 

@@ -1,92 +1,56 @@
-"""Renders the whole status page from one snapshot."""
+"""The first view of the page: this cluster, and a table of everything else."""
 
-from base64 import b64encode
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import UTC, datetime
-from hashlib import sha256
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
-from urllib.parse import quote
 
 from peerd import __version__
-from peerd.derive.routing.served_names import ServedNames
 from peerd.observe.debug import Snapshot
 from peerd.observe.mesh import MeshCluster, mesh
 from peerd.observe.page import findings, tables
+from peerd.observe.page.change_list import CHANGES_TITLE, draw_changes
 from peerd.observe.page.findings import Finding, Level
-from peerd.observe.page.markup import Content, Markup, element, join, name, style_sheet
+from peerd.observe.page.frame import Facts, document
+from peerd.observe.page.markup import Content, Markup, element, join, name
 from peerd.observe.page.mesh_picture import Link, Site, draw_mesh, group
-from peerd.observe.page.style import CSS
-from peerd.observe.page.table import Choice, Table, age, badges, draw, reasons
+from peerd.observe.page.table import Choice, Table, age, badges, draw, fact_list, reasons
 from peerd.observe.traffic import MINUTES, Traffic
 from peerd.peering.core.session import PeerState
 
-_HASH = b64encode(sha256(CSS.encode()).digest()).decode()
-POLICY = (
-    f"default-src 'none'; style-src 'sha256-{_HASH}'; img-src data:; form-action 'self'; base-uri 'none';"
-    " frame-ancestors 'none'"
-)
-
-_ICON = (
-    "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'>"
-    "<circle cx='8' cy='8' r='7' fill='{}'/></svg>"
-)
-_COLOURS = {Level.ERROR: "#d1242f", Level.WARNING: "#d4a017", Level.UNKNOWN: "#7a6fc0", Level.GOOD: "#2da44e"}
-_TITLES = {Level.ERROR: "✕ Wrong", Level.WARNING: "! Check", Level.UNKNOWN: "? Unknown", Level.GOOD: "✓ Well"}
 _OPENINGS = {
     Level.ERROR: "Something is wrong with ",
     Level.WARNING: "It works, but look at ",
     Level.UNKNOWN: "Not known yet: ",
 }
-_DATA = ("overview", "peers", "mesh", "traffic", "names", "syncz", "diagnostics", "config_dump")
 
 
-def page(
-    snapshot: Snapshot, names: ServedNames, query: Mapping[str, str], traffic: Traffic | None = None
-) -> bytes:
-    """Return the page as UTF-8. Call this function in a thread: 20,000 global names take half a second.
+def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
+    """Return the view as UTF-8. Call this function in a thread: 20,000 global names take half a second.
 
     *traffic* is None if no Prometheus is configured.
     """
-    choice, clusters = Choice(query), mesh(snapshot)
+    snapshot = facts.snapshot
+    clusters = mesh(snapshot)
     is_shared = any(each.view for each in clusters[1:])
     mesh_table = [tables.mesh_table(clusters, snapshot.taken_at)] if is_shared else []
     shown = (
-        tables.peers(snapshot),
-        tables.global_names(snapshot, names, choice.search.lower()),
-        tables.clients(snapshot),
+        tables.peers(snapshot, choice),
+        tables.global_names(snapshot, facts.names, choice),
+        tables.clients(snapshot, facts.missing),
         *(() if traffic is None else (tables.traffic(traffic),)),
         *mesh_table,
-        tables.problems(snapshot),
+        tables.problems(snapshot, snapshot.diagnostics),
     )
     own = tuple(findings.cluster_findings(snapshot, clusters))
-    level, summary = _summary(own, shown)
-    head = element(
-        "head",
-        element("meta", charset="utf-8"),
-        element("meta", name_="viewport", content="width=device-width"),
-        element("meta", http_equiv="refresh", content="10") if choice.refresh else "",
-        element("title", f"{_TITLES[level]}: {snapshot.cluster} – peerd"),
-        element("link", rel="icon", href=f"data:image/svg+xml,{quote(_ICON.format(_COLOURS[level]))}"),
-        style_sheet(CSS),
+    return document(
+        snapshot,
+        choice,
+        ("Cluster", snapshot.cluster),
+        _summary(own, shown),
+        _tools(choice, shown),
+        _cluster(snapshot, own, _picture(snapshot, clusters, traffic)),
+        draw_changes(facts.changes, snapshot.taken_at, choice),
+        *(draw(table, choice) for table in shown),
     )
-    body = element(
-        "body",
-        element("a", "Skip to the content", href="#main", class_="skip"),
-        element(
-            "header",
-            element("h1", element("small", "Cluster"), " ", name(snapshot.cluster)),
-            element("p", summary, class_=f"summary {level.name.lower()}"),
-        ),
-        element(
-            "main",
-            _tools(choice, shown),
-            _cluster(snapshot, own, _picture(snapshot, clusters, traffic)),
-            *(draw(table, choice) for table in shown),
-            id="main",
-        ),
-        _footer(snapshot, choice),
-    )
-    return f"<!doctype html>\n{element('html', head, body, lang='en')}\n".encode()
 
 
 def _summary(own: Iterable[tuple[str, Finding]], shown: Sequence[Table]) -> tuple[Level, Markup]:
@@ -115,7 +79,8 @@ def _amount(table: Table, count: int) -> str:
 
 
 def _tools(choice: Choice, shown: Iterable[Table]) -> Markup:
-    links = [("cluster", "This cluster"), *((table.id, table.title) for table in shown)]
+    links = [("cluster", "This cluster"), ("changes", CHANGES_TITLE)]
+    links += [(table.id, table.title) for table in shown]
     hidden = element("input", type="hidden", name_="refresh", value="10") if choice.refresh else ""
     return element(
         "div",
@@ -150,10 +115,9 @@ def _cluster(snapshot: Snapshot, own: Iterable[tuple[str, Finding]], picture: Ma
         ("Version", join(__version__, f", mode {snapshot.mode}" if snapshot.mode else "")),
         ("Running for", age(snapshot.started_at, snapshot.taken_at)),
     ]
-    listed = [join(element("dt", title), element("dd", value)) for title, value in facts]
     return element(
         "section",
-        element("div", element("h2", "This cluster", id="cluster-title"), element("dl", *listed)),
+        element("div", element("h2", "This cluster", id="cluster-title"), fact_list(facts)),
         picture,
         id="cluster",
         class_="cluster",
@@ -214,19 +178,3 @@ def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> 
                 start, end = sorted((ids[cluster.cluster], ids[neighbour.cluster]))
                 levels[start, end] = min(level, levels.get((start, end), level))
     return (Link(start, end, level) for (start, end), level in levels.items())
-
-
-def _footer(snapshot: Snapshot, choice: Choice) -> Markup:
-    taken = datetime.fromtimestamp(snapshot.taken_at, UTC)
-    if choice.refresh:
-        refresh = element("a", "Stop refreshing", href=choice.link(refresh=""))
-    else:
-        refresh = element("a", "Refresh every 10 s", href=choice.link(refresh="10"))
-    data: list[Content] = []
-    for view in _DATA:
-        data += [" ", element("a", view, href=f"/debug/{view}")]
-    return element(
-        "footer",
-        element("p", f"As of {taken:%Y-%m-%d %H:%M:%S} UTC, from this replica. ", refresh),
-        element("p", "The same as JSON:", *data),
-    )

@@ -49,6 +49,14 @@ section{background:var(--card);border:1px solid var(--line);border-radius:12px;p
 .cluster{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(100%,24rem),1fr));gap:1rem 2rem}
 dl{margin:0;display:grid;grid-template-columns:max-content 1fr;gap:.45rem 1rem;align-content:start}
 dt{color:var(--soft)}dd{margin:0;min-width:0}dd p{color:var(--soft);font-size:.9rem;margin:.1rem 0}
+.steps{list-style:none;margin:0 0 .6rem;padding:0}
+.steps li{display:grid;grid-template-columns:7.5rem 11rem minmax(0,1fr);gap:.1rem .8rem;padding:.45rem 0;
+border-top:1px solid var(--line);font-size:.94rem}
+.steps li>*{min-width:0;overflow:clip}.steps small{display:block;color:var(--soft);font-size:.8rem}
+.changes li{grid-template-columns:minmax(4.2rem,max-content) 17rem minmax(0,1fr)}
+.call{display:flex;flex-wrap:wrap;gap:.5rem;align-items:center;margin-bottom:.8rem}
+.call label{display:flex;gap:.5rem;align-items:center;white-space:nowrap;min-width:0}
+.call label:first-of-type{flex:0 1 26rem}
 figure{margin:0}
 svg{display:block;width:100%;max-width:31rem;margin:auto}
 svg text{text-anchor:middle;font-size:15px;fill:var(--text);unicode-bidi:plaintext}
@@ -81,8 +89,10 @@ tbody tr{border-top:1px solid var(--line);padding:.7rem 0}
 tbody tr:first-child{border-top:0;padding-top:0}
 tbody th,tbody td,td:last-child{border:0;padding:.12rem 0;width:auto}
 td[data-label]::before{content:attr(data-label) ": ";color:var(--soft)}
-td:empty{display:none}td[data-label=State]::before,td:last-child::before{content:none}
+td:empty{display:none}td[data-label=State]::before,td[data-label^=Why]::before{content:none}
+h1{font-size:1.25rem}.summary{font-size:1rem}
 .clusters{display:inline-flex}
+.steps li{grid-template-columns:max-content minmax(0,1fr)}.steps li>:last-child{grid-column:1/-1}
 dl{grid-template-columns:1fr;gap:0}dd{margin-bottom:.5rem}
 }
 @media print{.tools,.skip,.pager{display:none}section{break-inside:avoid}}

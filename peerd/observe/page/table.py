@@ -37,6 +37,8 @@ class Shown(NamedTuple):
     findings: Sequence[Finding]
     cells: Sequence[Content]
     fix: str = ""
+    href: str = ""
+    """The URL of the row's own view."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,9 +62,11 @@ class Table:
 
 
 class Choice:
-    """What the reader has chosen: a search text, automatic refresh, and the page number of each table."""
+    """What the reader has chosen: a view, a search text, automatic refresh, and the page of each table."""
 
     def __init__(self, query: Mapping[str, str]) -> None:
+        self.name, self.peer = query.get("name", ""), query.get("peer", "")
+        self.caller, self.port = query.get("from", "").strip(), query.get("port", "").strip()
         self.search = query.get("q", "").strip()
         self.refresh = query.get("refresh", "") == "10"
         self._query = {key: value for key, value in query.items() if value}
@@ -72,10 +76,30 @@ class Choice:
         return min(max(int(text), 1), pages) if text.isdecimal() and len(text) < 7 else 1
 
     def link(self, anchor: str = "", **changes: str) -> str:
-        """Return the page's URL with *changes* in its query. The search text and the refresh setting stay."""
-        query = {"q": self.search, "refresh": "10" if self.refresh else "", **changes}
+        """Return the URL of this view with *changes* in its query. All but the page numbers stays."""
+        kept = {
+            "name": self.name,
+            "peer": self.peer,
+            "from": self.caller,
+            "port": self.port,
+            "q": self.search,
+        }
+        return self.view(**kept | changes) + anchor
+
+    def view(self, **query: str) -> str:
+        """Return the URL of another view. Only the refresh setting stays."""
+        query.setdefault("refresh", "10" if self.refresh else "")
         known = {key: value for key, value in query.items() if value}
-        return f"/?{urlencode(known)}{anchor}" if known else f"/{anchor}"
+        return f"/?{urlencode(known)}" if known else "/"
+
+
+def section(id_: str, title: Content, *content: Content) -> Markup:
+    heading = element("h2", title, id=f"{id_}-title")
+    return element("section", heading, *content, id=id_, aria_labelledby=f"{id_}-title")
+
+
+def fact_list(facts: Iterable[tuple[str, Content]]) -> Markup:
+    return element("dl", (join(element("dt", title), element("dd", value)) for title, value in facts))
 
 
 def badges(*findings: Finding) -> Markup:
@@ -139,8 +163,7 @@ def draw(table: Table, choice: Choice) -> Markup:
     pages = max(1, -(-len(rows) // size))
     page = choice.page(table.id, pages)
     shown = rows[(page - 1) * size : page * size]
-    title = element("h2", table.title, " ", _counts(table), id=f"{table.id}-title")
-    content: list[Content] = [title]
+    content: list[Content] = []
     if shown:
         content.append(_table(table, shown))
     else:
@@ -148,7 +171,7 @@ def draw(table: Table, choice: Choice) -> Markup:
         content.append(element("p", text, class_="note"))
     if pages > 1:
         content.append(_pager(table, choice, page, pages, len(rows)))
-    return element("section", *content, id=table.id, aria_labelledby=f"{table.id}-title")
+    return section(table.id, join(table.title, " ", _counts(table)), *content)
 
 
 def _counts(table: Table) -> Markup:
@@ -191,12 +214,13 @@ def _table(table: Table, rows: Iterable[Row]) -> Markup:
 
 def _row(titles: Sequence[str], row: Shown, why: Markup) -> Markup:
     detail = element("small", name(row.detail)) if row.detail else ""
+    title = element("a", name(row.title), href=row.href) if row.href else name(row.title)
     return element(
         "tr",
-        element("th", name(row.title), " ", detail, scope="row", role="rowheader"),
+        element("th", title, " ", detail, scope="row", role="rowheader"),
         *(
-            element("td", cell, role="cell", data_label=title)
-            for title, cell in zip(titles[1:], (badges(*row.findings), *row.cells, why), strict=False)
+            element("td", cell, role="cell", data_label=column)
+            for column, cell in zip(titles[1:], (badges(*row.findings), *row.cells, why), strict=False)
         ),
         role="row",
     )

@@ -15,12 +15,13 @@ from peerd.observe.mesh import MeshCluster
 from peerd.observe.page import findings
 from peerd.observe.page.findings import Finding, Level
 from peerd.observe.page.markup import Content, element, join, name
-from peerd.observe.page.table import Row, Shown, Table, age, size
+from peerd.observe.page.table import Choice, Row, Shown, Table, age, size
 from peerd.observe.traffic import MINUTES, UNKNOWN, Pair, Traffic
+from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.peers import PeerSnapshot
 
 
-def peers(snapshot: Snapshot) -> Table:
+def peers(snapshot: Snapshot, choice: Choice) -> Table:
     return Table(
         "peers",
         "Peers",
@@ -34,7 +35,7 @@ def peers(snapshot: Snapshot) -> Table:
             )
             for peer in snapshot.peers
         ],
-        partial(_peer, snapshot),
+        partial(_peer, snapshot, choice),
         _unless_unknown(
             snapshot,
             "peerd connects to no other cluster. To add one, create a Gateway of class istio-remote.",
@@ -46,18 +47,34 @@ def _judge_peer(snapshot: Snapshot, peer: PeerSnapshot) -> tuple[Finding, ...]:
     return findings.peer(peer, snapshot)
 
 
-def _peer(snapshot: Snapshot, peer: PeerSnapshot) -> Shown:
+def address_of(peer: PeerSnapshot) -> str:
+    return peer.traffic.address or f"{', '.join(peer.remote.addresses)}:{peer.remote.port}"
+
+
+def _peer(snapshot: Snapshot, choice: Choice, peer: PeerSnapshot) -> Shown:
     now = snapshot.taken_at
     network = peer.counts.info.network if peer.counts.info is not None else peer.remote.network
     place = f"Gateway {peer.key}" + (f", network {network}" if network else "")
-    address = peer.traffic.address or f"{', '.join(peer.remote.addresses)}:{peer.remote.port}"
     cells = (
         age(peer.status.since, now),
         age(peer.counts.last_heartbeat, now),
         f"{peer.counts.services:,}",
-        name(address),
+        name(address_of(peer)),
     )
-    return Shown(peer.cluster or peer.key.name, place, _judge_peer(snapshot, peer), cells)
+    href = choice.view(peer=str(peer.key))
+    return Shown(peer.cluster or peer.key.name, place, _judge_peer(snapshot, peer), cells, href=href)
+
+
+def refused(peer: PeerSnapshot) -> Table:
+    return Table(
+        "refused",
+        "Not imported",
+        "resource",
+        ("Resource",),
+        [Row(Level.WARNING, each[0], each) for each in peer.counts.refused],
+        lambda each: Shown(each[0], "", (Finding(Level.WARNING, "refused", each[1]),), ()),
+        "All that it exports is imported.",
+    )
 
 
 def traffic(answer: Traffic) -> Table:
@@ -89,9 +106,14 @@ def _pair(pair: Pair | Finding) -> Shown:
     return Shown(" to ".join(names), f"counted by the ztunnels of {side}", (findings.pair(pair),), cells)
 
 
-def global_names(snapshot: Snapshot, names: ServedNames, search: str) -> Table:
-    """The number of rows is limited, so names that contain *search* (in lower case) come first."""
-    keys = names.keys()
+def global_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: str = "") -> Table:
+    """The number of rows is limited, so names that match the search come first.
+
+    With *link*, the key of an istio-remote Gateway, only the names that come through it are listed.
+    """
+    keys, search = names.keys(), choice.search.lower()
+    if link:
+        keys = [key for key in keys if names.has(key, link)]
     if search:
         keys.sort(key=lambda key: search not in key.lower())
     rows: list[Row] = []
@@ -104,26 +126,25 @@ def global_names(snapshot: Snapshot, names: ServedNames, search: str) -> Table:
         if served is not None:
             rows.append(Row(findings.served_name(served)[0].level, key, key))
             room -= 1 + len(served.clusters)
+    empty = "No Service is shared between clusters. To share one, label it solo.io/service-scope=global."
     return Table(
         "names",
         "Global names",
         "global name",
         ("Name", "Healthy endpoints"),
         rows,
-        partial(_global_name, names),
-        _unless_unknown(
-            snapshot,
-            "No Service is shared between clusters. To share one, label it solo.io/service-scope=global.",
-        ),
+        partial(_global_name, names, choice),
+        _unless_unknown(snapshot, "No name is imported from it." if link else empty),
     )
 
 
-def _global_name(names: ServedNames, key: str) -> Shown:
+def _global_name(names: ServedNames, choice: Choice, key: str) -> Shown:
     served = names.get(key)
     if served is None:  # this is the row "more names", or the name was removed after the table was made
         return Shown(key, "", (Finding(Level.UNKNOWN, "unknown", "search for a name to see it"),), ("",))
     service = f"Service {served.namespace}/{served.name}"
-    return Shown(served.host, service, findings.served_name(served), (_clusters(served),))
+    state, href = findings.served_name(served), choice.view(name=key)
+    return Shown(served.host, service, state, (_clusters(served),), href=href)
 
 
 def _clusters(served: ServedName) -> Content:
@@ -145,14 +166,16 @@ def _serving(cluster: ServingCluster) -> Sequence[Content]:
     return name(cluster.cluster), " ", element("b", number), f" {', '.join(marks)}" if marks else ""
 
 
-def clients(snapshot: Snapshot) -> Table:
+def clients(snapshot: Snapshot, missing: Sequence[MissingZtunnel]) -> Table:
     now = snapshot.taken_at
+    absent = [Row(findings.ztunnel(each).level, f"{each.pod} {each.node} ztunnel", each) for each in missing]
     return Table(
         "clients",
         "Clients",
         "client",
         ("Client", "Kind", "Version", "Connected for"),
-        [
+        absent
+        + [
             Row(
                 findings.client(stream, now).level,
                 f"{stream.proxy or stream.address} {stream.identity} {findings.client_kind(stream)}",
@@ -165,7 +188,14 @@ def clients(snapshot: Snapshot) -> Table:
     )
 
 
-def _client(now: float, stream: StreamView) -> Shown:
+def _client(now: float, stream: StreamView | MissingZtunnel) -> Shown:
+    if isinstance(stream, MissingZtunnel):
+        return Shown(
+            stream.pod or "no ztunnel",
+            f"on node {stream.node}",
+            (findings.ztunnel(stream),),
+            ("ztunnel", "", ""),
+        )
     of = join(" ", name(stream.cluster)) if stream.kind == CallerKind.PEER else ""
     cells = (join(findings.client_kind(stream), of), name(stream.version), age(stream.connected_at, now))
     return Shown(stream.proxy or stream.address, stream.identity, (findings.client(stream, now),), cells)
@@ -198,7 +228,7 @@ def _member(now: float, cluster: MeshCluster) -> Shown:
     return Shown(cluster.cluster, "", (findings.member(cluster),), cells)
 
 
-def problems(snapshot: Snapshot) -> Table:
+def problems(snapshot: Snapshot, diagnostics: Sequence[Diagnostic]) -> Table:
     return Table(
         "problems",
         "Problems in objects",
@@ -210,7 +240,7 @@ def problems(snapshot: Snapshot) -> Table:
                 f"{diagnostic.object} {diagnostic.field} {diagnostic.message}",
                 diagnostic,
             )
-            for diagnostic in snapshot.diagnostics
+            for diagnostic in diagnostics
         ],
         _problem,
         _unless_unknown(snapshot, "peerd uses all objects as they are written."),

@@ -31,8 +31,7 @@ from tests.support.builders import kube_objects
 from tests.support.rigs.clusters import Cluster, put, remote_gateway, system
 
 
-def page(cluster, call, basis):
-    """Return `/debug/call` of a `Cluster`. *basis* has what derivation does not know, such as the links."""
+def store_of(cluster):
     store = ResourceStore((ADDRESS, AUTHORIZATION), "test")
     store.commit(
         [
@@ -47,7 +46,12 @@ def page(cluster, call, basis):
         ]
     )
     store.close_window()
-    served = run_to_end(collect(call, basis, store, cluster.world.served_names))
+    return store
+
+
+def page(cluster, call, basis):
+    """Return `/debug/call` of a `Cluster`. *basis* has what derivation does not know, such as the links."""
+    served = run_to_end(collect(call, basis, store_of(cluster), cluster.world.served_names))
     return msgspec.json.decode(msgspec.json.encode(served), type=Served)
 
 

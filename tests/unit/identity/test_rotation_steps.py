@@ -8,7 +8,9 @@ from peerd.identity.rotation import Member, Urgency, before_removal, before_sign
 from peerd.model.federation import ListedDomain, PeerInfo, Root, Trust
 from peerd.observe.mesh import mesh_page
 from peerd.observe.metrics import Metrics
+from peerd.observe.page.frame import Facts
 from peerd.observe.page.page import page
+from peerd.observe.page.table import Choice
 from peerd.operate.roots import members
 from peerd.peering.core.session import PeerState
 from tests.support.builders.page_facts import DAY, NAMES, NOW, peer, snapshot
@@ -161,10 +163,13 @@ def shown(own, *peers):
 
 
 def test_the_page_names_who_blocks_a_rotation():
-    assert "Rotation of roots" not in page(shown(ONLY_OLD, says("west", ONLY_OLD)), NAMES, {}).decode()
-    text = page(shown(BOTH, says("west", ONLY_OLD)), NAMES, {}).decode()
+    assert (
+        "Rotation of roots"
+        not in page(Facts(shown(ONLY_OLD, says("west", ONLY_OLD)), NAMES), Choice({})).decode()
+    )
+    text = page(Facts(shown(BOTH, says("west", ONLY_OLD)), NAMES), Choice({})).decode()
     assert "west: does not trust the root" in text
-    text = page(shown(CHANGED, says("west", CHANGED)), NAMES, {}).decode()
+    text = page(Facts(shown(CHANGED, says("west", CHANGED)), NAMES), Choice({})).decode()
     assert "ready for the next step" in text
 
 

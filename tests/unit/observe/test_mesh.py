@@ -5,7 +5,9 @@ import msgspec
 from peerd.model.federation import Neighbour, PeerInfo, SharedView
 from peerd.observe.mesh import mesh, mesh_page
 from peerd.observe.page.findings import Level, member
+from peerd.observe.page.frame import Facts
 from peerd.observe.page.page import page
+from peerd.observe.page.table import Choice
 from peerd.peering.core.resources import encode_view
 from peerd.peering.core.session import PeerState
 from peerd.xds.core.protobuf import decode_frame
@@ -60,14 +62,14 @@ def test_a_peer_that_no_longer_shares_its_view_shows_nothing():
 
 
 def test_the_page_shows_links_of_other_clusters_and_escapes_their_text():
-    text = page(SHARED, NAMES, {}).decode()
+    text = page(Facts(SHARED, NAMES), Choice({})).decode()
     assert "Whole mesh" in text
     assert "links broken" in text
     assert "&lt;b&gt;no&lt;/b&gt;" in text
     assert "<b>no</b>" not in text
     assert "\x1b" not in text
     assert text.count('class="link warning"') == 1, "only the link from west to north has a warning"
-    assert "Whole mesh" not in page(snapshot(), NAMES, {}).decode(), "no peer shares its view"
+    assert "Whole mesh" not in page(Facts(snapshot(), NAMES), Choice({})).decode(), "no peer shares its view"
 
 
 def test_an_invalid_time_breaks_nothing():

@@ -10,9 +10,10 @@ import pytest
 
 from peerd import limits
 from peerd.model.diagnostic import Diagnostic, Severity
-from peerd.observe.page import page, tables
+from peerd.observe.page import frame, page, tables
+from peerd.observe.page.frame import Facts
 from peerd.observe.page.style import CSS
-from peerd.observe.page.table import size
+from peerd.observe.page.table import Choice, size
 from peerd.observe.traffic import Pair, Traffic
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
@@ -29,7 +30,7 @@ ILL = snapshot(
 
 
 def show(facts=HEALTHY, names=NAMES, traffic=None, **query):
-    return read_page(page.page(facts, names, query, traffic).decode())
+    return read_page(page.page(Facts(facts, names), Choice(query), traffic).decode())
 
 
 def rows(document, table):
@@ -229,7 +230,7 @@ HOSTILE = snapshot(
 )
 def test_all_text_is_escaped(traffic):
     names = Names(name(EVIL, (EVIL, 1, False), conflict=EVIL))
-    text = page.page(HOSTILE, names, {"q": EVIL, "peers": EVIL, EVIL: EVIL}, traffic).decode()
+    text = page.page(Facts(HOSTILE, names), Choice({"q": EVIL, "peers": EVIL, EVIL: EVIL}), traffic).decode()
     assert not re.search("[\x00-\x09\x0b-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]", text)
     document = read_page(text)
     elements = list(document.all())
@@ -260,8 +261,8 @@ def test_nothing_is_loaded_from_elsewhere(facts):
 def test_the_policy_allows_the_style_sheet_and_nothing_else():
     (style,) = show().all("style")
     digest = b64encode(sha256("".join(style.content).encode()).digest()).decode()
-    assert f"style-src 'sha256-{digest}'" in page.POLICY
-    assert page.POLICY.startswith("default-src 'none';")
+    assert f"style-src 'sha256-{digest}'" in frame.POLICY
+    assert frame.POLICY.startswith("default-src 'none';")
 
 
 # -- for everybody ---------------------------------------------------------------------------------------

@@ -1,0 +1,117 @@
+"""Remembers the last changes of peers and names, in the words of the page. A restart empties the list."""
+
+from collections import defaultdict, deque
+from heapq import merge
+
+from peerd.derive.commit import Commit
+from peerd.derive.routing.served_names import ServedNames
+from peerd.limits import CHANGE_NAMES, CHANGES, hit
+from peerd.model.clock import Clock
+from peerd.model.federation import ServedName
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.obstacles import Cause, Obstacle
+from peerd.model.record import Record, shared
+from peerd.model.routing import Effect, Route
+from peerd.observe.page import findings
+from peerd.observe.page.findings import Finding, Level, Paths
+from peerd.peering.core.session import PeerState
+from peerd.peering.peers import PeerSnapshot
+
+_LEVELS = {Effect.FAILING: Level.ERROR, Effect.MOVED: Level.WARNING, Effect.NONE: Level.NONE}
+_BACK = Finding(Level.GOOD, "back", "it gets its usual calls again")
+_MENDED = Finding(Level.GOOD, "mended", "other clusters reach its Pods again")
+_UNLINKED = Finding(Level.NONE, "unlinked", "its Gateway is gone, or no longer usable")
+
+
+class Change(Record, frozen=True):
+    """A cluster has got a new state, as a whole or for `count` names."""
+
+    time: float
+    cluster: str
+    link: str  # the key of its istio-remote Gateway; empty for this cluster
+    findings: tuple[Finding, ...]
+    names: tuple[str, ...] = ()  # the first of them, as `<namespace>/<host>` or `<namespace>/<Service>`
+    count: int = 0
+
+    def concerns(self, name: ServedName) -> bool:
+        """If not all names are known, the change may concern any name of its cluster."""
+        if {f"{name.namespace}/{name.host}", f"{name.namespace}/{name.name}"}.intersection(self.names):
+            return True
+        is_general = not self.count or self.count > len(self.names)
+        return is_general and any(each.gateway == self.link for each in name.clusters)
+
+
+class History:
+    """Peers and names have a list each, so that busy Services do not push out the changes of peers."""
+
+    def __init__(self, clock: Clock, cluster: str, names: ServedNames) -> None:
+        self._clock = clock
+        self._cluster = cluster
+        self._names = names
+        self._of_peers: deque[Change] = deque(maxlen=CHANGES.value)
+        self._of_names: deque[Change] = deque(maxlen=CHANGES.value)
+        # The present state of each peer and of each unusual route, with the name of the cluster.
+        self._peers: dict[ObjectKey, tuple[str, list[str]]] = {}
+        self._routes: dict[tuple[str, str], tuple[str, Finding]] = {}
+
+    def changes(self) -> tuple[Change, ...]:
+        """Return the changes, the newest first."""
+        lists = reversed(self._of_names), reversed(self._of_peers)
+        return tuple(merge(*lists, key=lambda change: change.time, reverse=True))
+
+    def peer_changed(self, key: ObjectKey, peer: PeerSnapshot | None, paths: Paths) -> None:
+        before = self._peers.get(key)
+        if peer is None:
+            if before is not None:
+                del self._peers[key]
+                _add(self._of_peers, Change(self._clock.time(), before[0], str(key), (_UNLINKED,)))
+            return
+        cluster, state = peer.cluster or key.name, findings.peer(peer, paths)
+        words = [finding.word for finding in state]
+        # The steps of a new connection are no news, but the loss of the old connection is.
+        is_lost = before is not None and peer.status.state is PeerState.CONNECTING
+        if (state[0].level is not Level.UNKNOWN or is_lost) and (before is None or words != before[1]):
+            self._peers[key] = cluster, words
+            news = tuple(each for each in state if each.level is not Level.GOOD) or state
+            _add(self._of_peers, Change(self._clock.time(), cluster, str(key), news))
+
+    def committed(self, commit: Commit, *, is_starting: bool) -> None:
+        """While peerd *is_starting*, it has only a part of its objects, so changes mean nothing."""
+        groups: dict[tuple[str, str, Finding], list[str]] = defaultdict(list)
+        for (name, link), each in commit.routes:
+            before = self._routes.pop((name, link), None)
+            if each is not None:
+                now = self._routes[name, link] = shared((each.cluster, _of_route(each.route)))
+                if now != before:
+                    groups[each.cluster, link, now[1]].append(name)
+            elif before is not None and self._names.has(name, link):
+                groups[before[0], link, _BACK].append(name)
+        for service, obstacles in commit.obstacles:
+            if obstacles is not None:
+                groups[self._cluster, "", _of_obstacles(obstacles)].append(service)
+            elif self._names.is_exported(service):
+                groups[self._cluster, "", _MENDED].append(service)
+        for (cluster, link, finding), names in () if is_starting else groups.items():
+            if len(names) > CHANGE_NAMES.value:
+                hit(CHANGE_NAMES)
+            first = tuple(sorted(names)[: CHANGE_NAMES.value])
+            _add(self._of_names, Change(self._clock.time(), cluster, link, (finding,), first, len(names)))
+
+
+def _add(changes: deque[Change], change: Change) -> None:
+    if len(changes) == changes.maxlen:
+        hit(CHANGES)
+    changes.append(change)
+
+
+def _of_route(route: Route) -> Finding:
+    is_dropped = route.effect is Effect.MOVED and not route.is_called
+    word = "dropped" if is_dropped else route.reason.replace("-", " ")
+    return Finding(_LEVELS[route.effect], word, f"it {route.text}")
+
+
+def _of_obstacles(obstacles: tuple[Obstacle, ...]) -> Finding:
+    first = obstacles[0]
+    if first.cause is Cause.ONLY_ELSEWHERE:
+        return Finding(Level.NONE, "no endpoints", first.message)
+    return Finding(Level.WARNING, "not reachable", first.message)

@@ -1,0 +1,159 @@
+"""The view of one global name: a call as `peerd explain` follows it, the clusters, problems and changes."""
+
+import shlex
+from functools import partial
+
+from peerd.explain.facts import Call, Objects, Served
+from peerd.explain.hops import Destination, Explanation, Hop, Result, percent
+from peerd.explain.trace import explain
+from peerd.explain.view import View
+from peerd.model.address import parse_number
+from peerd.model.authorization import PolicyScope
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import ServedName, ServingCluster
+from peerd.observe.page import findings, tables
+from peerd.observe.page.change_list import draw_changes
+from peerd.observe.page.findings import Finding, Level
+from peerd.observe.page.frame import Facts, document, sentence
+from peerd.observe.page.markup import Content, Markup, element, name, prose
+from peerd.observe.page.table import Choice, Row, Shown, Table, badges, draw, fact_list, reasons, section
+
+_RESULTS = {
+    Result.OK: Level.GOOD,
+    Result.WARNING: Level.WARNING,
+    Result.UNKNOWN: Level.UNKNOWN,
+    Result.SUSPECT: Level.ERROR,
+    Result.FAILED: Level.ERROR,
+}
+
+
+def call_of(served: ServedName, choice: Choice) -> Call:
+    """Return the call that the reader asks about. A caller without a namespace is in the name's own."""
+    namespace, _, pod = choice.caller.removeprefix("pod/").rpartition("/")
+    return Call(served.host, parse_number(choice.port) or 0, namespace or served.namespace, pod)
+
+
+def name_view(facts: Facts, served: ServedName, known: Served, choice: Choice) -> bytes:
+    """*known* has the resources that decide the call of `call_of`."""
+    call, snapshot = call_of(served, choice), facts.snapshot
+    view = View(known)
+    nodes = {each.node for each in view.records.workloads.values()}
+    lacking = {each.node for each in facts.missing if not each.is_ready}
+    view.objects = Objects(ztunnel_nodes=frozenset(nodes - lacking))
+    explanation = explain(call, view)
+    state = findings.served_name(served)[0]
+    problems = tables.problems(snapshot, _problems(view, call, served))
+    # One cluster never sees the Pods of another, so what is unknown says nothing against a name.
+    level = Level.ERROR if explanation.fails else min([state.level, *(row.level for row in problems.rows)])
+    return document(
+        snapshot,
+        choice,
+        ("Global name", served.host),
+        (level, prose(explanation.verdict) if explanation.fails else sentence(state, problems)),
+        draw(problems, choice) if problems.rows else "",
+        draw(_clusters(served, explanation, choice), choice),
+        _settings(served),
+        _call(call, explanation, choice, snapshot.cluster),
+        draw_changes([each for each in facts.changes if each.concerns(served)], snapshot.taken_at, choice),
+    )
+
+
+def _problems(view: View, call: Call, served: ServedName) -> list[Diagnostic]:
+    """Leave out links that the name does not come through, and policies of other Pods."""
+    links, service = {each.gateway for each in served.clusters}, view.records.service(call)
+    members = () if service is None else view.records.members(service)
+    listed = {name for each in members for name in each.authorization_policies}
+    others = {f"Gateway/{each.key}" for each in view.served.links if each.key not in links} | {
+        f"AuthorizationPolicy/{each.resource_name}"
+        for each in view.records.policies
+        if each.scope is PolicyScope.WORKLOAD_SELECTOR and each.resource_name not in listed
+    }
+    return [each for each in view.served.problems if each.object not in others]
+
+
+def _settings(served: ServedName) -> Content:
+    settings = {
+        "Clusters disagree": served.conflict,
+        "Steered by": served.steered_by and f"the annotations in cluster {served.steered_by}",
+        "Exported only to": "" if served.exported_to is None else ", ".join(served.exported_to) or "nobody",
+    }
+    listed = [(title, name(text)) for title, text in settings.items() if text]
+    return section("settings", "Settings", fact_list(listed)) if listed else ""
+
+
+def _call(call: Call, explanation: Explanation, choice: Choice, cluster: str) -> Markup:
+    target = f"{call.host}:{call.port}" if call.port else call.host
+    contexts = ",".join(dict.fromkeys((cluster, *(each.cluster for each in explanation.hops))))
+    command = ["peerd", "explain", target, "--from", call.pod or "POD", "-n", call.namespace]
+    command_text = element("code", shlex.join([*command, "--contexts", contexts]))
+    bad_port = choice.port and not call.port
+    return section(
+        "call",
+        "One call, hop by hop",
+        _form(choice),
+        element("p", "A port is a number from 1 to 65535; the first is shown.", class_="error")
+        if bad_port
+        else "",
+        element("ol", map(_hop, explanation.hops), class_="steps"),
+        element("p", element("b", element("bdi", prose(explanation.verdict)))),
+        element("p", "To look at Pods and into other clusters too: ", command_text, class_="note"),
+    )
+
+
+def _form(choice: Choice) -> Markup:
+    hidden = {"name": choice.name} | ({"refresh": "10"} if choice.refresh else {})
+    return element(
+        "form",
+        (element("input", type="hidden", name_=key, value=value) for key, value in hidden.items()),
+        element(
+            "label",
+            "From Pod",
+            element("input", name_="from", value=choice.caller, placeholder="NAMESPACE/POD"),
+        ),
+        element(
+            "label", "Port", element("input", name_="port", value=choice.port, inputmode="numeric", size=5)
+        ),
+        element("button", "Explain"),
+        action="/",
+        class_="call",
+    )
+
+
+def _hop(hop: Hop) -> Markup:
+    finding = Finding(_RESULTS[hop.result], hop.result.value, hop.text)
+    share = f", {percent(hop.share)} of calls" if 0 < hop.share < 1 else ""
+    place = element("small", "in ", name(hop.cluster), share)
+    return element(
+        "li",
+        element("span", badges(finding)),
+        element("span", element("b", hop.step.value), " ", place),
+        element("div", reasons((finding,), hop.step.value, hop.fix)),
+    )
+
+
+def _clusters(served: ServedName, explanation: Explanation, choice: Choice) -> Table:
+    destinations = {each.cluster: each for hop in explanation.hops for each in hop.destinations}
+    rows = [Row(findings.serving(each).level, each.cluster, each) for each in served.clusters]
+    return Table(
+        "clusters",
+        "Clusters",
+        "cluster",
+        ("Cluster", "Healthy endpoints", "Share of calls"),
+        rows,
+        partial(_cluster, destinations, choice),
+        "No cluster exports this name.",
+    )
+
+
+def _cluster(destinations: dict[str, Destination], choice: Choice, cluster: ServingCluster) -> Shown:
+    destination, finding = destinations.get(cluster.cluster), findings.serving(cluster)
+    if destination is not None and destination.reason != cluster.reason and finding.level is Level.GOOD:
+        finding = Finding(Level.NONE, destination.reason.replace("-", " "), f"it {destination.text}")
+    cells = (
+        "?" if cluster.healthy is None else f"{cluster.healthy:,}",
+        "?" if destination is None else percent(destination.share),
+    )
+    if not cluster.gateway:
+        return Shown(cluster.cluster, "this cluster", (finding,), cells)
+    href = choice.view(peer=cluster.gateway)
+    return Shown(cluster.cluster, f"Gateway {cluster.gateway}", (finding,), cells, href=href)
