@@ -8,11 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.support.builders.kube_objects import kube_object, pod
+from tests.support.builders.kube_objects import kube_object, pod, service
 from tests.support.oracles import rbac
 
 GLOBAL = {"solo.io/service-scope": "global"}
 PROBLEM = "peering.peerd.io/Problem"
+REACHABLE = "peering.peerd.io/Reachable"
 NOBODY = SimpleNamespace(name="west", peer_port=1)
 
 
@@ -77,6 +78,22 @@ async def test_conditions_of_others_stay_and_edits_of_ours_are_undone(east):
     )
     assert PROBLEM not in conditions(east, broken)
     assert conditions(east, broken)["example.org/Approved"] == ("True", "ByHand")
+
+
+async def test_a_developers_mistakes_are_told_by_a_condition_and_an_event(east):
+    east.service("reviews", "20.1", 1, labels=GLOBAL)
+    named = {"selector": {"app": "reviews"}, "ports": [{"port": 80, "targetPort": "htp"}]}
+    mistakes = {
+        "NoEndpoints": (REACHABLE, service("lonely", GLOBAL, clusterIP="")),
+        "NoTargetPort": (REACHABLE, service("named", GLOBAL, clusterIP="", **named)),
+        "NotAsMeant": (PROBLEM, service("noted", annotations=GLOBAL, clusterIP="")),
+    }
+    for _, manifest in mistakes.values():
+        east.api.admin.create(manifest)
+    await east.start("east-0")
+    for reason, (type_, manifest) in mistakes.items():
+        await east.until(lambda r=reason, m=manifest: r in events(east, m), 45, f"the Event {reason}")
+        assert conditions(east, manifest)[type_][1] == reason
 
 
 async def test_pods_come_and_go_without_a_write(east):
