@@ -70,7 +70,7 @@ class Identity:
         self.other_roots = OtherRoots(derivation_settings(config))
         self.domains = TrustedDomains(config.system_namespace)
         self.placeholders = Placeholders(self.domains, trust_domain)
-        self.proxy_ages = ProxyAges(config.ztunnels, is_gateway)
+        self.proxy_ages = ProxyAges(self.domains, config.ztunnels, is_gateway)
         self.ca = None if config.external_ca else _authority(config, parts)
         self.proof: CaIdentity | ExternalIdentity = (
             ExternalIdentity(config, parts.clock, parts.random)

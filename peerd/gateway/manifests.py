@@ -17,7 +17,7 @@ from peerd.derive import labels
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account
-from peerd.identity.trusted_domains import Entry, approved_roots, joined, under_own_roots
+from peerd.identity.trusted_domains import Entry, approved_roots, joined, pod_labels, under_own_roots
 from peerd.kube import resources
 from peerd.kube.objects import Ref
 from peerd.limits import GATEWAY_TRUST_BYTES, hit
@@ -116,7 +116,11 @@ def workloads(
         resources.SERVICE_ACCOUNT: {},
         resources.SERVICE: _service(gateway),
         resources.DEPLOYMENT: _deployment(
-            gateway, installation, _trust(installation, other_roots, listed), scaled=scaled
+            gateway,
+            installation,
+            _trust(installation, other_roots, listed),
+            pod_labels(listed),
+            scaled=scaled,
         ),
         resources.DISRUPTION_BUDGET: {
             "spec": {"maxUnavailable": 1, "selector": {"matchLabels": _selector(gateway)}}
@@ -292,7 +296,12 @@ def _trust(
 
 
 def _deployment(
-    gateway: Gateway, installation: Installation, trust: list[dict[str, str]], *, scaled: bool
+    gateway: Gateway,
+    installation: Installation,
+    trust: list[dict[str, str]],
+    marks: dict[str, str],
+    *,
+    scaled: bool,
 ) -> dict[str, Any]:
     meta = gateway.metadata
     selector = _selector(gateway)
@@ -362,7 +371,7 @@ def _deployment(
     }
     template = {
         "metadata": {
-            "labels": selector | network | {"istio.io/dataplane-mode": "none"},
+            "labels": selector | network | marks | {"istio.io/dataplane-mode": "none"},
             "annotations": {
                 "prometheus.io/scrape": "true",
                 "prometheus.io/port": str(STATS_PORT),

@@ -1,22 +1,30 @@
 """What the list of trust domains adds to the certificates of ztunnels, and when all of them have it (D63)."""
 
+import math
 from collections.abc import Callable, Collection, Iterable
 
 from peerd.derive import labels
 from peerd.identity import ca_checks, pem, x509_builder
 from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.certificate_signer import MAX_TTL_FOR_OTHERS, Additions
-from peerd.identity.trusted_domains import Entry, TrustedDomains, created
+from peerd.identity.trusted_domains import LIST_LABEL, Entry, TrustedDomains, created, pod_labels
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import ListedDomain
 from peerd.model.identity import placeholder
 from peerd.model.kube.core import Pod
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.record import Record
 from peerd.model.trust_domains import NAME_KEY
 
 RENEWAL_SECONDS = MAX_TTL_FOR_OTHERS // 2 + 3600
 """ztunnel renews a certificate at half its life. The hour is for retries, and for clocks that differ."""
+
+
+class _Proxy(Record, frozen=True):
+    made: float
+    gateway: str = ""  # the key of its Gateway; empty for a ztunnel
+    label: str = ""
 
 
 class ProxyAges:
@@ -27,10 +35,13 @@ class ProxyAges:
         is_gateway: says whether `<namespace>/<name>` is one of our east-west gateways.
     """
 
-    def __init__(self, ztunnels: Collection[str], is_gateway: Callable[[str], bool]) -> None:
+    def __init__(
+        self, domains: TrustedDomains, ztunnels: Collection[str], is_gateway: Callable[[str], bool]
+    ) -> None:
+        self._domains = domains
         self._accounts = {tuple(each.split("/", 1)) for each in ztunnels}
         self._is_gateway = is_gateway
-        self._pods: dict[ObjectKey, tuple[str, float]] = {}  # its Gateway, or "" for a ztunnel; and its time
+        self._pods: dict[ObjectKey, _Proxy] = {}
 
     def apply(self, changes: Iterable[Change]) -> None:
         for change in changes:
@@ -41,16 +52,22 @@ class ProxyAges:
             if not isinstance(pod, Pod) or pod.status.phase in {"Succeeded", "Failed"}:
                 continue
             if (namespace, pod.spec.service_account_name) in self._accounts:
-                self._pods[change.key] = "", created(pod.metadata)
+                self._pods[change.key] = _Proxy(created(pod.metadata))
             elif name := pod.metadata.labels.get(labels.GATEWAY_NAME):
-                self._pods[change.key] = f"{namespace}/{name}", created(pod.metadata)
+                label = pod.metadata.labels.get(LIST_LABEL, "")
+                self._pods[change.key] = _Proxy(created(pod.metadata), f"{namespace}/{name}", label)
 
     def listed(self, entries: Collection[Entry], now: float) -> tuple[ListedDomain, ...]:
         """Return *entries* as peers are told about them."""
-        recent = any(now < each.since + RENEWAL_SECONDS for each in entries)
-        pods = self._pods.values() if recent else ()
-        ztunnel = min((made for gateway, made in pods if not gateway), default=float("inf"))
-        gateway = min((made for gateway, made in pods if self._is_gateway(gateway)), default=float("inf"))
+        ztunnel = gateway = math.inf  # when the oldest Pod was made
+        if any(now < each.since + RENEWAL_SECONDS for each in entries):
+            # A gateway is not replaced if an entry is deleted and made again. Its label shows that it has it.
+            current = pod_labels(self._domains.entries).get(LIST_LABEL)
+            for pod in self._pods.values():
+                if not pod.gateway:
+                    ztunnel = min(ztunnel, pod.made)
+                elif self._is_gateway(pod.gateway) and pod.label != current:
+                    gateway = min(gateway, pod.made)
         return tuple(
             ListedDomain(
                 each.name,

@@ -8,6 +8,7 @@ import dataclasses
 import datetime as dt
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from hashlib import sha256
 
 from cryptography import x509
 
@@ -21,6 +22,8 @@ from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import ObjectMeta
 from peerd.model.trust_domains import LABEL, NAME_KEY, ROOTS_KEY
 from peerd.transport.tls import TlsMaterial, TlsSource, public_key_sha256
+
+LIST_LABEL = "peerd.io/trusted-domains"
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +133,12 @@ def approved_roots(entries: Iterable[Entry]) -> dict[str, bytes]:
 
 def under_own_roots(entries: Iterable[Entry]) -> tuple[str, ...]:
     return tuple(sorted(each.name for each in entries if each.root is None))
+
+
+def pod_labels(entries: Iterable[Entry]) -> dict[str, str]:
+    """Return the labels by which the Pods of a gateway show that they were started with *entries*."""
+    text = " ".join(sorted(f"{each.name}={each.key_sha256}" for each in entries))
+    return {LIST_LABEL: sha256(text.encode()).hexdigest()[:16]} if text else {}
 
 
 def joined(*roots: Mapping[str, bytes]) -> dict[str, bytes]:

@@ -5,11 +5,13 @@ import datetime as dt
 import pytest
 from cryptography import x509
 
+from peerd.gateway.manifests import workloads
 from peerd.identity import ca_create, pem, x509_builder
 from peerd.identity.certificate_service import CertificateService
 from peerd.identity.certificate_signer import Additions, issue
 from peerd.identity.placeholders import Placeholders, ProxyAges
 from peerd.identity.trusted_domains import ListedTls, TrustedDomains
+from peerd.kube.resources import DEPLOYMENT
 from peerd.limits import TRUSTED_DOMAINS
 from peerd.model.changes import ObjectChange
 from peerd.model.identity import (
@@ -26,6 +28,7 @@ from tests.support.builders import cas
 from tests.support.builders.cas import NOW, Turned
 from tests.support.builders.pods import REVIEWS, TRUSTED, ZTUNNEL, Pods
 from tests.support.rigs.clusters import put
+from tests.unit.gateway import test_manifests as manifests
 from tests.unit.identity.test_ca_checks import CA, a_ca, constrained, files_of
 from tests.unit.identity.test_certificate_service import _call
 
@@ -162,7 +165,7 @@ def proxy(name, at, account="ztunnel", *, namespace="istio-system", gateway="", 
 
 
 def state(domains, now, *pods):
-    ages = ProxyAges(["istio-system/ztunnel"], {"istio-system/eastwest"}.__contains__)
+    ages = ProxyAges(domains, ["istio-system/ztunnel"], {"istio-system/eastwest"}.__contains__)
     ages.apply(pods)
     (listed,) = ages.listed(domains.entries, now)
     return listed.renewed_at, listed.gateways_behind
@@ -191,3 +194,14 @@ def test_an_entry_keeps_its_age_when_it_moves_to_another_config_map():
     domains = listing(first, entry("west", "of-chart", at=NOW + HOUR))
     domains.apply([gone(first)])
     assert state(domains, NOW + HOUR, proxy("between", NOW + 1)) == (0, False)
+
+
+def test_a_gateway_that_has_the_whole_list_is_not_waited_for():
+    """An entry was deleted and made again, so the Pod is older. Nothing would ever replace it."""
+    domains = listing(entry("west"))
+    made = workloads(manifests.gateway(), {}, manifests.INSTALLATION, listed=domains.entries)
+    labels = manifests.only(made, DEPLOYMENT)["spec"]["template"]["metadata"]["labels"]
+    labels["gateway.networking.k8s.io/gateway-name"] = "eastwest"
+    pod = put("Pod", {"metadata": metadata("gateway", NOW - HOUR, labels)})
+    assert state(domains, NOW, pod) == (0, False)
+    assert state(listing(entry("west", roots=THEIRS)), NOW, pod) == (0, True)
