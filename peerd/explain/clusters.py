@@ -74,7 +74,7 @@ def _way(service: Service | None, port: int, endpoints: list[Workload], home: Vi
         return Result.FAILED, f"{silent} peerd's probes", f"check the Pods and firewalls there, or {CHECK}"
     if link is not None and IMPORTERS in link.error and first.network != home.served.network:
         return Result.FAILED, link.error, ""
-    is_member = service is not None and first in home.records.members(service)
+    is_member = service is not None and any(to.service == service.resource_name for to in first.services)
     if service is not None and is_member and own_port(service, first, port) is None and not first.addresses:
         return Result.FAILED, *no_port(cluster, port)
     if link is not None and link.state != "live":

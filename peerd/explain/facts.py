@@ -5,6 +5,7 @@ from typing import Any
 
 from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.record import Record
 
 Tree = Mapping[str, Any]
@@ -49,6 +50,7 @@ class Served(Record, frozen=True, rename="camel"):
     network: str = ""
     trust_domain: str = ""  # empty: unknown
     domain: str = "cluster.local"
+    global_domain: str = DEFAULT_DOMAIN
     mode: str = ""
     ztunnel: str = ""  # the oldest version among the connected ztunnels
     addresses: tuple[bytes, ...] = ()

@@ -59,7 +59,7 @@ def _named_pod(call: Call, home: View) -> list[Workload] | None:
 def resolved(call: Call, service: Service, port: int, home: View) -> Hop:
     """Return the hop of a name that ztunnel knows."""
     host, ports = service.hostname, [each.service_port for each in service.ports]
-    if parse_ip(call.host) is None and host.endswith(GLOBAL_DOMAINS) and (cause := _no_dns(call, home)):
+    if parse_ip(call.host) is None and home.is_global(host) and (cause := _no_dns(call, home)):
         return home.hop(Step.NAME, Result.FAILED, f"{host} does not resolve, because {cause[0]}", cause[1])
     if is_headless(service, home):
         return home.hop(
@@ -85,33 +85,62 @@ def _no_dns(call: Call, home: View) -> _Cause | None:
     return None
 
 
+def is_hidden(call: Call, home: View) -> bool:
+    """Whether *home* may have imported a global name without the user's seeing it.
+
+    peerd records the name in a ServiceEntry. Without the namespace, that is in the system namespace.
+    """
+    namespace = service_of(call.host, call.namespace)[0]
+    is_seen = home.sees(namespace) and home.objects.has("ServiceEntry", namespace)
+    is_absent = home.objects.has("Namespace", namespace) and not home.objects.of("Namespace", namespace)
+    return home.from_objects and home.is_global(call.host) and (is_absent or not is_seen)
+
+
+def hidden(call: Call, home: View) -> Hop:
+    namespace = service_of(call.host, call.namespace)[0]
+    kinds = ("Service", "Pod", "ServiceEntry")
+    text = f"it is not known whether {call.host} resolves in {home.cluster}"
+    if unread := [kind for kind in kinds if not home.objects.has(kind, namespace)]:
+        text += f", because you may not list the kind {listed(unread)} in namespace {namespace}"
+    return home.hop(Step.NAME, Result.UNKNOWN, text, "let an operator run this command")
+
+
 def unresolved(call: Call, home: View, others: Sequence[View]) -> Hop:
     """Return the hop of a name that ztunnel does not know."""
     host, place = call.host, service_of(call.host, call.namespace)
-    namespace, service = place[0], home.objects.get("Service", *place)
     if parse_ip(host) is not None:
         text = f"no Service or Pod that is known has the address {host}, so the call goes there as plain TCP"
         return home.hop(Step.NAME, Result.UNKNOWN, text)
-    is_global = host.endswith(GLOBAL_DOMAINS)
-    kinds = ("Service", "Pod", "ServiceEntry") if is_global else ("Service", "Pod")
-    if home.from_objects and (unread := [kind for kind in kinds if not home.objects.has(kind, namespace)]):
-        text = f"you may not list the kind {listed(unread)} in namespace {namespace} of {home.cluster}"
-        return home.hop(
-            Step.NAME, Result.UNKNOWN, text, "ask for that right, or let an operator run this command"
-        )
-    if not is_global and (alias := dig(service, "spec", "externalName")):
+    if home.is_global(host):
+        return _unresolved_global(call, home, others)
+    if alias := dig(home.objects.get("Service", *place), "spec", "externalName"):
         return home.hop(Step.NAME, Result.UNKNOWN, f"{host} is another name for {alias}", "explain that name")
-    is_short = "." not in host or (host.count(".") == 1 and bool(home.objects.of("Namespace", namespace)))
-    if not (is_global or is_short or host.endswith(".svc") or is_ordinary(host, home)):
-        text = f"{host} is no name of the mesh, so the cluster's DNS decides where the call goes"
-        close = _similar(call, home)
-        return home.hop(Step.NAME, Result.UNKNOWN, text, f"perhaps you mean {close}" if close else "")
-    causes = _of_global(call, home, others) if is_global else _of_ordinary(call, home)
-    text, fix = next(causes)
-    # Without the Namespace, peerd keeps its record of a global name where a developer cannot see it.
-    is_sure = not (home.from_objects and is_global and not home.objects.of("Namespace", namespace))
-    result = Result.FAILED if is_sure else Result.SUSPECT
-    return home.hop(Step.NAME, result, f"{host} does not resolve, because {text}", fix)
+    is_full = host.endswith(".svc") or is_ordinary(host, home)
+    if not home.sees(place[0]) and (is_full or host.count(".") < 2):
+        return hidden(call, home)
+    if is_full or "." not in host or (host.count(".") == 1 and home.objects.of("Namespace", place[0])):
+        text, fix = next(_of_ordinary(call, home))
+        return home.hop(Step.NAME, Result.FAILED, f"{host} does not resolve, because {text}", fix)
+    text = f"{host} is no name of the mesh, so the cluster's DNS decides where the call goes"
+    close = _similar(call, home)
+    return home.hop(Step.NAME, Result.UNKNOWN, text, f"perhaps you mean {close}" if close else "")
+
+
+def _unresolved_global(call: Call, home: View, others: Sequence[View]) -> Hop:
+    place = service_of(call.host, call.namespace)
+    result = Result.SUSPECT if is_hidden(call, home) else Result.FAILED
+    if result is Result.SUSPECT and not any(
+        far.sees(place[0]) and far.objects.get("Service", *place) for far in others
+    ):
+        return hidden(call, home)
+    text, fix = next(_of_global(call, home, others))
+    return home.hop(Step.NAME, result, f"{call.host} does not resolve, because {text}", fix)
+
+
+def exporters(call: Call, home: View, others: Sequence[View]) -> dict[str, Service]:
+    """Return the clusters that offer a name to *home*, as far as their own objects tell."""
+    services = {far: far.records.service(call) for far in others if _not_chosen(call, home, far) is None}
+    return {far.cluster: service for far, service in services.items() if service is not None}
 
 
 def _similar(call: Call, home: View) -> str:

@@ -89,6 +89,8 @@ def _lacks(service: Service, port: int, view: View, *, from_afar: bool) -> Itera
     tree = view.service_object(service)
     ready = [each for each in view.records.ready(service) if each.cluster_id == view.cluster]
     with_port = [each for each in ready if own_port(service, each, port) is not None]
+    if all(each.service_port != port for each in service.ports) and service.addresses:
+        yield Lack(*no_port(view.cluster, port))
     if ready and not with_port:
         targets = {each["port"]: each.get("targetPort") for each in dig(tree, "spec", "ports") or ()}
         if isinstance(name := targets.get(port), str):

@@ -1,6 +1,7 @@
 """ztunnel's look-ups and its choice of an endpoint, on the records that it holds (wire-contract §3)."""
 
 import ipaddress
+from collections import defaultdict
 from collections.abc import Iterable
 from fractions import Fraction
 
@@ -86,6 +87,13 @@ class Records:
                 self._copies[original] = record.weight
             else:
                 self.workloads[record.uid] = record
+        self._members: dict[str, list[Workload]] = defaultdict(list)
+        self._at: dict[tuple[str, bytes], list[Workload]] = defaultdict(list)
+        for workload in self.workloads.values():
+            for entry in workload.services:
+                self._members[entry.service].append(workload)
+            for address in workload.addresses if workload.network_mode is NetworkMode.STANDARD else ():
+                self._at[workload.network, address].append(workload)
         self._cluster = cluster
         # Before 1.31, ztunnel knows no canary waypoints, and all other networks are equally far.
         self._is_old = (release_of(cluster.ztunnel) or (1, 31)) < (1, 31)
@@ -124,13 +132,7 @@ class Records:
 
     def workload_at(self, address: bytes, network: str) -> Workload | None:
         return min(
-            (
-                each
-                for each in self.workloads.values()
-                if address in each.addresses
-                and each.network == network
-                and each.network_mode is NetworkMode.STANDARD
-            ),
+            self._at.get((network, address), ()),
             key=lambda each: (
                 "//Pod/" not in each.uid,
                 each.tunnel_protocol is TunnelProtocol.NONE,
@@ -171,8 +173,7 @@ class Records:
         )
 
     def members(self, service: Service) -> list[Workload]:
-        key = service.resource_name
-        return [each for each in self.workloads.values() if any(to.service == key for to in each.services)]
+        return self._members.get(service.resource_name, [])
 
     def ready(self, service: Service) -> list[Workload]:
         """Return the members that may get calls."""

@@ -10,11 +10,10 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.explain import name, waypoint
 from peerd.explain.arrival import arrive, policy_hops
 from peerd.explain.caller import Caller, find_caller
-from peerd.explain.clusters import CHECK, clusters_hop, gateway_hop, unseen
+from peerd.explain.clusters import CHECK, clusters_hop, gateway_hop, no_port, unseen
 from peerd.explain.derived import Routed, routed
 from peerd.explain.facts import Call
 from peerd.explain.hops import Explanation, Hop, Result, Step, listed
-from peerd.explain.hostnames import GLOBAL_DOMAINS
 from peerd.explain.no_endpoint import causes, lack_of
 from peerd.explain.records import (
     Chosen,
@@ -39,14 +38,12 @@ def explain(call: Call, home: View, others: Sequence[View] = ()) -> Explanation:
         return Explanation((first,))
     target = name.resolve(call, home)
     host = target.hostname if isinstance(target, Service) else call.host
-    is_global = host.endswith(GLOBAL_DOMAINS) or (
-        bool(home.served.shares) and not name.is_ordinary(host, home)
-    )
+    is_global = home.is_global(host) or (bool(home.served.shares) and not name.is_ordinary(host, home))
     if caller.identity is None and is_global:
         text = f"{first.text}, and only Pods in the mesh can call {host}"
         return Explanation((home.hop(Step.CALLER, Result.FAILED, text, first.fix),))
     if target is None:
-        return Explanation((first, name.unresolved(call, home, others)))
+        return Explanation((first, *_unresolved(call, caller, home, others)), exact=not home.from_objects)
     port = call.port
     if isinstance(target, Service):
         port = port or next((each.service_port for each in target.ports), 0)
@@ -58,6 +55,21 @@ def explain(call: Call, home: View, others: Sequence[View] = ()) -> Explanation:
     trace = _Trace(home, others, port)
     hops = trace.to_service(caller, target) if isinstance(target, Service) else trace.to_pods(caller, target)
     return Explanation((first, second, *hops), exact=not home.from_objects)
+
+
+def _unresolved(call: Call, caller: Caller, home: View, others: Sequence[View]) -> Iterator[Hop]:
+    """If the user cannot see whether a name is imported, go on in the clusters that export it."""
+    services = name.exporters(call, home, others) if name.is_hidden(call, home) else {}
+    if not services:
+        yield name.unresolved(call, home, others)
+        return
+    yield name.hidden(call, home)
+    service, clusters = next(iter(services.values())), tuple(services)
+    port = call.port or next((each.service_port for each in service.ports), 0)
+    status = Routed(
+        f"{service.hostname} is exported by {listed(clusters)}", others=clusters, exporters=clusters
+    )
+    yield from _Trace(home, others, port).by_status(caller, service, status, _ALL)
 
 
 class _Trace:
@@ -128,7 +140,7 @@ class _Trace:
             yield home.hop(Step.WAYPOINT, Result.WARNING, text, "repair the waypoint", share)
             yield from self._spread(caller, service, detour)
         elif not own and home.from_objects and (status := routed(service, home)).others and not status.fault:
-            yield from self._by_status(caller, service, status, share)
+            yield from self.by_status(caller, service, status, share)
         elif not own:
             yield waypoint.down(home, address, share)
 
@@ -169,7 +181,7 @@ class _Trace:
         nearest = home.records.nearest(service, usable, caller.workload)
         chosen = home.records.choose(service.resource_name, nearest, share)
         if home.from_objects and (status := routed(service, home, has_own=bool(chosen))).message:
-            yield from self._by_status(caller, service, status, share, chosen)
+            yield from self.by_status(caller, service, status, share, chosen)
         elif chosen:
             yield from self._spread(caller, service, chosen)
         else:
@@ -190,7 +202,7 @@ class _Trace:
                 if hop.result is Result.OK:
                     yield from self._enter(caller, cluster, service, hop.share)
 
-    def _by_status(
+    def by_status(
         self, caller: Caller, service: Service, status: Routed, share: Fraction, own: Chosen | None = None
     ) -> Iterator[Hop]:
         """Without peerd, the status tells which clusters get calls, but not how many."""
@@ -263,8 +275,9 @@ class _Trace:
             return
         service = far.same(called)
         if service is None or all(each.service_port != self._port for each in service.ports):
-            text = f"{cluster} does not serve {called.hostname}:{self._port}"
-            yield far.hop(Step.GATEWAY, Result.FAILED, text, f"if that lasts, {CHECK}", share)
+            missing = f"{cluster} no longer serves {called.hostname}", f"if that lasts, {CHECK}"
+            text, fix = missing if service is None else no_port(cluster, self._port)
+            yield far.hop(Step.GATEWAY, Result.FAILED, text, fix, share)
             return
         admitted = far.served.importers if far.served.exported_to is None else far.served.exported_to
         if {EVERYBODY, self._home.cluster}.isdisjoint(admitted):

@@ -5,7 +5,7 @@ from fractions import Fraction
 
 from peerd.explain.facts import Call, Objects, Served, Tree, dig
 from peerd.explain.hops import Hop, Result, Step
-from peerd.explain.hostnames import object_of
+from peerd.explain.hostnames import GLOBAL_DOMAINS, object_of
 from peerd.explain.records import Records
 from peerd.model.address import Service, Workload
 from peerd.xds.core.address import decode_address
@@ -39,6 +39,10 @@ class View:
 
     def pod(self, workload: Workload) -> Tree | None:
         return self._pods.get((workload.namespace, workload.name)) if "//Pod/" in workload.uid else None
+
+    def is_global(self, host: str) -> bool:
+        """Whether *host* has the form of a global name."""
+        return host.endswith((*GLOBAL_DOMAINS, f".{self.served.global_domain}"))
 
     def service_object(self, service: Service) -> Tree | None:
         return self.objects.get("Service", *object_of(service))

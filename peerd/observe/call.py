@@ -3,6 +3,7 @@
 from peerd.derive.routing.served_names import ServedNames
 from peerd.explain.facts import Call, Link, Served
 from peerd.explain.served import collect
+from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.resource import AUTHORIZATION
 from peerd.model.ztunnel_features import release_of
 from peerd.observe.debug import Snapshot
@@ -35,6 +36,7 @@ def _cluster(snapshot: Snapshot) -> Served:
         network=snapshot.network,
         trust_domain=snapshot.trust_domain,
         domain=snapshot.cluster_domain,
+        global_domain=DEFAULT_DOMAIN if snapshot.info is None else snapshot.info.segment_domain,
         mode=snapshot.mode,
         ztunnel=min(filter(release_of, versions), key=lambda each: release_of(each) or (), default=""),
         importers=snapshot.importers,

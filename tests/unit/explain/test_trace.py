@@ -5,7 +5,9 @@ import re
 import pytest
 
 from peerd.explain import report
-from peerd.explain.facts import Door, Link
+from peerd.explain.facts import Call, Door, Link, Served
+from peerd.explain.trace import explain
+from peerd.explain.view import View
 from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.changes import ProbeChange
 from peerd.model.kube.meta import ObjectKey
@@ -154,6 +156,7 @@ def test_a_mistake_in_another_cluster_is_named_to_operators_and_developers(objec
     assert (outcome(explanation), explanation.fails) == (expected, True)
     assert words in explanation.verdict
     limited = mesh.explain(NAME, developer=True)
+    assert mesh.explain(NAME, developer=True, hidden=["ServiceEntry"]).fails == ("you mean" not in words)
     assert outcome(limited).split()[1:] == expected.split()[1:]
     assert limited.fails
     assert re.sub(r"cluster.local/ns/shop/sa/", "the account shop/", words) in limited.verdict
@@ -176,6 +179,7 @@ def test_a_healthy_variant_works(objects):
     mesh = in_west(*objects)
     assert mesh.explain(NAME).verdict == "The call works, and is answered in west."
     assert not mesh.explain(NAME, developer=True, hidden=["Namespace"]).fails
+    assert outcome(mesh.explain(NAME, developer=True, hidden=["ServiceEntry"])) == "unknown name east"
 
 
 HEADLESS = service("reviews", GLOBAL, clusterIP="None", publishNotReadyAddresses=True)
@@ -232,6 +236,11 @@ def test_with_a_trust_domain_for_each_cluster_policies_see_the_callers_own():
     assert "at the gateway in west" in verdict(["west"], "east/ns/shop/sa/client")
     assert "west does not list east" in verdict(["west"], "east/ns/shop/sa/client", contexts=False)
     assert "not listed on both sides" in verdict(["west"], "east/ns/shop/sa/client", developer=True)
+
+
+def test_names_in_the_domain_of_a_segment_are_global_names():
+    view = View(Served("east", global_domain="mesh.acme"))
+    assert outcome(explain(Call("reviews.shop.mesh.acme"), view)) == "failed name east"
 
 
 def test_without_contexts_knowledge_ends_at_the_gateway():
