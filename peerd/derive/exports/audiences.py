@@ -84,11 +84,7 @@ class Audiences:
         self._peers = engine.memo("issuers of all peers", self._all_peers)
         self._choices = engine.memo("chosen clusters", self._choose)
         self.importers = engine.derive("importers", self._listed, self._importers)
-        self.restricted = engine.filter(
-            "services for chosen clusters",
-            (scoped,),
-            _is_restricted,
-        )
+        self.restricted = engine.filter("services for chosen clusters", (scoped,), _is_restricted)
         self.diagnostics = (
             engine.derive_many("export-to diagnostics", self.restricted, self._check_service),
             engine.derive_many("importers diagnostics", self._listed, self._check_importers),
@@ -109,7 +105,8 @@ class Audiences:
         return None if listed.names is None else ctx.ask(self._choices, listed.names).audience
 
     def _link(self, ctx: Context, key: str, remote: RemotePeer) -> _Peer | None:
-        if remote.self_peer or remote.pending:
+        # A peer can say that it is this cluster. Its pin must count all the same.
+        if remote.pending or (remote.self_peer and not remote.issuer):
             return None
         view = ctx.same(self._views)
         network = remote.network or ("" if view is None or view.info is None else view.info.network)
@@ -204,11 +201,7 @@ def _problems(**names: Iterable[str]) -> Iterator[Diagnostic]:
 
 _PROBLEMS = {
     "barred": (error, f"{LEFT_OUT}, because {IMPORTERS} does not list them: {{}}", "list them there, too"),
-    "unlinked": (
-        error,
-        f"{LEFT_OUT}, because no link has this cluster id: {{}}",
-        f"correct the id, or {_PIN}",
-    ),
+    "unlinked": (error, f"{LEFT_OUT}, because no link has this cluster id: {{}}", f"correct it, or {_PIN}"),
     "unknown": (error, f"{LEFT_OUT}, because you have not pinned their CA: {{}}", _PIN),
     "shared": (
         error,
@@ -218,7 +211,7 @@ _PROBLEMS = {
     "unpinned": (
         warning,
         "these clusters are not pinned, and could call if they had the CA of a listed cluster: {}",
-        _PIN,
+        f"{_PIN}; until then, our own machines on other networks are refused",
     ),
     "flat": (
         warning,

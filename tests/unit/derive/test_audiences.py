@@ -4,9 +4,9 @@ import pytest
 
 from peerd.limits import LISTED_CLUSTERS
 from peerd.model.audience import EXPORT_TO, IMPORTERS, Audience, KnownCluster
-from peerd.model.changes import TrustChange
+from peerd.model.changes import PeerChange, TrustChange
 from peerd.model.diagnostic import Severity
-from peerd.model.federation import Trust
+from peerd.model.federation import Freshness, PeerInfo, PeerView, Trust
 from peerd.sources.slips import file_may_restrict
 from tests.support.builders import kube_objects
 from tests.support.builders.audiences import GLOBAL, exported, key_of, link, shop, system
@@ -149,6 +149,12 @@ def test_a_cluster_that_cannot_be_verified_is_left_out_and_the_others_stay(objec
     (reported,) = [each for each in cluster.diagnostics.values() if each.object == PAY]
     assert (reported.severity, reported.field) == (Severity.ERROR, f"metadata.annotations[{EXPORT_TO}]")
     assert reported.message.endswith(problem)
+
+
+def test_a_cluster_cannot_hide_a_shared_ca_by_saying_that_it_is_us():
+    twin = link("twin", ca="east", labelled=False)
+    view = PeerView(twin.key, PeerInfo("west", "twin-net", "cluster.local", "lineage"), Freshness.FRESH)
+    assert gets(west(twin, PeerChange(twin.key, view), exported("pay", "east"))) == []
 
 
 def test_clusters_that_share_a_ca_can_be_chosen_together():

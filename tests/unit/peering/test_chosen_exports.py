@@ -44,8 +44,10 @@ class Wishes:
     lists: dict = field(default_factory=lambda: dict.fromkeys((*APPS, "shop", "importers")))
 
     def objects(self):
+        """There is no link to `far`. The list of importers pins it, unless that list restricts."""
+        importers = self.lists["importers"]
         return [
-            system(self.lists["importers"]),
+            system(f"*,far={key_of('far')}" if importers in {None, "*"} else importers),
             shop(self.lists["shop"]),
             *(link(name, ca=ca, automatic=automatic) for name, (ca, automatic) in self.links.items()),
             *(exported(name, self.lists[name], selector={"app": app}) for name, app in APPS.items()),
@@ -58,6 +60,9 @@ class Wishes:
         twins = {name for name, (pinned, _) in self.links.items() if pinned == ca}
         if self.lists["importers"] not in {None, "*"}:
             named &= set(self.lists["importers"].split(","))
+            named -= {"far"}
+        if cluster == "far":
+            return ca == "far" and "far" in named
         return self.links.get(cluster) == (ca, False) and twins <= named
 
     def services_of(self, cluster, ca):
@@ -143,7 +148,9 @@ class West(Cluster):
             "west", [*self.wishes.objects(), pod("one", "one", "10.0.0.1"), pod("two", "two", "10.0.1.1")]
         )
         streams = OpenStreams(None, frozenset, None)
-        handlers = self.federation.begin(lambda: parse_spiffe_id(PEERD), self.federation.info, None, streams)
+        handlers = self.federation.begin(
+            lambda: parse_spiffe_id(PEERD), self.federation.info, None, streams, set
+        )
         self.server = MemoryServer(self.fabric, "west", handlers, certificate=certificate("west"))
 
     def take(self, commit):
@@ -215,10 +222,11 @@ async def play(steps):
 
 
 clusters = st.sampled_from(CLUSTERS)
-lists = st.sampled_from(["east", "north", "east,north", "east,south", "none", "east north", "", "*", None])
-identities = clusters.map(lambda name: (name, name)) | st.tuples(
-    clusters, st.sampled_from([*CLUSTERS, "new"])
+lists = st.sampled_from(
+    ["east", "north", "east,north", "east,south", "far", "far,north", "none", "east north", "", "*", None]
 )
+claims = st.sampled_from([*CLUSTERS, "far", "far"])
+identities = claims.map(lambda name: (name, name)) | st.tuples(claims, claims | st.just("new"))
 connections = st.builds(
     lambda identity, *rest: ("connect", *identity, *rest),
     identities,
@@ -231,7 +239,7 @@ links = st.tuples(st.just("links"), clusters, st.tuples(st.sampled_from([*CLUSTE
 pods = st.tuples(st.just("pod"), st.sampled_from(["one", "two"]))
 
 
-@settings(max_examples=settings().max_examples // 3)
+@settings(max_examples=settings().max_examples * 3 // 5)
 @given(st.lists(st.tuples(annotations, connections, annotations | links | pods), min_size=3, max_size=8))
 def test_a_peer_gets_exactly_the_exports_that_name_it(rounds):
     run(play([step for steps in rounds for step in steps]))
