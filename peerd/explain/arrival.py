@@ -216,11 +216,12 @@ def _names(answer: Admission) -> str:
 
 
 def _fix(view: View, answer: Admission, fix: str) -> str:
-    """Put before *fix* what peerd has to say about the refusing policies."""
+    """Put before *fix* what is wrong in a rule of the refusing policies, if anything."""
     problems = view.served.problems_of(
         *(f"AuthorizationPolicy/{each.resource_name}" for each in answer.policies)
     )
-    return next((f"in {each.field}, {each.message}; {each.fix}, or {fix}" for each in problems), fix)
+    in_rules = (each for each in problems if each.field.startswith("spec.rules["))
+    return next((f"in {each.field}, {each.message}; {each.fix}, or {fix}" for each in in_rules), fix)
 
 
 def _unread(view: View, workload: Workload) -> str:
