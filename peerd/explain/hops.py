@@ -5,9 +5,8 @@ from enum import StrEnum
 from fractions import Fraction
 
 from peerd.explain.facts import Door
+from peerd.model.printable import some
 from peerd.model.record import Record
-
-_LISTED = 3
 
 
 class Step(StrEnum):
@@ -106,6 +105,4 @@ def percent(share: Fraction) -> str:
 
 def listed(names: Iterable[object]) -> str:
     """Return a few of *names*, and the number of the others."""
-    unique = list(dict.fromkeys(map(str, names)))
-    more = len(unique) - _LISTED
-    return ", ".join(unique[:_LISTED]) + (f" and {more} more" if more > 0 else "")
+    return some(list(dict.fromkeys(map(str, names))))

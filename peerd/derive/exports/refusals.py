@@ -118,7 +118,7 @@ def _of_policy(_ctx: Context, policy: str, refusals: Sequence[Refusal]) -> dict[
     where = f"AuthorizationPolicy/{policy}"
     problems: dict[str, Diagnostic] = {}
     if refused := [(each.service, each.obstacle) for each in refusals if each.obstacle is not None]:
-        text = f"admits no caller from another cluster to {some([service for service, _ in refused])}"
+        text = f"no caller from another cluster is admitted to {some([service for service, _ in refused])}"
         problems |= keyed((warning(where, "spec.rules", text, refused[0][1].fix),), "refuses")
     if services := [each.service for each in refusals if each.obstacle is None]:
         text = f"cannot tell the callers of {some(services)} apart: {_BY_ADDRESS}"

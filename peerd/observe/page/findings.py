@@ -332,10 +332,10 @@ def client(stream: StreamView, now: float) -> Finding:
 
 
 def ztunnel(missing: MissingZtunnel) -> Finding:
-    pods = f"{missing.pods:,} Pod{'s' * (missing.pods > 1)} of the mesh on its node"
+    pods = f"{missing.pods:,} Pod{'s' * (missing.pods > 1)} of the mesh on this node"
     if missing.is_ready:
-        return Finding(Level.WARNING, "not connected", f"changes do not reach the {pods}", "ztunnel-silent")
-    text = f"the {pods} can neither call nor be called"
+        return Finding(Level.WARNING, "not connected", f"changes do not reach {pods}", "ztunnel-silent")
+    text = f"{pods} can neither call nor be called"
     return Finding(Level.ERROR, "not ready" if missing.pod else "missing", text, "ztunnel-missing")
 
 

@@ -209,7 +209,7 @@ def test_a_policy_that_admits_no_other_cluster_is_told_on_both_objects(specs):
     cluster = guarded(*specs)
     (obstacle,) = obstacles(cluster)
     assert obstacle.message == "AuthorizationPolicy shop/p0 admits no caller from another cluster"
-    assert f"admits no caller from another cluster to {SERVICE}" in cluster.problems(POLICY)
+    assert f"no caller from another cluster is admitted to {SERVICE}" in cluster.problems(POLICY)
     cluster.apply([gone("Gateway", "istio-system", "west")])
     assert obstacles(cluster) == ()
 
