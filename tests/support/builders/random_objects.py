@@ -75,6 +75,18 @@ def _meta(draw, space=spaces, name=names, annotations=({},), labels=_all_labels)
 
 
 _CAPTURED = ({}, {"ambient.istio.io/redirection": "enabled"})
+# The annotations by which the owner of a service or a namespace steers, restricts and names.
+WISHES = tuple(
+    {f"peering.peerd.io/{name}": value for name, value in notes.items()}
+    for notes in (
+        {"weights": "Kubernetes=1,east=1,west=3", "cluster-names": "true"},
+        {"failover": "north,west", "min-ready": "2"},
+        {"weights": "west=x", "allow-steering": "true"},
+        {"export-to": "west", "cluster-names": "true"},
+        {"export-to": "west north"},
+        {"importers": "west"},
+    )
+)
 
 _namespace_labels = st.builds(
     lambda network, segment: {**network, **segment},
@@ -119,7 +131,7 @@ TREES = {
         metadata=_meta(
             st.just(""),
             all_spaces,
-            ({}, {"networking.istio.io/traffic-distribution": "PreferClose"}),
+            ({}, {"networking.istio.io/traffic-distribution": "PreferClose"}, *WISHES),
             _and(_namespace_labels),
         )
     ),
@@ -146,7 +158,12 @@ TREES = {
     ),
     "Service": tree(
         metadata=_meta(
-            annotations=({}, {"who": "me"}, {"networking.istio.io/traffic-distribution": "PreferRegion"})
+            annotations=(
+                {},
+                {"who": "me"},
+                {"networking.istio.io/traffic-distribution": "PreferRegion"},
+                *WISHES,
+            )
         ),
         spec=tree(
             type=one_of("ClusterIP", "ClusterIP", "ExternalName"),
@@ -160,8 +177,9 @@ TREES = {
             publishNotReadyAddresses=st.booleans(),
         ),
     ),
+    "ServiceExport": tree(metadata=_meta(annotations=({}, {}, *WISHES))),
     "ServiceEntry": tree(
-        metadata=_meta(annotations=_CAPTURED),
+        metadata=_meta(annotations=(*_CAPTURED, *_CAPTURED, *WISHES)),
         spec=tree(
             {"workloadSelector": st.just({"labels": {"app": "web"}})},
             hosts=st.lists(_hosts, max_size=2, unique=True),

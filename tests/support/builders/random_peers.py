@@ -5,12 +5,21 @@ A peer's data may contradict itself or the data of another peer. `linked` gives 
 
 from hypothesis import strategies as st
 
-from peerd.model.address import Locality, Port, ServicePorts, TunnelProtocol, Workload, WorkloadStatus
+from peerd.model.address import (
+    IPFamilies,
+    Locality,
+    Port,
+    ServicePorts,
+    TunnelProtocol,
+    Workload,
+    WorkloadStatus,
+)
 from peerd.model.changes import (
     GatewayHistoryChange,
     ImportChange,
     ImportedWorkloadChange,
     PeerChange,
+    ProbeChange,
     TakeoverChange,
 )
 from peerd.model.federation import (
@@ -22,12 +31,15 @@ from peerd.model.federation import (
     FederationScope,
     Freshness,
     GatewayHistory,
+    NamedPod,
     PeerInfo,
     PeerView,
     Takeover,
 )
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.routing import Health, Probed, ProbedAddress
 from peerd.model.steering import Steering
+from tests.support.builders.audiences import key_of
 from tests.support.builders.random_objects import ROOT, change, names, one_of, spaces
 
 DOMAINS = ("mesh.internal", "mesh.acme")
@@ -63,6 +75,9 @@ def _federated(draw, domain="", network=""):
         waypoint=draw(one_of("", "", f"{space}/gate")),
         created=draw(_CREATED),
         steering=draw(one_of(None, None, Steering(weights=(("west", 3), ("north", 1)), min_ready=2))),
+        ip_family=draw(one_of(IPFamilies.AUTOMATIC, IPFamilies.AUTOMATIC, IPFamilies.IPV4_ONLY)),
+        cluster_name=draw(_SELDOM),
+        pods=draw(one_of((), (), (NamedPod("n1", ready=True), NamedPod("n2")))),
     )
 
 
@@ -121,8 +136,8 @@ _NOTES = one_of(
 
 
 @st.composite
-def _way(draw, name="", network=""):
-    """Without *network*, the Gateway may have no network label."""
+def _way(draw, name="", network="", cluster=""):
+    """Without *network*, the Gateway may have no network label. With *cluster*, it may be pinned."""
     values = draw(one_of(["192.0.2.1"], ["192.0.2.2"], ["192.0.2.1", "192.0.2.2"]))
     addresses = [{"type": "IPAddress", "value": value} for value in values]
     label = network or draw(one_of("net2", "net1", ""))
@@ -133,6 +148,11 @@ def _way(draw, name="", network=""):
         "labels": {"topology.istio.io/network": label} if label else {},
         "annotations": draw(_NOTES),
     }
+    if cluster and draw(st.booleans()):
+        metadata["labels"] |= {"topology.istio.io/cluster": cluster}
+        metadata["annotations"] = metadata["annotations"] | {
+            "peering.peerd.io/issuer-sha256": key_of(cluster)
+        }
     spec = {
         "gatewayClassName": "istio-remote",
         "addresses": addresses,
@@ -170,6 +190,11 @@ _HISTORIES = st.builds(
     data=st.builds(Answers, _SOME, _SOME),
 )
 gateway_histories = st.builds(GatewayHistoryChange, _PEERS, st.one_of(st.none(), _HISTORIES))
+probes = st.builds(
+    lambda peer, health: ProbeChange(peer, Probed((ProbedAddress("192.0.2.1:15008", health),), health)),
+    _PEERS,
+    one_of(Health.GOOD, Health.RECOVERING, Health.FAILING),
+)
 views = st.builds(
     lambda peer, info, freshness, gone: PeerChange(peer, None if gone else PeerView(peer, info, freshness)),
     _PEERS,
@@ -185,7 +210,7 @@ def linked(draw, name):
     key, info = ObjectKey(ROOT, name), draw(_info())
     services = draw(st.lists(_federated(info.segment_domain, info.network), min_size=1, max_size=3))
     changes = [
-        draw(_way(name, info.network)),
+        draw(_way(name, info.network, info.cluster)),
         PeerChange(key, PeerView(key, info, draw(_FRESHNESS))),
         *(_import(key, service) for service in services),
     ]

@@ -7,7 +7,17 @@ from peerd.model.federation import Allocation
 from peerd.model.generated import Generate, IstiodFlags
 from peerd.model.mesh import Settings
 from tests.support.builders import random_peers
-from tests.support.builders.random_objects import NAMES, ROOT, SPACES, TREES, change, names, one_of, spaces
+from tests.support.builders.random_objects import (
+    NAMES,
+    ROOT,
+    SPACES,
+    TREES,
+    WISHES,
+    change,
+    names,
+    one_of,
+    spaces,
+)
 
 
 def _put(kind):
@@ -30,6 +40,12 @@ _HOSTS = [
         for domain in (*random_peers.DOMAINS, "alias.example", "svc.cluster.local")
     ),
     "n1.alias.example",
+    *(
+        f"{narrow}.{name}.{space}.mesh.internal"
+        for space in SPACES
+        for name in NAMES
+        for narrow in ("east", "west", "n1.east", "n1.west")
+    ),
 ]
 _ALLOCATED = [
     AllocationChange(host, Allocation(bytes((240, 64, 0, number)), b""))
@@ -70,11 +86,13 @@ def _exported(draw):
         "namespace": space,
         "name": name,
         "labels": {"app": "web", **draw(_REACHING)},
-        "annotations": {"who": "me"},
+        "annotations": {"who": "me", **draw(one_of({}, {}, *WISHES))},
         "creationTimestamp": draw(one_of("2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z")),
     }
     port = {"port": 80, "name": "http", "targetPort": draw(one_of(8080, "web")), "protocol": "TCP"}
     spec = {"clusterIPs": [f"10.96.{len(space)}.{name[-1]}"], "selector": {"app": "web"}, "ports": [port]}
+    spec |= draw(one_of({}, {}, {"clusterIP": "None", "clusterIPs": ["None"]}))
+    spec |= {"publishNotReadyAddresses": draw(one_of(False, False, True))}
     return change("Service", {"metadata": metadata, "spec": spec})
 
 
@@ -91,7 +109,12 @@ def _reachable(draw):
         "podIPs": [{"ip": draw(one_of("10.0.0.1", "10.0.0.3"))}],
         "conditions": [{"type": "Ready", "status": draw(one_of("True", "True", "False"))}],
     }
-    spec = {"nodeName": "n1", "serviceAccountName": "web"}
+    spec = {
+        "nodeName": "n1",
+        "serviceAccountName": "web",
+        "hostname": metadata["name"],
+        "subdomain": draw(names),
+    }
     return change("Pod", {"metadata": metadata, "spec": spec, "status": status})
 
 
@@ -102,6 +125,7 @@ _peering = st.one_of(
     random_peers.endpoints,
     random_peers.ways,
     random_peers.views,
+    random_peers.probes,
     random_peers.gateway_histories,
     _systems,
     _segments,
@@ -127,4 +151,5 @@ worlds = st.one_of(st.lists(_puts, max_size=3), st.lists(_puts, min_size=15, max
 # Objects and peers.
 populated = st.builds(lambda ground, rest: [*ground, *rest], _grounds, st.lists(_events, max_size=30))
 # The setting `generate` says which objects peerd writes into its own cluster. It changes what is derived.
-settings_of_worlds = one_of(*(Settings(generate=generate) for generate in Generate))
+# The default cluster id is no DNS label, and so gets no narrow names.
+settings_of_worlds = one_of(*(Settings(cluster_id="east", generate=generate) for generate in Generate))
