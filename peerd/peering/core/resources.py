@@ -54,6 +54,7 @@ _FAMILIES_BY_VALUE = {wire: family for family, wire in _FAMILIES.items()}
 _APP_PROTOCOLS = frozenset(AppProtocol)
 _SUMMARY_TAG = pb.FederatedService.SUMMARY_FIELD_NUMBER << 3 | 2
 _SHARED_BYTES = 512
+_LATEST = 1 << 53
 """Larger payloads are rare. They do not use the cache of `shared`, because they would fill the memory."""
 
 
@@ -263,23 +264,28 @@ def _decode_trust(message: pb.Trust) -> Trust:
             Root(
                 each.key_sha256[:64],
                 each.name[:characters],
-                float(each.not_after),
+                _time(each.not_after),
                 each.trust_domain[:characters],
-                float(each.since),
+                _time(each.since),
             )
             for each in message.roots[: TOLD_ROOTS.value]
         ),
         message.issuer[:64],
-        float(message.issuer_since),
+        _time(message.issuer_since),
         float(message.lifetime),
         message.behind,
         tuple(
-            ListedDomain(each.name[:characters], each.root[:64], float(each.renewed_at), each.gateways_behind)
+            ListedDomain(each.name[:characters], each.root[:64], _time(each.renewed_at), each.gateways_behind)
             for each in message.listed[: TRUSTED_DOMAINS.value]
         ),
         message.signs,
         message.standalone,
     )
+
+
+def _time(seconds: int) -> float:
+    """The largest numbers would be rounded up to 2**64, which a snapshot cannot encode again."""
+    return float(min(seconds, _LATEST))
 
 
 def encode_segment(segment: Segment) -> Resource:

@@ -22,6 +22,7 @@ from peerd.peering.core.resources import (
     encode_federated_service,
     encode_peer_info,
     encode_segment,
+    peer_info_payload,
 )
 from peerd.xds.core.protobuf import decode_frame
 
@@ -90,6 +91,18 @@ def test_peer_info_and_segment_survive_encoding():
     assert decode_peer_info(decode_frame(encode_peer_info(info).frame).payload) == info
     segment = Segment("blue", "blue.internal")
     assert decode_segment(decode_frame(encode_segment(segment).frame).payload) == segment
+
+
+def test_a_snapshot_can_encode_the_largest_times_that_a_peer_can_send():
+    most = 2**64 - 1
+    trust = pb.Trust(
+        roots=[pb.Root(not_after=most, since=most)],
+        issuer_since=most,
+        listed=[pb.ListedDomain(renewed_at=most)],
+    )
+    sent = pb.PeerInfo(cluster="west", trust_domain="td", lineage="lineage", trust=trust)
+    info = decode_peer_info(sent.SerializeToString())
+    assert decode_peer_info(peer_info_payload(info)) == info
 
 
 def test_fields_a_later_version_added_are_ignored():
