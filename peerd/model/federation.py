@@ -339,6 +339,7 @@ class PeerView(Record, frozen=True):
     peer: ObjectKey
     info: PeerInfo | None
     freshness: Freshness
+    barred: bool = False  # its list of importers leaves us out, so its gateway refuses our calls
 
 
 class Allocation(Record, frozen=True):

@@ -12,6 +12,11 @@ from peerd.peering.core.validation import expected_identity
 from peerd.transport.base import PeerCertificate, StatusCode, Stream, StreamClosed
 
 
+def is_barred(closed: StreamClosed) -> bool:
+    """Return whether a peer ended our stream because its list of importers leaves us out."""
+    return closed.code is StatusCode.PERMISSION_DENIED and IMPORTERS in closed.message
+
+
 class PeerAuthorizer:
     """Accepts control planes by identity and issuer.
 

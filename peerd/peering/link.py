@@ -15,6 +15,7 @@ from peerd.model.gateway_history import host_port
 from peerd.model.identity import PeerRefusedError
 from peerd.model.resource import DELTA_METHOD, MEMBER, PEER_INFO, VIEW
 from peerd.model.retry import Backoff, TokenBucket
+from peerd.peering.access import is_barred
 from peerd.peering.core.heartbeat import HeartbeatClient, HeartbeatRules
 from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.members import CAPABILITY, VIEW_CAPABILITY
@@ -197,6 +198,10 @@ class PeerLink:
         try:
             async with self._trusting(stream.certificate):
                 await self._run_connection(channel, stream)
+        except StreamClosed as closed:
+            if is_barred(closed):
+                self._importer.set_barred(self._key, barred=True)
+            raise
         finally:
             await channel.close()
 
@@ -286,6 +291,7 @@ class PeerLink:
                 )
             if settled.synced and delivery.type_url == PEER_INFO:
                 self._importer.check_peer(self._key)
+                self._importer.set_barred(self._key, barred=False)
                 self._accepted = True
                 self._entry.set_refused(None)
                 self._importer.histories.answered_control(self._remote, self._answers())

@@ -73,6 +73,7 @@ class _Peer:
     unlinking: bool = False  # its Gateway is being deleted
     withdrawing: bool = False  # the peer has expired, but counts as stale until all imports are withdrawn
     restored: bool = False  # complete imports were restored, and no connection has been opened since
+    barred: bool = False  # as in PeerView
     origin: Origin | None = None  # who sent the imports
     certificate: Origin | None = None  # who answered on the last connection
     edition: int = 0
@@ -294,6 +295,13 @@ class Importer:
         if peer.origin is None:  # otherwise imports from the former origin remain until the sync ends
             self._note_origin(peer)
 
+    def set_barred(self, key: ObjectKey, *, barred: bool) -> None:
+        """Record whether the peer's list of importers leaves us out. The imports stay."""
+        peer = self._peers.get(key)
+        if peer is not None and peer.barred != barred:
+            peer.barred = barred
+            self._send([self._view(peer)])
+
     def mark_synced(self, key: ObjectKey) -> None:
         peer = self._peers[key]
         peer.synced = peer.complete = True
@@ -511,7 +519,7 @@ class Importer:
     def _view(self, peer: _Peer) -> PeerChange:
         self._domains = None
         peer.reported = Freshness.STALE if peer.withdrawing else peer.freshness
-        return PeerChange(peer.remote.key, PeerView(peer.remote.key, peer.info, peer.reported))
+        return PeerChange(peer.remote.key, PeerView(peer.remote.key, peer.info, peer.reported, peer.barred))
 
     def _send(self, changes: Sequence[Change]) -> None:
         if changes:

@@ -7,7 +7,8 @@ import pytest
 
 from peerd.limits import STEERED_CLUSTERS
 from peerd.model.address import Workload
-from peerd.model.changes import ImportedWorkloadChange, IstiodChange
+from peerd.model.changes import ImportedWorkloadChange, IstiodChange, PeerChange
+from peerd.model.federation import Freshness, PeerView
 from peerd.model.generated import Generate, GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Affected, Reason
@@ -101,6 +102,17 @@ def test_the_share_of_a_dead_cluster_goes_to_the_others_and_then_to_those_withou
     assert percent(mesh) == {"north": 100}
     mesh.probed("west", GOOD)
     assert percent(mesh) == {"west": 100}
+
+
+@NETWORKS
+def test_a_cluster_that_does_not_let_us_import_loses_its_share_although_it_answers_probes(flat):
+    mesh = three(flat=flat, weights="east=20,west=50,north=30")
+    key = ObjectKey("istio-system", "west")
+    view = PeerView(key, mesh.peers["west"].info, Freshness.FRESH, barred=True)
+    mesh.east.apply([PeerChange(key, view)])
+    assert percent(mesh) == {"east": 40, "north": 60}
+    mesh.east.apply([gone("Service", "shop", "reviews")])
+    assert percent(mesh) == {"north": 100}
 
 
 @NETWORKS

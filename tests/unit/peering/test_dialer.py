@@ -9,6 +9,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from peerd.limits import PEER_ADDRESSES, PEER_DIALS, hits
+from peerd.model.audience import Audience
 from peerd.model.federation import RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import FEDERATED_SERVICE
@@ -20,8 +21,9 @@ from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer, resolve_host
 from peerd.peering.peers import PeerTable
 from peerd.transport.base import Channel, PeerCertificate, StatusCode, StreamClosed
+from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.rigs.peering import SystemClock
+from tests.support.rigs.peering import PeeringCluster, SystemClock, service
 
 KEY = ObjectKey("istio-system", "west")
 REMOTE = RemotePeer(KEY, "west", "net", ("west.test",), 15012, "cluster.local", "istio-system", "peerd")
@@ -226,3 +228,22 @@ async def test_only_so_many_connections_are_made_at_once():
     await enough.wait()
     assert most == PEER_DIALS.value
     await dialling.dialer.close()
+
+
+async def test_derivation_is_told_while_a_peer_does_not_let_us_import():
+    authority = Authority("root")
+    east, west = PeeringCluster("east", authority), PeeringCluster("west", authority)
+    await east.start()
+    await west.start(service("reviews"))
+    try:
+        key = east.link(west)
+        await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+        west.authorizer.set_importers(Audience())
+        west.service.authorize_again(lambda _cluster, _identity: True)
+        await east.until(lambda: east.views[key].barred)
+        assert list(east.imports[key]) == ["shop/reviews"]
+        west.authorizer.set_importers(None)
+        await east.until(lambda: not east.views[key].barred)
+    finally:
+        await east.stop()
+        await west.stop()
