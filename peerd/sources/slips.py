@@ -29,7 +29,7 @@ class Slip(Record, frozen=True):
 
 _RESTRICTS = re.compile(
     r"security\.istio\.io|authori[sz]ationpolicy|peerauthentication|(istio|use)-waypoint"
-    r"|rootnamespace|trustdomain|serviceentryvisibility|peerd\.io/(export-to|importers)",
+    r"|rootnamespace|trustdomain|serviceentryvisibility|peerd\.io.(export|importer)",
     re.IGNORECASE,
 )
 """Words of policies, of the objects that decide where policies apply, and of restricted exports."""

@@ -179,6 +179,10 @@ class Audiences:
         problems = []
         if name == self._settings.system_namespace:
             lists.append(facts.importers)
+            if facts.export_to is not None and facts.export_to.names is not None:
+                text = "has no effect here, and does not apply to other namespaces"
+                fix = f"write it on those namespaces, or write {IMPORTERS} here"
+                problems.append(warning(f"Namespace/{name}", field_of(EXPORT_TO), text, fix))
         elif facts.importers is not None:
             fix = f"annotate Namespace {self._settings.system_namespace}, or write {EXPORT_TO} here"
             problems.append(warning(f"Namespace/{name}", field_of(IMPORTERS), "has no effect here", fix))

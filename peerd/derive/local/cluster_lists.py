@@ -18,6 +18,7 @@ from peerd.model.record import Record
 TO_NOBODY = "no other cluster gets the service"
 
 _SHA256 = re.compile(r"[0-9a-f]{64}")
+_AFTER_DOMAIN = re.compile(r"(?<=peerd\.io)[-._]")
 _EFFECTS = {EXPORT_TO: TO_NOBODY, IMPORTERS: "no cluster may import from this one"}
 _EXAMPLES = {EXPORT_TO: '"east,north"', IMPORTERS: '"east,north=<SHA-256 of its CA\'s key>"'}
 
@@ -60,6 +61,15 @@ def read_list(annotation: str, where: str, meta: AnnotatedMeta) -> ClusterList |
     return ClusterList(where, names, tuple(KnownCluster(*pair) for pair in pairs if pair[1]))
 
 
+def misplaced_list(where: str, meta: AnnotatedMeta) -> ClusterList | None:
+    """Return a list of no clusters if the ServiceExport *where* tries to restrict its Service."""
+    listed = read_list(EXPORT_TO, where, meta)
+    if listed is None or listed.names is None:
+        return None
+    text, fix = f"is not read there, so {TO_NOBODY}", "move it to the Service"
+    return ClusterList(where, mistake=error(where, field_of(EXPORT_TO), text, fix))
+
+
 def _split(entry: str) -> tuple[str, str]:
     cluster, _, issuer = entry.partition("=")
     return cluster.strip(), issuer.strip().replace(":", "").lower()
@@ -91,7 +101,8 @@ def _entry_problem(entry: str, *, with_pins: bool, for_all: bool) -> str:
 @lru_cache(4096)
 def _resembles(key: str, annotation: str) -> bool:
     """Istio's `networking.istio.io/exportTo` does not count."""
-    prefix, _, name = key.lower().rpartition("/")
+    # The slash may be misspelt too.
+    prefix, _, name = _AFTER_DOMAIN.sub("/", key.lower()).rpartition("/")
     right_prefix, _, right_name = annotation.rpartition("/")
     is_ours = "peerd" in prefix or SequenceMatcher(None, prefix, right_prefix).ratio() >= 0.7
     return is_ours and SequenceMatcher(None, name, right_name).ratio() >= 0.8

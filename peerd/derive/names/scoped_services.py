@@ -9,7 +9,7 @@ from collections.abc import Iterable
 import msgspec
 
 from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.cluster_lists import ClusterList, field_of, read_list
+from peerd.derive.local.cluster_lists import ClusterList, field_of, misplaced_list, read_list
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries, resolution_of
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo, Services
@@ -176,8 +176,12 @@ class ScopedServices:
             aliases,
             tuple(diagnostics),
             steering=_steering(meta.known, namespace),
-            export_to=export_to or self._inherited_list(where, namespace),
+            export_to=export_to or self._list_of_export(ctx) or self._inherited_list(where, namespace),
         )
+
+    def _list_of_export(self, ctx: Context) -> ClusterList | None:
+        export = ctx.same(self._exports)
+        return None if export is None else misplaced_list(name_of("ServiceExport", export), export.metadata)
 
     def _inherited_list(self, where: str, namespace: NamespaceFacts | None) -> ClusterList | None:
         if namespace is None:

@@ -85,6 +85,11 @@ def _without_effect(where: str, export: ServiceExport, service: Service) -> Iter
     ):
         if value:
             yield warning(where, field, "is not copied to ServiceImports", "remove it")
+    for name in export.metadata.annotations:
+        if name.startswith("peering.peerd.io/"):
+            yield warning(
+                where, f"metadata.annotations[{name}]", "is not read here", "move it to the Service"
+            )
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:

@@ -146,7 +146,7 @@ class Wishes:
         absent = [cluster for cluster, weight in steering.weights if weight and cluster not in serving]
         if absent:
             text = f"the service is not global in {', '.join(map(repr, absent))}, so other clusters get more"
-            fix = "label the Service there solo.io/service-scope=global, or remove the weight"
+            fix = "make the Service global there, and let its export-to name us; or remove the weight"
             yield warning(where, annotation_field(WEIGHTS), text, fix)
 
 

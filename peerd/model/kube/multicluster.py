@@ -1,6 +1,6 @@
 """Kinds of the Kubernetes Multi-Cluster Services API (KEP-1645)."""
 
-from peerd.model.kube.meta import ConditionsStatus, KubeObject, KubeRecord
+from peerd.model.kube.meta import AnnotatedMeta, ConditionsStatus, KubeObject, KubeRecord
 
 
 class ServiceExportSpec(KubeRecord, frozen=True):
@@ -13,6 +13,7 @@ class ServiceExportSpec(KubeRecord, frozen=True):
 class ServiceExport(KubeObject, frozen=True):
     """Makes a Service global. The ServiceExport has the same name and namespace as the Service."""
 
+    metadata: AnnotatedMeta = AnnotatedMeta()
     spec: ServiceExportSpec = ServiceExportSpec()
     status: ConditionsStatus = ConditionsStatus()
 

@@ -79,6 +79,7 @@ KEYS = [
     "peering.peerd.io/exportTo",
     "peering.peerd.io/Export-To",
     "peerd.io/export-to",
+    "peering.peerd.io.export-to",
     "peering.solo.io/export-to",
 ]
 MISTAKES = [
@@ -99,6 +100,29 @@ def test_a_mistake_exports_to_nobody_and_leaves_the_name_to_our_own_callers(meta
         assert problem.endswith("so no other cluster gets the service")
         assert cluster.service("shop/pay.shop.mesh.internal")
     assert len(inherited.problems("Namespace/shop")) == 1
+
+
+def test_the_annotation_on_a_service_export_exports_to_nobody():
+    annotations = {EXPORT_TO: "east", "peering.peerd.io/failover": "east"}
+    export = put("ServiceExport", kube_object("ServiceExport", "pay", "shop", annotations=annotations))
+    cluster = west(service("pay"), export)
+    assert gets(cluster) == []
+    assert cluster.problems(PAY) == ["is not read there, so no other cluster gets the service"]
+    assert cluster.problems("ServiceExport/shop/pay") == ["is not read here"] * 2
+    cluster.apply([service("pay", annotations={EXPORT_TO: "north"})])
+    assert gets(cluster) == ["north"]
+
+
+def test_the_system_namespace_says_that_its_list_is_no_default():
+    cluster = west(
+        put("Namespace", kube_object("Namespace", "istio-system", annotations={EXPORT_TO: "east"}))
+    )
+    assert "does not apply to other namespaces" in cluster.problems("Namespace/istio-system")[0]
+
+
+@pytest.mark.parametrize("key", ["peering.peerd.io/exportTo", "peering.peerd.io.export-to"])
+def test_peerd_does_not_start_without_an_unreadable_file_that_has_a_misspelt_list(key):
+    assert file_may_restrict(f"apiVersion: v1\nkind: Namespace\nmetadata: {{annotations: {{{key}: [".encode())
 
 
 def test_istios_export_to_is_another_annotation():
