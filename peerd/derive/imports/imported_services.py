@@ -204,8 +204,8 @@ class Imports:
             return None
         # Without probes, a silent control plane is the only sign of a dead cluster.
         least = Health.STALE if source.origin.stale and not self._settings.steering else Health.GOOD
-        if view.barred:
-            least = Health.FAILING  # its gateway still answers probes
+        if view.barred:  # its gateway still answers probes; without probes, FAILING would move no calls
+            least = Health.FAILING if self._settings.steering else Health.STALE
         link = ctx.same(self._gateways.health)
         origin = msgspec.structs.replace(
             source.origin,

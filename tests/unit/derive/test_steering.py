@@ -105,8 +105,11 @@ def test_the_share_of_a_dead_cluster_goes_to_the_others_and_then_to_those_withou
 
 
 @NETWORKS
-def test_a_cluster_that_does_not_let_us_import_loses_its_share_although_it_answers_probes(flat):
-    mesh = three(flat=flat, weights="east=20,west=50,north=30")
+@pytest.mark.parametrize("probes", [True, False])
+def test_a_cluster_that_does_not_let_us_import_loses_its_share(flat, probes):
+    mesh = Mesh([*reviews("east"), steered(weights="east=20,west=50,north=30")], flat=flat, steering=probes)
+    for name in () if probes else ADDRESSES:
+        mesh.results(name, None)
     key = ObjectKey("istio-system", "west")
     view = PeerView(key, mesh.peers["west"].info, Freshness.FRESH, barred=True)
     mesh.east.apply([PeerChange(key, view)])
