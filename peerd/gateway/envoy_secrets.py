@@ -1,9 +1,12 @@
 """The files from which Envoy reads its secrets (SDS). Each file is written completely or not at all."""
 
 import json
-from collections.abc import Mapping
+import re
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
+
+from cryptography import x509
 
 from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_listeners import IDENTITY_FILE, IDENTITY_SECRET, TRUST_SECRET
@@ -11,6 +14,7 @@ from peerd.identity import pem
 from peerd.identity.ca_create import replace
 from peerd.identity.certificate_client import CertificateError, Identity
 from peerd.model.gateway_config import TRUST_FILE
+from peerd.transport.tls import extension
 
 ROOTS_FILE = "sds/roots.yaml"
 ROOTS_SECRET = "roots"  # noqa: S105 (a name)
@@ -46,19 +50,36 @@ def identity_secret(identity: Identity) -> str:
     )
 
 
-def trust_secret(roots_by_trust_domain: Mapping[str, str]) -> str:
-    """Each caller is verified only with the roots of its own trust domain."""
+def trust_secret(roots_by_trust_domain: Mapping[str, str], *, has_key_usage: bool = True) -> str:
+    """Each caller is verified only with the roots of its own trust domain.
+
+    Envoy's SPIFFE validator refuses a certificate without a key usage, and istio-csr asks for none. If our
+    own has none, callers are matched by name instead. That needs the same roots for all trust domains.
+    """
+    same_roots = len({roots.strip() for roots in roots_by_trust_domain.values()}) == 1
+    context = _by_name if same_roots and not has_key_usage else _by_spiffe_validator
+    return _secret(TRUST_SECRET, "validation_context", context(sorted(roots_by_trust_domain.items())))
+
+
+def _by_name(domains: Sequence[tuple[str, str]]) -> dict[str, Any]:
+    # Any URI may match, so the pattern leaves out placeholders: only they end with an underscore.
+    patterns = [f"^spiffe://{re.escape(name)}/.*[^_]$" for name, _ in domains]
+    return {
+        "trusted_ca": {"inline_string": domains[0][1]},
+        "match_typed_subject_alt_names": [
+            {"san_type": "URI", "matcher": {"safe_regex": {"regex": each}}} for each in patterns
+        ],
+    }
+
+
+def _by_spiffe_validator(domains: Sequence[tuple[str, str]]) -> dict[str, Any]:
     validator = {
         "@type": f"{_TLS}.SPIFFECertValidatorConfig",
         "trust_domains": [
-            {"name": name, "trust_bundle": {"inline_string": roots}}
-            for name, roots in sorted(roots_by_trust_domain.items())
+            {"name": name, "trust_bundle": {"inline_string": roots}} for name, roots in domains
         ],
     }
-    context = {
-        "custom_validator_config": {"name": "envoy.tls.cert_validator.spiffe", "typed_config": validator}
-    }
-    return _secret(TRUST_SECRET, "validation_context", context)
+    return {"custom_validator_config": {"name": "envoy.tls.cert_validator.spiffe", "typed_config": validator}}
 
 
 def write_secrets(settings: GatewaySettings, identity: Identity) -> bool:
@@ -75,9 +96,12 @@ def write_secrets(settings: GatewaySettings, identity: Identity) -> bool:
     shared = {name: merged(own, others[name]) if name in others else own for name in settings.trusted_domains}
     # Envoy verifies peerd's certificate with these roots.
     roots = _secret(ROOTS_SECRET, "validation_context", {"trusted_ca": {"inline_string": own}})
+    leaf = pem.read_certificates(identity.chain.encode())[0]
+    has_key_usage = extension(leaf, x509.KeyUsage) is not None
+    trust = trust_secret({**others, settings.trust_domain: own, **shared}, has_key_usage=has_key_usage)
     changed = [
         write(directory, ROOTS_FILE, roots),
-        write(directory, TRUST_FILE, trust_secret({**others, settings.trust_domain: own, **shared})),
+        write(directory, TRUST_FILE, trust),
         write(directory, IDENTITY_FILE, identity_secret(identity)),
     ]
     return any(changed)

@@ -12,9 +12,10 @@ from peerd.demo.hbone import tunnel_through
 from peerd.demo.pipes import HboneError, SocketPipe, Tunnel
 from peerd.gateway.revocations import revoked
 from peerd.identity import certificate_signer, pem, x509_builder
+from peerd.model.identity import placeholder
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders import cas
-from tests.support.builders.identities import material
+from tests.support.builders.identities import cluster_bundle, material, new_root
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
@@ -103,6 +104,34 @@ async def test_several_identities_are_judged_by_the_first(gateway):
     assert await answer(gateway, certified(gateway, other, ours), CONNECT) == 0
     assert await answer(gateway, certified(gateway, ours, other), CONNECT) == 200
     await gateway.until_logged(f'"{FRONT},spiffe://other.example/ns/web/sa/front"')
+
+
+async def test_a_gateway_of_a_ca_that_sets_no_key_usage_admits_that_cas_callers(tmp_path, monkeypatch):
+    """istio-csr asks for no key usage, and cert-manager then writes none."""
+    add = x509.CertificateBuilder.add_extension
+
+    def add_all_but_key_usage(builder, value, critical):
+        return builder if isinstance(value, x509.KeyUsage) else add(builder, value, critical)
+
+    gateway = StaticEnvoy(tmp_path, {})
+    longest = ".".join(["a" * 60] * 4)
+    gateway.other_pem = ((longest, gateway.ca.roots_pem.decode()),)
+    stranger = cluster_bundle(new_root(), "north")
+    monkeypatch.setattr(x509.CertificateBuilder, "add_extension", add_all_but_key_usage)
+
+    async def passes(*uris):
+        return await answer(gateway, certified(gateway, *map(x509_builder.uri_san, uris)), CONNECT) != 0
+
+    await gateway.start()
+    try:
+        assert await passes(FRONT)
+        assert await passes(f"spiffe://{longest}/ns/web/sa/front")
+        for name in filter(None, LOOK_LIKE_OURS):
+            assert not await passes(name), name
+        assert not await passes("spiffe://other.example/ns/web/sa/front", placeholder("cluster.local"))
+        assert await answer(gateway, material(stranger, FRONT, roots=gateway.ca.roots_pem), CONNECT) == 0
+    finally:
+        await gateway.stop()
 
 
 async def test_a_revoked_certificate_is_refused(tmp_path, monkeypatch):

@@ -118,5 +118,10 @@ def test_broken_files_of_an_earlier_run_are_ignored(tmp_path, text):
     assert read_secret(given) is None
 
 
+def test_different_roots_stay_apart_also_without_a_key_usage():
+    roots = {"a": "x", "b": "y"}
+    assert trust_secret(roots, has_key_usage=False) == trust_secret(roots)
+
+
 def test_trust_domains_are_written_in_a_fixed_order():
     assert trust_secret({"a": "x", "b": "y"}) == trust_secret({"b": "y", "a": "x"})
