@@ -9,6 +9,7 @@ import asyncio
 import json
 import time
 import urllib.request
+from contextlib import contextmanager
 from functools import partial
 
 import pytest
@@ -34,33 +35,57 @@ __all__ = ["clusters", "pytestmark"]
 
 CERTIFICATES, CONTROL_PLANE, LINKS, _ = WITH_HELM
 OTHER = {"east": "west", "west": "east"}
+MODES = {"east": "standalone", "west": "split"}
+HELM_INSTALL = "helm install peerd "
+
+
+def two_clusters(clusters, servers):
+    """Return each cluster with its shell, by name. Both shells have the certificates."""
+    installed = dict(zip(ADDRESSES, map(clusters.add, ADDRESSES, servers), strict=True))
+    (_, in_east), (_, there) = installed.values()
+    in_east.run(commands(CERTIFICATES))
+    (there.directory / "certs").symlink_to(in_east.directory / "certs")
+    return installed
+
+
+def own(name, text):
+    return text if name == "east" else in_west(text)
+
+
+def prepare(name, shell):
+    """Run the manual's commands before `helm install`, except the one that stores the CA's key."""
+    lines = own(name, commands(CONTROL_PLANE)).partition(HELM_INSTALL)[0].splitlines()
+    shell.run("\n".join(line for line in lines if "cacerts" not in line))
 
 
 def install(istio, name, cluster, shell):
     """Follow the manual, but give the CA's key to the external CA. Return that CA's address."""
-    own = str if name == "east" else in_west
-    prepare, helm, flags = own(commands(CONTROL_PLANE)).partition("helm install peerd ")
+    prepare(name, shell)
     if name == "east":
-        shell.run("\n".join(line for line in prepare.splitlines() if "cacerts" not in line))
         address, service = istio.install_as_ca(name, cluster, shell), "istiod"
     else:
-        shell.run(prepare)
+        shell.run(f"kubectl create secret generic cacerts --namespace {SYSTEM} --from-file=certs/{name}")
         istio.install(name, cluster, shell)
         address, service = f"istiod.{SYSTEM}.svc:15012", "peerd"
-        helm += "--set mode=split "
     # cert-manager would write this Secret.
     ca = load_bundle(shell.directory / "certs" / name, time.time())
     issued = server_certificate(ca, (f"{service}.{SYSTEM}.svc",), time.time())
     (shell.directory / "tls.crt").write_bytes(issued.certificate_chain)
     (shell.directory / "tls.key").write_bytes(issued.private_key)
     shell.run(f"kubectl create secret tls istiod-tls --namespace {SYSTEM} --cert tls.crt --key tls.key")
-    shell.run(f"{helm}--set caAddress={address} --set replicas=1 {flags}")
-    files(own(LINKS), shell)
-    shell.run(own(commands(LINKS)))
+    install_peerd(name, cluster, shell, address)
+    return address
+
+
+def install_peerd(name, cluster, shell, ca):
+    """Install peerd with the CA at the address *ca*, and link it to the other cluster."""
+    flags = own(name, commands(CONTROL_PLANE)).partition(HELM_INSTALL)[2]
+    shell.run(f"{HELM_INSTALL}--set mode={MODES[name]} --set caAddress={ca} --set replicas=1 {flags}")
+    files(own(name, LINKS), shell)
+    shell.run(own(name, commands(LINKS)))
     for deployment in ("peerd", "istio-eastwest"):
         cluster.until(partial(cluster.ready, deployment), f"{deployment} is ready")
     cluster.until(partial(is_well, cluster, f"istio-remote-peer-{OTHER[name]}"), "the link is well")
-    return address
 
 
 @pytest.fixture
@@ -71,22 +96,28 @@ def istio():
 
 
 async def test_clusters_call_each_other_without_a_key_in_peerd(two_api_servers, clusters, istio):
-    installed = dict(zip(ADDRESSES, map(clusters.add, ADDRESSES, two_api_servers), strict=True))
-    (east, in_east), (west, there) = installed.values()
-    in_east.run(commands(CERTIFICATES))
-    (there.directory / "certs").symlink_to(in_east.directory / "certs")
+    installed = two_clusters(clusters, two_api_servers)
+    (east, in_east), (_, there) = installed.values()
     east_ca, west_ca = await asyncio.gather(
         *(asyncio.to_thread(install, istio, name, *each) for name, each in installed.items())
     )
-    meshes = {}
-    try:
-        meshes["east"] = Ambient(ZTUNNEL, east, "east", ca=east_ca)
-        meshes["west"] = Ambient(ZTUNNEL, west, "west", "peerd", ca=west_ca)
+    with ztunnels(installed, east_ca, west_ca) as meshes:
         calls = await asyncio.to_thread(call_both_ways, meshes, there)
         assert f"peerd has its certificate from {east_ca}" in await check(east, in_east)
         await asyncio.to_thread(has_no_key, in_east)
         await asyncio.to_thread(lose_the_ca, east, in_east, calls)
         await asyncio.to_thread(add_a_root, east, in_east, calls)
+
+
+@contextmanager
+def ztunnels(installed, east_ca, west_ca):
+    """Run a ztunnel in each cluster. A failed assertion gets the logs of both clusters."""
+    (east, _), (west, _) = installed.values()
+    meshes = {}
+    try:
+        meshes["east"] = Ambient(ZTUNNEL, east, "east", ca=east_ca)
+        meshes["west"] = Ambient(ZTUNNEL, west, "west", "peerd", ca=west_ca)
+        yield meshes
     except AssertionError as error:
         for name, mesh in meshes.items():
             error.add_note(f"{name}:\n{mesh.cluster.trouble()}\n{mesh.words()}")
@@ -157,12 +188,12 @@ def add_a_root(cluster, shell, calls):
         f"kubectl create secret generic cacerts --namespace {CA_NAMESPACE} --from-file=certs/east\n"
         f"kubectl rollout restart deployment istiod --namespace {CA_NAMESPACE}"
     )
+    cluster.until(partial(trusts_two_roots, cluster), "peerd trusts both roots")
+    calls()
+
+
+def trusts_two_roots(cluster):
     (name,) = (pod.name for pod in list(cluster.pods.values()) if pod.name.startswith("peerd-"))
     port = cluster.pod_port(f"{SYSTEM}/{name}", 15014)
-
-    def roots():
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/debug/overview", timeout=60) as page:
-            return json.load(page)["certificates"]["roots"]
-
-    cluster.until(lambda: len(roots()) == 2, "peerd trusts both roots")
-    calls()
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/debug/overview", timeout=60) as page:
+        return len(json.load(page)["certificates"]["roots"]) == 2

@@ -9,7 +9,6 @@ Envoy instead of Istio's build of Envoy.
 import asyncio
 import os
 import re
-import subprocess
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -21,6 +20,7 @@ import pytest
 
 from tests.e2e.test_installed import clusters, install_with_helm, section
 from tests.support.builders.kube_objects import kube_object
+from tests.support.go_build import module_directory
 from tests.support.rigs.installed import outside
 from tests.support.rigs.installed.ambient import Ambient, wait_until
 from tests.support.rigs.installed.istiod import Istio
@@ -136,9 +136,7 @@ def apply(shell, *manifests):
 
 
 def definitions():
-    command = ["go", "list", "-m", "-f", "{{.Dir}}", "sigs.k8s.io/gateway-api"]
-    done = subprocess.run(command, cwd=ISTIO, capture_output=True, text=True, check=True)
-    return Path(done.stdout.strip()) / "config/crd/standard"
+    return module_directory(ISTIO, "sigs.k8s.io/gateway-api") / "config/crd/standard"
 
 
 def check(caller, call, expected):

@@ -91,3 +91,10 @@ if __name__ == "__main__":
     # Load build.py by its path, because importing its package needs libraries that pip may still be
     # installing.
     sys.exit(runpy.run_path(str(Path(__file__).parent / sys.argv[1] / "build.py"))["RECIPE"].main())
+
+
+def module_directory(checkout: Path, module: str) -> Path:
+    """Return the sources of a Go module that *checkout* was built with."""
+    command = ["go", "list", "-m", "-f", "{{.Dir}}", module]
+    done = subprocess.run(command, cwd=checkout, capture_output=True, text=True, check=True)
+    return Path(done.stdout.strip())

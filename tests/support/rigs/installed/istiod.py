@@ -62,10 +62,19 @@ class Istio:
             {"/istio": str(programs), "/envoy": envoy, "/template": str(self._files)},
         )
 
-    def install(self, name: str, cluster: InstalledCluster, shell: Shell, **mesh: object) -> None:
-        """Install istiod, and wait until it is ready. *mesh* has fields of the mesh configuration."""
+    def install(
+        self, name: str, cluster: InstalledCluster, shell: Shell, ca: str = "", **mesh: object
+    ) -> None:
+        """Install istiod, and wait until it is ready. *mesh* has fields of the mesh configuration.
+
+        With *ca*, the CA at that address signs in place of istiod.
+        """
         relay = f"{cluster.network.node_ip}:15010"
-        (shell.directory / "istiod.yaml").write_text(yaml.safe_dump(_values(name, relay, self.mode, mesh)))
+        values = _values(name, relay, self.mode, mesh)
+        if ca:
+            values["global"] |= {"caAddress": ca}
+            values["env"] |= {"ENABLE_CA_SERVER": "false"}
+        (shell.directory / "istiod.yaml").write_text(yaml.safe_dump(values))
         definitions = [self._source / "manifests/charts/base/files/crd-all.gen.yaml"]
         definitions += [self._routes / f"gateway.networking.k8s.io_{each}.yaml" for each in _ROUTES]
         files = " ".join(f"--filename {each}" for each in definitions)
