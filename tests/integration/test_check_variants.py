@@ -83,7 +83,7 @@ def link(here, other, hbone):
 
 
 def write_objects(cluster, hbone, root):
-    """Create the objects of other programs, and a mesh configuration that lists the trust domains."""
+    """Create the objects of other programs, and list the trust domains for peerd and for its old version."""
     admin, is_hub = cluster.api.admin, cluster.name == "hub"
     mesh = {
         "trustDomain": DOMAINS[cluster.name],
@@ -94,11 +94,16 @@ def write_objects(cluster, hbone, root):
     }
     name = "istio-blue" if is_hub else "istio"
     admin.create(kube_object("ConfigMap", name, SYSTEM, data={"mesh": json.dumps(mesh)}))
+    for number, domain in enumerate(sorted(set(DOMAINS.values()))):
+        entry = kube_object("ConfigMap", f"trust-{number}", SYSTEM, data={"trustDomain": domain})
+        entry["metadata"]["labels"] = {"peerd.io/trusted-domain": "true"}
+        admin.create(entry)
     where = NODES if is_hub else SYSTEM
     if is_hub:
         admin.create(namespace(NODES))
-        admin.delete(ZTUNNEL)
-        admin.create(pod("ztunnel-1", "ztunnel", "10.244.0.250", namespace=NODES))
+    # A ztunnel that is older than the list would lack the placeholders.
+    admin.delete(ZTUNNEL)
+    admin.create(pod("ztunnel-1", "ztunnel", "10.244.0.250", namespace=where))
     for tree in (
         own_gateway(cluster, hbone),
         gateway_pod(),

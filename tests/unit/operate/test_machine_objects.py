@@ -62,6 +62,7 @@ def operator(tmp_path, monkeypatch):
     async def overview(_cluster):
         return SimpleNamespace(
             mode="standalone",
+            ca_address="",
             system_namespace="istio-system",
             cluster="east",
             network="east-net",
