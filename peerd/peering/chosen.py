@@ -16,7 +16,7 @@ from peerd.xds.core.layered import LayeredStore
 from peerd.xds.core.store import ResourceStore
 
 
-class OwnView:
+class ChosenView:
     """What one stream of a chosen cluster sees."""
 
     def __init__(self, peer: KnownCluster, shared: ExportView) -> None:
@@ -30,7 +30,7 @@ class OwnView:
 class _Table:
     """The resources of one type, by the clusters that they name."""
 
-    def __init__(self, type_url: str, encode: Callable[[str, OwnView], Resource | None]) -> None:
+    def __init__(self, type_url: str, encode: Callable[[str, ChosenView], Resource | None]) -> None:
         self.type_url = type_url
         self.encode = encode
         self.names: defaultdict[KnownCluster, dict[str, None]] = defaultdict(dict)
@@ -60,14 +60,14 @@ class ChosenExports:
         self._workloads: dict[str, ExportedWorkload] = {}
         self._service_table = _Table(FEDERATED_SERVICE, self._service_for)
         self._workload_table = _Table(ADDRESS, self._workload_for)
-        self._views: dict[KnownCluster, list[OwnView]] = {}
+        self._views: dict[KnownCluster, list[ChosenView]] = {}
 
     def names(self, peer: KnownCluster) -> bool:
         """Return whether some export names *peer*."""
         return peer in self._service_table.names
 
-    def open(self, peer: KnownCluster, shared: ExportView) -> OwnView:
-        view = OwnView(peer, shared)
+    def open(self, peer: KnownCluster, shared: ExportView) -> ChosenView:
+        view = ChosenView(peer, shared)
         self._views.setdefault(peer, []).append(view)
         for table in (self._service_table, self._workload_table):
             view.own.stage(_changes(table, table.names.get(peer, ()), view))
@@ -76,7 +76,7 @@ class ChosenExports:
         self._shared.advance(view.own.revision)
         return view
 
-    def close(self, view: OwnView) -> None:
+    def close(self, view: ChosenView) -> None:
         self._views[view.peer].remove(view)
         if not self._views[view.peer]:
             del self._views[view.peer]
@@ -105,7 +105,7 @@ class ChosenExports:
         self._publish(self._workload_table, changed)
 
     def _publish(self, table: _Table, changed: dict[str, tuple[Visibility, ...]]) -> None:
-        concerned: defaultdict[OwnView, list[str]] = defaultdict(list)
+        concerned: defaultdict[ChosenView, list[str]] = defaultdict(list)
         for name, visibilities in changed.items():
             for cluster in table.put(name, visibilities):
                 for view in self._views.get(cluster, ()):
@@ -117,13 +117,13 @@ class ChosenExports:
         if concerned:
             self._shared.advance(max(view.own.revision for view in concerned))
 
-    def _service_for(self, name: str, view: OwnView) -> Resource | None:
+    def _service_for(self, name: str, view: ChosenView) -> Resource | None:
         if name not in self._services:
             return None
         visibility, resource = self._services[name]
         return resource if visibility.includes(view.peer, same_segment=view.shared.same_segment) else None
 
-    def _workload_for(self, uid: str, view: OwnView) -> Resource | None:
+    def _workload_for(self, uid: str, view: ChosenView) -> Resource | None:
         chosen = self._workloads.get(uid)
         if chosen is None or not view.shared.same_network:
             return None
@@ -133,5 +133,5 @@ class ChosenExports:
         return None if is_shared else encode_workload(workload)
 
 
-def _changes(table: _Table, names: Iterable[str], view: OwnView) -> list[ResourceChange]:
+def _changes(table: _Table, names: Iterable[str], view: ChosenView) -> list[ResourceChange]:
     return [ResourceChange(table.type_url, name, table.encode(name, view)) for name in names]

@@ -15,7 +15,7 @@ from peerd.model.identity import Caller, CallerKind, SpiffeId, parse_spiffe_id
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, DELTA_METHOD, FEDERATED_SERVICE, SEGMENT
 from peerd.peering.access import PeerAuthorizer, PeerLocations
-from peerd.peering.chosen import ChosenExports, OwnView
+from peerd.peering.chosen import ChosenExports, ChosenView
 from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.members import member_error
 from peerd.peering.core.messages import (
@@ -73,7 +73,7 @@ class _Session(DeltaStream):
         stream: Stream,
         view: ExportView,
         *,
-        own_view: OwnView | None,
+        own_view: ChosenView | None,
     ) -> None:
         seen = own_view or view
         server = DeltaServer(

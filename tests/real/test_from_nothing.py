@@ -16,20 +16,21 @@ from tests.real.operators import NAMES, NEW_IMAGE, PLACES, Operator, tutorial
 from tests.real.pods import IMAGE
 from tests.support.rigs.documented import ROOT
 
-pytestmark = pytest.mark.timeout(1800)
 EMPTY = [each for each in os.environ.get("PEERD_TEST_EMPTY", "").split(",") if each]
 HELMS = (os.environ.get("PEERD_TEST_HELMS") or "helm").split(",")
 RELEASED, OLD_IMAGE = "e8cff3d2", os.environ.get("PEERD_TEST_OLD_IMAGE", "")
 RELEASES = ("peering", "peerd", "ztunnel", "istio-cni", "istio-base")
 NAMESPACES = ("sample", NAMESPACE, "istio-system", "mesh")
 SYSTEM = "--namespace istio-system"
+pytestmark = [
+    pytest.mark.timeout(1800),
+    pytest.mark.skipif(not EMPTY, reason="needs two empty clusters: make test-real EMPTY=a,b NEW_IMAGE=…"),
+]
 
 
 @pytest.fixture
 def empty():
     """Two clusters without a mesh. Afterwards they are as empty as before."""
-    if not EMPTY:
-        pytest.skip("needs two empty clusters: make test-real EMPTY=a,b NEW_IMAGE=…")
     assert len(set(EMPTY)) == 2, "EMPTY must name two contexts"
     assert NEW_IMAGE, "NEW_IMAGE must name the image of this checkout"
     clusters = list(map(Cluster, EMPTY))
