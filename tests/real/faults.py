@@ -43,6 +43,8 @@ def cut_off(cluster, verdict, others, callers=()):
     dialled = _ports(service for other in others for service in other.gateways("service"))
     dialled -= _ports([cluster.get("service", "kubernetes", "default")])
     rules = [f"OUTPUT --protocol tcp --dport {port} {verdict}" for port in sorted(dialled)]
+    if verdict == VANISH:  # otherwise an open connection would still receive data for a while
+        rules += [f"INPUT --protocol tcp --sport {port} {verdict}" for port in sorted(dialled)]
     plan += [(pod, rules) for pod in (*cluster.pods(cluster.peerd()), *callers)]
     return _firewall(cluster, plan)
 
