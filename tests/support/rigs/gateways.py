@@ -140,6 +140,7 @@ class GatewayCluster(Cluster):
         replica = GatewayReplica(self, f"{self.block}.{number}", self.root / f"gateway-{number}", **options)
         self.replicas.append(replica)
         await replica.start()
+        await replica.until_listening()
         return replica
 
     def gateway_token(self) -> str:
@@ -255,6 +256,13 @@ class GatewayReplica:
                     await asyncio.sleep(0.05)
         except TimeoutError:
             raise AssertionError(f"{self.address} is not ready: {self.log.read_text()[-3000:]}") from None
+
+    async def until_listening(self) -> None:
+        """Envoy can be ready before peerd has read the Gateway file that lists this replica's address."""
+        only_health_and_stats = "envoy_listener_manager_total_listeners_active{} 2\n"
+        async with asyncio.timeout(PATIENCE):
+            while only_health_and_stats in await asyncio.to_thread(self.stats):
+                await asyncio.sleep(0.05)
 
     def status(self) -> int:
         """Return the HTTP status of the probe, or 0 if nothing listens."""
