@@ -9,6 +9,7 @@ import contextlib
 import json
 import os
 import random
+import re
 import signal
 import time
 import urllib.request
@@ -259,9 +260,14 @@ class GatewayReplica:
 
     async def until_listening(self) -> None:
         """Envoy can be ready before peerd has read the Gateway file that lists this replica's address."""
-        only_health_and_stats = "envoy_listener_manager_total_listeners_active{} 2\n"
         async with asyncio.timeout(PATIENCE):
-            while only_health_and_stats in await asyncio.to_thread(self.stats):
+            while True:
+                stats = await asyncio.to_thread(self.stats)
+                (count,) = re.findall(
+                    r"^envoy_listener_manager_total_listeners_active\S* (\d+)", stats, re.MULTILINE
+                )
+                if int(count) > 2:  # the listeners for health and statistics are always there
+                    return
                 await asyncio.sleep(0.05)
 
     def status(self) -> int:
