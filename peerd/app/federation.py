@@ -435,7 +435,7 @@ class _Connections:
     exports: ExportAnnouncer
 
     def export(self, commit: Commit) -> None:
-        """Most commits change no export. They make no call, which would wake the streams of all peers."""
+        """Pass on only what has changed, because each call wakes the streams of all peers."""
         for _, importers in commit.importers:
             self.authorizer.set_importers(importers)
             self.service.authorize_again(lambda _cluster, _identity: True)

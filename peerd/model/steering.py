@@ -6,6 +6,7 @@ from typing import TypeVar
 
 from peerd.limits import STEERED_CLUSTERS, hit
 from peerd.model.address import parse_number
+from peerd.model.diagnostic import annotation_field
 from peerd.model.kube.meta import Annotations
 from peerd.model.record import Record
 
@@ -43,10 +44,6 @@ class Steering(Record, frozen=True):
         return annotation_field(WEIGHTS if self.weights else FAILOVER if self.failover else MIN_READY)
 
 
-def annotation_field(annotation: str) -> str:
-    return f"metadata.annotations[{annotation}]"
-
-
 def copy_uid(cluster: str, service: str, uid: str) -> str:
     """Return the uid of the copy that carries a Workload's weight for one service (routing/weights.py).
 
@@ -70,7 +67,7 @@ def read_steering(*objects: Annotations) -> Steering | None:
     steering = Steering(
         _first_valid([each.failover for each in objects], _parse_failover, ()),
         _first_valid([each.weights for each in objects], _parse_weights, ()),
-        _first_valid([each.min_ready for each in objects], _parse_min_ready, 0),
+        _first_valid([each.min_ready for each in objects], _number, 0),
     )
     return None if steering == Steering() else steering
 
@@ -80,7 +77,7 @@ def mistakes(annotations: Annotations) -> Iterator[tuple[str, str, str]]:
     for name, text, parse, example in (
         (FAILOVER, annotations.failover, _parse_failover, "west,north"),
         (WEIGHTS, annotations.weights, _parse_weights, "east=90,west=10"),
-        (MIN_READY, annotations.min_ready, _parse_min_ready, "3"),
+        (MIN_READY, annotations.min_ready, _number, "3"),
     ):
         try:
             if text.strip().lower() not in {"", _NONE}:
@@ -113,10 +110,6 @@ def _parse_weights(text: str) -> tuple[tuple[str, int], ...]:
     if not any(weights):
         raise ValueError("all weights are 0")
     return tuple(zip(_clusters(names), weights, strict=True))
-
-
-def _parse_min_ready(text: str) -> int:
-    return _number(text)
 
 
 def _items(text: str) -> list[str]:

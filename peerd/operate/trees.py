@@ -24,3 +24,7 @@ def annotation(tree: Tree, name: str) -> str:
 
 def conditions(tree: Tree) -> dict[str, Tree]:
     return {each["type"]: each for each in (tree.get("status") or {}).get("conditions") or ()}
+
+
+def is_ready(tree: Tree) -> bool:
+    return conditions(tree).get("Ready", {}).get("status") == "True"

@@ -10,13 +10,13 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.cluster_lists import ClusterList, field_of
+from peerd.derive.local.cluster_lists import ClusterList
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts, NamespaceFacts
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import error, keyed, some_of, warning
 from peerd.model.audience import EXPORT_TO, IMPORTERS, Audience, KnownCluster
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.federation import PeerView, RemotePeer
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
@@ -39,7 +39,7 @@ class _Peer(Record, frozen=True):
 
 
 class _Peers(Record, frozen=True):
-    """The same for all clusters together, so that a list costs no more than its length."""
+    """All peers, indexed so that checking a list reads only the clusters in that list."""
 
     vouched: dict[str, set[str]]  # the issuers of each name
     holders: dict[str, set[str]]  # the names of each issuer, vouched for or not
@@ -159,7 +159,7 @@ class Audiences:
         if listed is None or listed.names is None:
             return {}
         if listed.mistake is None:
-            field, problems = field_of(EXPORT_TO), ctx.ask(self._choices, listed.names).problems
+            field, problems = annotation_field(EXPORT_TO), ctx.ask(self._choices, listed.names).problems
         else:
             field, problems = listed.mistake.field, (listed.mistake,)
         return _placed(problems, where, field if listed.object == where else f"{field} of {listed.object}")
@@ -172,7 +172,7 @@ class Audiences:
             text = "the gateway's port for sidecars sees no certificate, so every cluster can call through it"
             fix = "remove the gateway's TLS listener, or protect the sidecars with AuthorizationPolicies"
             problems = (*problems, warning("", "", text, fix))
-        return _placed(problems, listed.object, field_of(IMPORTERS))
+        return _placed(problems, listed.object, annotation_field(IMPORTERS))
 
     def _check_namespace(self, _ctx: Context, name: str, facts: NamespaceFacts) -> dict[str, Diagnostic]:
         lists = [facts.export_to]
@@ -182,10 +182,12 @@ class Audiences:
             if facts.export_to is not None and facts.export_to.names is not None:
                 text = "has no effect here, and does not apply to other namespaces"
                 fix = f"write it on those namespaces, or write {IMPORTERS} here"
-                problems.append(warning(f"Namespace/{name}", field_of(EXPORT_TO), text, fix))
+                problems.append(warning(f"Namespace/{name}", annotation_field(EXPORT_TO), text, fix))
         elif facts.importers is not None:
             fix = f"annotate Namespace {self._settings.system_namespace}, or write {EXPORT_TO} here"
-            problems.append(warning(f"Namespace/{name}", field_of(IMPORTERS), "has no effect here", fix))
+            problems.append(
+                warning(f"Namespace/{name}", annotation_field(IMPORTERS), "has no effect here", fix)
+            )
         problems += [each.mistake for each in lists if each is not None and each.mistake is not None]
         return keyed(problems, "cluster list")
 

@@ -123,7 +123,7 @@ class Obstacles:
                 yield Obstacle(Cause.NO_TARGET_PORT, "spec.ports", text, fix)
 
     def _undeclared_ports(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        """This is only a doubt, because a program may listen on a port that its container does not list."""
+        """This is only a warning, because a program may listen on a port that its container does not list."""
         if scoped.info.source != SERVICE:
             return {}
         templates = ctx.find(self._endpoints.templates, scoped.info.key)

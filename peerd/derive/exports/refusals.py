@@ -68,19 +68,21 @@ class Refusals:
         if waypoints_of(scoped.info):
             return None
         kinds = [kind for kind in ctx.find(self._endpoints.kinds, scoped.info.key) if kind.has_ztunnel]
-        doors = [
+        targets = [
             (policies, port.target_port)
             for kind, policies in ((kind, self._policies_of(ctx, kind)) for kind in kinds)
             for port in kind.entry.ports
         ]
-        if not any(policies for policies, _ in doors):
+        if not any(policies for policies, _ in targets):
             return None
         where, domains = f"{scoped.info.source}/{key}", ctx.find(self._domains, ONLY)
-        if refusers := _refusers(doors, domains, in_blocks=True):
-            return Refusal(where, _names(refusers), _obstacle(refusers, domains, [port for _, port in doors]))
-        # An ALLOW policy that also admits callers by their identity is in order.
-        denying = (each for policies, _ in doors for each in policies if each.action is Action.DENY)
-        readers = [*filter(reads_addresses, (*denying, *_refusers(doors, domains, in_blocks=False)))]
+        if refusers := _refusers(targets, domains, in_blocks=True):
+            return Refusal(
+                where, _names(refusers), _obstacle(refusers, domains, [port for _, port in targets])
+            )
+        # Do not report an ALLOW policy that also admits callers by their identity.
+        denying = (each for policies, _ in targets for each in policies if each.action is Action.DENY)
+        readers = [*filter(reads_addresses, (*denying, *_refusers(targets, domains, in_blocks=False)))]
         uses_gateway = ctx.get(self._uses_gateway, ONLY) is not None
         return Refusal(where, _names(readers)) if readers and uses_gateway else None
 
@@ -91,11 +93,11 @@ class Refusals:
 
 
 def _refusers(
-    doors: Sequence[tuple[list[Authorization], int]], domains: Sequence[str], *, in_blocks: bool
+    targets: Sequence[tuple[list[Authorization], int]], domains: Sequence[str], *, in_blocks: bool
 ) -> list[Authorization]:
     """Return the policies at fault if no caller is admitted at any port of any endpoint."""
     refusers: list[Authorization] = []
-    for policies, port in doors:
+    for policies, port in targets:
         for domain in domains:
             here = refusing(policies, Callers(domain, port, in_blocks))
             if not here:

@@ -40,7 +40,7 @@ class Account(Record, frozen=True):
 def _capacity_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, int]]:
     """Return the capacity that a workload adds to its services: 0 unless it is healthy (D27)."""
     locality = workload.locality or _NOWHERE
-    amount = 1 if workload.capacity is None else workload.capacity
+    amount = workload.weight
     if workload.status is not WorkloadStatus.HEALTHY:
         amount = 0
     ztunnel = has_ztunnel(workload)

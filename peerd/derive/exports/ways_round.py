@@ -13,14 +13,13 @@ from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.cluster_lists import field_of
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of, warning
 from peerd.model.address import GatewayAddress, Workload
 from peerd.model.audience import EXPORT_TO, Audience
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, annotation_field
 
 
 class WaysRound:
@@ -69,7 +68,9 @@ class WaysRound:
                     f" the {shared} that they share with it"
                 )
                 fix = f"export them to the same clusters, or give this service its own {shared}"
-                problems |= keyed((warning(where, field_of(EXPORT_TO), text, fix),), f"shared {shared}")
+                problems |= keyed(
+                    (warning(where, annotation_field(EXPORT_TO), text, fix),), f"shared {shared}"
+                )
         return problems
 
     def _waypoints(

@@ -24,7 +24,7 @@ class Member(Record, frozen=True):
 
     @classmethod
     def of(cls, workload: Workload, family: IPFamilies, port: int = HBONE_PORT) -> "Member":
-        capacity = 1 if workload.capacity is None else workload.capacity
+        capacity = workload.weight
         locality = workload.locality or shared(Locality())
         return cls(family.choose(workload.addresses), port, capacity, locality, workload.node)
 

@@ -87,7 +87,7 @@ class GeneratedWorkloads:
             network=workload.network,
             labels=labels.freeze(entry_labels),
             address=_address(workload, IPFamilies.AUTOMATIC if origin is None else origin.ip_family),
-            weight=1 if workload.capacity is None else workload.capacity,
+            weight=workload.weight,
             locality=_locality(workload.locality),
             # In another namespace, the account's name would mean another account.
             service_account=account if namespace == workload.namespace else "",

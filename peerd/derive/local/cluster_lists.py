@@ -11,7 +11,7 @@ from peerd.derive.problems import error
 from peerd.limits import LISTED_CLUSTERS, hit
 from peerd.model import forms
 from peerd.model.audience import EVERYBODY, EXPORT_TO, IMPORTERS, NOBODY, KnownCluster, split_list
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.kube.meta import AnnotatedMeta
 from peerd.model.record import Record
 
@@ -30,10 +30,6 @@ class ClusterList(Record, frozen=True):
     names: tuple[str, ...] | None = ()  # None: all clusters
     pins: tuple[KnownCluster, ...] = ()  # only in `importers`
     mistake: Diagnostic | None = None
-
-
-def field_of(annotation: str) -> str:
-    return f"metadata.annotations[{annotation}]"
 
 
 def read_list(annotation: str, where: str, meta: AnnotatedMeta) -> ClusterList | None:
@@ -55,7 +51,7 @@ def read_list(annotation: str, where: str, meta: AnnotatedMeta) -> ClusterList |
             f"write cluster ids with commas between them, such as {_EXAMPLES[annotation]},"
             f' or "{EVERYBODY}", or "{NOBODY}"'
         )
-        return mistake(field_of(annotation), problem, fix)
+        return mistake(annotation_field(annotation), problem, fix)
     pairs = [_split(entry) for entry in entries if entry != NOBODY]
     names = None if EVERYBODY in entries else tuple(sorted({cluster for cluster, _ in pairs}))
     return ClusterList(where, names, tuple(KnownCluster(*pair) for pair in pairs if pair[1]))
@@ -67,7 +63,7 @@ def misplaced_list(where: str, meta: AnnotatedMeta) -> ClusterList | None:
     if listed is None or listed.names is None:
         return None
     text, fix = f"is not read there, so {TO_NOBODY}", "move it to the Service"
-    return ClusterList(where, mistake=error(where, field_of(EXPORT_TO), text, fix))
+    return ClusterList(where, mistake=error(where, annotation_field(EXPORT_TO), text, fix))
 
 
 def _split(entry: str) -> tuple[str, str]:

@@ -44,16 +44,17 @@ class NamespaceFacts(Record, frozen=True):
 
 def namespace_facts(namespace: Namespace) -> NamespaceFacts:
     meta, where = namespace.metadata, name_of("Namespace", namespace)
+    known = meta.known
     return NamespaceFacts(
         name=meta.name,
         labels=meta.labels,
-        traffic_distribution=meta.known.traffic_distribution,
-        canary_weight=meta.known.waypoint_canary_weight,
+        traffic_distribution=known.traffic_distribution,
+        canary_weight=known.waypoint_canary_weight,
         export_to=read_list(EXPORT_TO, where, meta),
         importers=read_list(IMPORTERS, where, meta),
-        cluster_names=meta.known.cluster_names,
+        cluster_names=known.cluster_names,
         terminating=bool(meta.deletion_timestamp),
-        annotations=shared(meta.known),
+        annotations=shared(known),
     )
 
 

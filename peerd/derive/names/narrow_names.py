@@ -23,7 +23,7 @@ from peerd.derive.names.scope import Reach
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, warning
 from peerd.limits import POD_NAMES, hit
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.generated import Generate
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
@@ -34,7 +34,7 @@ CLUSTER_NAMES = "peering.peerd.io/cluster-names"
 NOT_MADE = "not made, because"  # `peerd explain` finds the reason for a missing name by these words
 NO_LABEL = "is not a DNS label (lower-case letters, digits and dashes)"
 
-_CLUSTER_FIELD = f"metadata.annotations[{CLUSTER_NAMES}]"
+_CLUSTER_FIELD = annotation_field(CLUSTER_NAMES)
 _POD_FIELD = "spec.clusterIP"
 _POD_LABEL = "statefulset.kubernetes.io/pod-name"
 
@@ -236,7 +236,7 @@ class NarrowNames:
 def _selector(whole: ScopedService, pods: tuple[PodName, ...]) -> labels.Labels:
     """Return a selector by which an istiod finds only the one Pod of a name; empty if there is none.
 
-    The Service's own selector does not do, because the WorkloadEntries of peers match it too.
+    The Service's own selector is not enough, because the WorkloadEntries of peers match it too.
     """
     own = pods[0].labels.get(_POD_LABEL) if len(pods) == 1 else None
     return (

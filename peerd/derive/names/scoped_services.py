@@ -9,7 +9,7 @@ from collections.abc import Iterable
 import msgspec
 
 from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.cluster_lists import ClusterList, field_of, misplaced_list, read_list
+from peerd.derive.local.cluster_lists import ClusterList, misplaced_list, read_list
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries, resolution_of
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo, Services
@@ -21,7 +21,7 @@ from peerd.derive.names.segments import Segments
 from peerd.derive.problems import error, keyed, name_of, warning
 from peerd.model.address import NamespacedHostname, ip_text
 from peerd.model.audience import EXPORT_TO
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.federation import FederatedPort, FederationScope
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
@@ -285,7 +285,7 @@ def _as_exported(definition: Definition, service: Service) -> Definition:
 
 def _not_global(where: str) -> Diagnostic:
     text = "only restricts a global service, and this one is not global"
-    return warning(where, field_of(EXPORT_TO), text, f"add the label {SCOPE}=global")
+    return warning(where, annotation_field(EXPORT_TO), text, f"add the label {SCOPE}=global")
 
 
 def _in_system_namespace(where: str, kind: str) -> Diagnostic:

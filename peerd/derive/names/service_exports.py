@@ -14,7 +14,7 @@ from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.scope import SCOPE
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import error, keyed, name_of, warning
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.kube.core import Service
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
@@ -87,9 +87,7 @@ def _without_effect(where: str, export: ServiceExport, service: Service) -> Iter
             yield warning(where, field, "is not copied to ServiceImports", "remove it")
     for name in export.metadata.annotations:
         if name.startswith("peering.peerd.io/"):
-            yield warning(
-                where, f"metadata.annotations[{name}]", "is not read here", "move it to the Service"
-            )
+            yield warning(where, annotation_field(name), "is not read here", "move it to the Service")
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:

@@ -9,7 +9,7 @@ from peerd.derive.local.mesh import NamespaceFacts
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.problems import keyed, warning
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.federation import PeerView
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
@@ -22,7 +22,6 @@ from peerd.model.steering import (
     MIN_READY,
     WEIGHTS,
     Steering,
-    annotation_field,
     mistakes,
     read_steering,
 )
@@ -91,7 +90,7 @@ class Wishes:
         )
 
     def _wish(self, ctx: Context, key: str, definitions: tuple[Definition, ...]) -> Wish | None:
-        """Ours count if we have any. Otherwise those of one peer do: one that we allow, then the oldest."""
+        """Use our own annotations, or else one peer's. Prefer an allowed peer, then the oldest Service."""
         namespace = definitions[0].namespace
         service = f"{namespace}/{definitions[0].name}"
         if is_narrow(service):

@@ -86,7 +86,7 @@ class Routing:
         """Return whether a waypoint of this cluster makes the calls of a name."""
         names = self._global_services
         service = ctx.get(names.local_wire, key) or ctx.get(names.wire, key)
-        return service is not None and (service.waypoint is not None or bool(service.weighted_waypoints))
+        return service is not None and service.has_waypoint
 
     def route(self, ctx: Context, imported: Import, key: str) -> Route:
         """Return the route of an import for the name *key*."""

@@ -147,7 +147,7 @@ class FlatEndpoints:
         used = [(each, entry) for each, entry in served if each.names and _is_used(workload, each.route)]
         services = [_with_targets(name, entry) for service, entry in used for name in service.names]
         first = (used or served)[0][0]
-        count = first.route.weight(1 if workload.capacity is None else workload.capacity)
+        count = first.route.weight(workload.weight)
         capacity = None if workload.capacity is None and count == 1 else count
         uid = _uid(first.claimant.cluster, workload)
         locality = fill_locality(workload.locality or Locality(), first.locality)

@@ -54,7 +54,7 @@ def plan(service: str, author: str, steering: Steering, candidates: Sequence[Can
     behind = [each for each in waiting if not each.near] if all(each.near for each in called) else []
     weighted = not _shares_by_itself(called, groups[0]) or bool(staying - {each.peer for each in behind})
     if not weighted:
-        # The preference keeps calls away from these. So the next can be in place before it is needed.
+        # Callers prefer our network, so the next clusters can already be endpoints without getting calls.
         staying |= _share_out(_groups(steering, behind), steering.min_ready)[0].keys()
 
     routes = {}

@@ -9,7 +9,7 @@ from peerd.model.ztunnel_features import ZTUNNELS, lacking, release_of
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
 from peerd.operate.check.findings import Finding, Level, Line, only, summary
 from peerd.operate.times import age, seconds_of
-from peerd.operate.trees import Tree, conditions, key_of, label
+from peerd.operate.trees import Tree, conditions, is_ready, key_of, label
 
 _START_SECONDS = 120.0
 """How long a new Pod may take to become ready."""
@@ -142,7 +142,7 @@ def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) 
     ]
     if not present:
         return only(Level.ERROR, "there are no Pods", fix=needed, part=f"({part})")
-    ready = any(_is_ready(tree) for tree in present)
+    ready = any(is_ready(tree) for tree in present)
     findings = [finding for tree in present if (finding := _pod(here, tree, others_ready=ready)) is not None]
     findings += _without_pod(here, part)
     fine = "its Pod is ready" if len(present) == 1 else f"all {len(present)} Pods are ready"
@@ -155,7 +155,7 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
     name = f"Pod/{key_of(tree)}"
     logs = "logs", metadata["name"], "--namespace", metadata["namespace"]
     statuses = status.get("containerStatuses") or ()
-    if _is_ready(tree):
+    if is_ready(tree):
         for each in statuses:
             ended = (each.get("lastState") or {}).get("terminated") or {}
             if ended and here.now - seconds_of(ended.get("finishedAt")) < _RESTART_SECONDS:
@@ -204,10 +204,6 @@ def _without_pod(here: ClusterFacts, part: str) -> Iterator[Finding]:
                 f"DaemonSet/{key_of(tree)}",
                 fix=here.describe(tree, "daemonset"),
             )
-
-
-def _is_ready(tree: Tree) -> bool:
-    return (conditions(tree).get("Ready") or {}).get("status") == "True"
 
 
 def _table(trees: Iterable[Tree], now: float) -> tuple[str, ...]:

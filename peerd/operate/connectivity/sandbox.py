@@ -11,7 +11,7 @@ from peerd.operate.connectivity import objects
 from peerd.operate.connectivity.plan import ROLES, Direction, Member
 from peerd.operate.errors import NotDoneError, explain
 from peerd.operate.install.readiness import why_not_ready
-from peerd.operate.trees import NAMESPACE, Tree, conditions, label
+from peerd.operate.trees import NAMESPACE, Tree, conditions, is_ready, label
 
 _PULL_SECRET_TYPES = frozenset({"kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg"})
 _PAUSE_SECONDS = 1.0
@@ -83,7 +83,7 @@ class Sandbox:
             pods = {tree["metadata"]["name"]: tree for tree in listed}
             if missing := [role for role in ROLES if role not in pods]:
                 raise NotDoneError(f"something has deleted Pod {self.name}/{missing[0]}")
-            late = [pods[role] for role in ROLES if not _is_ready(pods[role])]
+            late = [pods[role] for role in ROLES if not is_ready(pods[role])]
             if not late:
                 return
             if ended := [tree for tree in late if tree["status"].get("phase") in {"Failed", "Succeeded"}]:
@@ -129,10 +129,6 @@ class Sandbox:
     async def _own(self) -> Tree | None:
         tree = await self._client.get(NAMESPACE, "", self.name) if self._may_exist else None
         return tree if tree and label(tree, objects.RUN) == self._run else None
-
-
-def _is_ready(pod: Tree) -> bool:
-    return conditions(pod).get("Ready", {}).get("status") == "True"
 
 
 def _why_ended(pod: Tree) -> str:

@@ -212,9 +212,8 @@ def _parts(record: ImportedRecord | None) -> int:
         return 0
     names = 2 + len(record.aliases)
     places = min(len(record.capacity), PLACES.value)
-    return (places + (record.cluster_name and max(1, places)) + len(record.pods)) * (
-        10 + names * len(record.ports)
-    )
+    for_cluster_name = max(1, places) if record.cluster_name else 0
+    return (places + for_cluster_name + len(record.pods)) * (10 + names * len(record.ports))
 
 
 def _short(name: str) -> str:

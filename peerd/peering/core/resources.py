@@ -53,8 +53,8 @@ _FAMILIES = {IPFamilies.IPV4_ONLY: "IPv4", IPFamilies.IPV6_ONLY: "IPv6"}
 _FAMILIES_BY_VALUE = {wire: family for family, wire in _FAMILIES.items()}
 _APP_PROTOCOLS = frozenset(AppProtocol)
 _SUMMARY_TAG = pb.FederatedService.SUMMARY_FIELD_NUMBER << 3 | 2
-_SHARED_BYTES = 512
 _LATEST = 1 << 53
+_SHARED_BYTES = 512
 """Larger payloads are rare. They do not use the cache of `shared`, because they would fill the memory."""
 
 
