@@ -285,6 +285,15 @@ VIEW_NEIGHBOURS = Limit("view_neighbours", 200, "clusters",
 VIEW_CHARACTERS = Limit("view_characters", 200, "characters",
     "The text is cut.",
     "Applies to the reason that another cluster gives for a broken link.")
+SHARED_FLOWS = Limit("shared_flows", 100, "flows",
+    "Failing flows are shared first, then the largest. The rest are only counted.",
+    "A cluster that shares its view also shares its traffic totals. 100 flows take about 3 KB.")
+SHARED_TRAFFIC_BYTES = Limit("shared_traffic_bytes", 32 * _KIB, "bytes",
+    "The page shows that the traffic of that cluster is unknown.",
+    "Applies to the traffic totals of one peer. 100 flows with the longest cluster ids fit.")
+SHARED_TRAFFIC_PAUSE_S = Limit("shared_traffic_pause", 120, "s",
+    "A peer gets new traffic totals only this often.",
+    "The pause is a second for every ten connected replicas of peers, so it matters only above 300.")
 TOLD_ROOTS = Limit("told_roots", 100, "certificates",
     "Further roots are not announced, so peers report them as missing.",
     "Counts the roots that a cluster trusts, in all trust domains. Each takes about 200 bytes.")
@@ -445,6 +454,17 @@ PAGE_NAMES = Limit("page_names", 100_000, "entries",
 HTTP_SECONDS = Limit("http_seconds", 10, "s",
     "The connection is closed.",
     "The time that a client has to send its request headers. It has the same time to read the response.")
+MESH_FLOWS = Limit("mesh_flows", 20_000, "flows",
+    "Each cluster gets an equal part, for its failing and its largest flows. The page says how many are left"
+    " out.",
+    "Counts the flows of other clusters on the page and in `/debug/traffic`. Up to 200 clusters always fit.")
+ZTUNNEL_METRICS_BYTES = Limit("ztunnel_metrics_bytes", 128 * _MIB, "bytes",
+    "The page shows that the traffic is unknown. peerd tries again after ten minutes.",
+    "Applies to the metrics of all ztunnels together, which peerd reads every 30 s if it has no"
+    " `--prometheus-url`. That is about 40,000 pairs of a caller and a service.")
+ZTUNNEL_METRICS_SECONDS = Limit("ztunnel_metrics_seconds", 25, "s",
+    "The remaining ztunnels are not counted, and the page shows that the numbers are incomplete.",
+    "The time in which peerd reads the metrics of all ztunnels. One ztunnel has 5 s.")
 PROMETHEUS_SECONDS = Limit("prometheus_seconds", 10, "s",
     "The page shows that the traffic is unknown.",
     "The time that Prometheus (`--prometheus-url`) has to answer. The page itself waits for only one second.")

@@ -30,6 +30,7 @@ from peerd.model.federation import (
 )
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.traffic import EncodedTotals
 from peerd.peering.access import PeerAuthorizer, PeerLocations
 from peerd.peering.core.heartbeat import heartbeat_rules
 from peerd.peering.core.importer import IMPORT_BATCH, Importer
@@ -358,6 +359,10 @@ class Federation:
     def announce_view(self, view: SharedView) -> None:
         if self._connections is not None:
             self._connections.service.commit_view(view)
+
+    def announce_totals(self, totals: EncodedTotals) -> None:
+        if self._connections is not None:
+            self._connections.service.commit_totals(totals)
 
     def announced(self) -> Announced:
         """Return the announcements of other clusters about themselves and about each other."""

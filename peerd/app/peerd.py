@@ -20,7 +20,6 @@ from peerd.app.views import (
     Views,
     ca_view,
     certificates_view,
-    connect_prometheus,
     gateway_namespaces,
     stream_views,
     work_view,
@@ -46,6 +45,7 @@ from peerd.model.resource import (
     RENEW_TOKEN_METHOD,
 )
 from peerd.observe.debug import Snapshot, StreamView
+from peerd.observe.own_traffic import OwnTraffic
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
 from peerd.observe.peer_dials import PeerDials
@@ -158,6 +158,7 @@ class Peerd:
         self._links = self._build_links(state)
         self._awaited_peers = AwaitedPeers()
         self._dials = PeerDials(self.federation.table, parts.clock)
+        self._traffic = OwnTraffic(config, self._world.inputs.pods.values, parts.clock)
         self._views = Views(
             self.snapshot,
             registry=self.registry,
@@ -172,7 +173,7 @@ class Peerd:
             ),
             probe=self._dials.page,
             not_ready=self._why_not_ready,
-            prometheus=connect_prometheus(config),
+            traffic=self._traffic,
         )
         self.ads = self._build_ads()
 
@@ -493,6 +494,7 @@ class Peerd:
             network=info.network,
             dials_peers=self._config.peering,
         )
+        self._run(self._traffic.run(self.federation.announce_totals))
         if self._config.shares_view:
             self._run(share(self.federation.announce_view, self._view))
         if self._links is not None:

@@ -33,13 +33,13 @@ from peerd.observe.debug import (
     StreamView,
     WorkView,
 )
+from peerd.observe.flows import traffic_page
 from peerd.observe.http import Answer, HttpServer, Query
 from peerd.observe.mesh import mesh_page
 from peerd.observe.metrics import Metrics
 from peerd.observe.names import names_page
+from peerd.observe.own_traffic import OwnTraffic
 from peerd.observe.page.pages import Pages
-from peerd.observe.prometheus import Prometheus
-from peerd.observe.traffic import Traffic, traffic_page
 from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode
 from peerd.transport.tasks import Slice
@@ -62,7 +62,7 @@ class Views:
     """Serves metrics and debug pages.
 
     *snapshot* is called for each request. *probe* answers `/debug/probe`. *not_ready* returns why peerd does
-    not serve yet, or an empty text. *prometheus* is None if none is configured.
+    not serve yet, or an empty text.
     """
 
     def __init__(
@@ -75,7 +75,7 @@ class Views:
         pages: Pages,
         probe: Callable[[Query], Awaitable[object]],
         not_ready: Callable[[], str],
-        prometheus: Prometheus | None = None,
+        traffic: OwnTraffic,
     ) -> None:
         self._snapshot = snapshot
         self._registry = registry
@@ -87,7 +87,7 @@ class Views:
         self._drawing = asyncio.Lock()
         self._servers: list[HttpServer] = []
         self._metrics = Metrics(snapshot)
-        self._prometheus = prometheus
+        self._traffic = traffic
 
     def debug_type(self, name: str, _argument: str) -> bytes | None:
         """Return the JSON of a debug type, or None for an unknown name."""
@@ -118,8 +118,7 @@ class Views:
     async def close(self) -> None:
         for server in self._servers:
             await server.close()
-        if self._prometheus is not None:
-            await self._prometheus.close()
+        await self._traffic.close()
 
     def _view(self, view: Callable[[Snapshot], object]) -> object:
         return view(self._snapshot())
@@ -131,15 +130,13 @@ class Views:
         return self._snapshot(await stream_views_in_slices(self._registry))
 
     async def _page(self, query: Query) -> Answer:
-        traffic = await self._traffic()
+        traffic = await self._traffic.traffic()
         async with self._drawing:  # build one page at a time, because each may take a second
             return await self._pages.answer(await self._snapshot_in_slices(), query, traffic)
 
-    async def _traffic(self) -> Traffic | None:
-        return None if self._prometheus is None else await self._prometheus.traffic()
-
     async def _traffic_page(self, _query: Query) -> object:
-        return traffic_page(await self._traffic())
+        traffic = await self._traffic.traffic()
+        return await asyncio.to_thread(traffic_page, await self._snapshot_in_slices(), traffic)
 
     async def _names_page(self, query: Query) -> object:
         return await asyncio.to_thread(names_page, self._names, query)
@@ -149,17 +146,6 @@ class Views:
 
     async def _config_dump(self, _query: Query) -> object:
         return await config_dump(self._store)
-
-
-def connect_prometheus(config: ServeConfig) -> Prometheus | None:
-    if not config.prometheus_url:
-        return None
-    return Prometheus(
-        config.prometheus_url,
-        config.cluster_id,
-        token_file=config.prometheus_token_file,
-        ca_file=config.prometheus_ca_file,
-    )
 
 
 def ca_view(counts: Counter[str], bundle: CaBundle) -> CaView:

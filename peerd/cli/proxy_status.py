@@ -45,7 +45,7 @@ FSDS,SGDS,WDS   the client is the control plane of another cluster
     "--all",
     "mesh",
     is_flag=True,
-    help="Also show all clusters of the mesh. This list comes from the first context.",
+    help="Also show all clusters of the mesh, and the traffic between them, as the first context sees them.",
 )
 @click.option("--stale", is_flag=True, help="Show only clients that are stale, failed or not connected.")
 @click.option(
@@ -73,11 +73,13 @@ def proxy_status(
     async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
         clients: list[read.Client] = []
         members: list[dict[str, Any]] = []
+        traffic: dict[str, Any] = {"flows": None, "clusters": []}
         for cluster in clusters:
             with reported(codes):
                 clients += await read.read_clients(cluster)
         with reported(codes):
             members = await read.read_mesh(clusters[0]) if mesh else []
+            traffic = await read.read_traffic(clusters[0]) if mesh else traffic
         if name:
             clients = [client for client in clients if name in {client.name, client.name.partition(".")[0]}]
             if not clients and not codes:
@@ -90,7 +92,10 @@ def proxy_status(
         if stale:
             clients = [client for client in clients if client.failed or client.late]
         if output == "json":
-            for document in (*read.documents(clients), *([{"mesh": members}] if mesh else [])):
+            for document in (
+                *read.documents(clients),
+                *([{"mesh": members, "traffic": traffic}] if mesh else []),
+            ):
                 say_json(document)
             return
         if name:
@@ -101,7 +106,15 @@ def proxy_status(
             say_table(read.rows(clients, verbose=verbosity > 0))
         elif not codes:
             say(f"All {total} clients are up to date." if total else "There are no clients.")
-        if members:
-            say_table([[], *read.mesh_rows(members)])
+        _say_mesh(members, traffic)
 
     run_all(kubeconfig, contexts, work)
+
+
+def _say_mesh(members: list[dict[str, Any]], traffic: dict[str, Any]) -> None:
+    if members:
+        say_table([[], *read.mesh_rows(members)])
+    if traffic["flows"] is not None:
+        say_table([[], *read.flow_rows(traffic["flows"])])
+        for note in read.flow_notes(traffic):
+            say(note)

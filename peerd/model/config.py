@@ -267,14 +267,23 @@ class ServeConfig(Record, frozen=True):
             choices=("open", "token"),
         ),
     ] = "open"
+    count_traffic: Annotated[
+        str,
+        Setting(
+            "",
+            "Whether peerd counts the traffic between this cluster and others, for the page at / and the"
+            " shared view. auto: yes, if prometheus-url is set or the view is shared.",
+            choices=("auto", "on", "off"),
+        ),
+    ] = "auto"
     prometheus_url: Annotated[
         str,
         Setting(
             "URL",
-            "The Prometheus that reads the metrics of ztunnels. If this is set, the page at / shows the"
-            " traffic between this cluster and others.",
+            "The Prometheus that reads the metrics of ztunnels. peerd asks it for the traffic between this"
+            " cluster and others.",
             "http://prometheus.monitoring:9090",
-            default="the page shows no traffic",
+            default="peerd reads the ztunnels itself",
             form=forms.URL,
             may_be_empty=True,
         ),
@@ -399,8 +408,8 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "",
-            "Whether operators of other clusters see this cluster's links, and how many global names and"
-            " problems it has. auto: yes, if linking is automatic.",
+            "Whether operators of other clusters see this cluster's links and traffic totals, and how many"
+            " global names and problems it has. auto: yes, if linking is automatic.",
             choices=("auto", "on", "off"),
         ),
     ] = "auto"
@@ -554,6 +563,11 @@ class ServeConfig(Record, frozen=True):
     def shares_view(self) -> bool:
         """Whether operators of other clusters may see the state of this one."""
         return self.share_view == "on" or (self.share_view == "auto" and self.links_itself)
+
+    @property
+    def counts_traffic(self) -> bool:
+        is_needed = bool(self.prometheus_url) or self.shares_view
+        return self.count_traffic == "on" or (self.count_traffic == "auto" and is_needed)
 
     @property
     def ztunnels(self) -> tuple[str, ...]:

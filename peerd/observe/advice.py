@@ -48,6 +48,10 @@ ADVICE: dict[str, Advice] = {
         "Correct `--prometheus-url`, `--prometheus-token-file` or `--prometheus-ca-file`,"
         " or configure Prometheus to read the metrics of ztunnels."
     ),
+    "ztunnel-metrics": Advice(
+        "If this lasts, let peerd reach port 15020 of the ztunnels, or set `--prometheus-url`."
+        " `--count-traffic=off` ends the counting."
+    ),
     "drift": Advice("Correct the addresses of the Gateway: `peerd multicluster link`.", "drift"),
     "trust": Advice(
         "The status of the link's Gateway says what is missing, or when calls will work.", "trust"

@@ -10,6 +10,7 @@ import msgspec
 from peerd.identity.rotation import Member
 from peerd.model.federation import Neighbour, SharedView, Trust
 from peerd.model.identity import CallerKind
+from peerd.model.traffic import EncodedTotals
 from peerd.observe.debug import Snapshot, listed_domains, time_text
 from peerd.peering.core.members import VIEW_CAPABILITY
 from peerd.peering.core.resources import decode_view
@@ -31,6 +32,7 @@ class MeshCluster(Member, frozen=True):
     """The first peer that has a link to this cluster. It is set only if we have no link ourselves."""
     view: SharedView | None = None
     """The state that the cluster shares; None if it shares nothing."""
+    totals: EncodedTotals | None = None
 
     @property
     def live(self) -> tuple[str, ...]:
@@ -94,6 +96,7 @@ def _linked(peer: PeerSnapshot, *, view: bool) -> MeshCluster:
         peer.cluster or peer.key.name,
         state=peer.status.state.value,
         view=decode_view(counts.view) if shows and counts.view is not None else None,
+        totals=peer.totals,
         unknown_since=None if peer.status.state is PeerState.LIVE else counts.last_heartbeat,
         trust_domain=peer.remote.trust_domain if info is None else info.trust_domain,
         trust=None if info is None else info.trust,

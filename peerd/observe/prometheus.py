@@ -13,8 +13,10 @@ import aiohttp
 
 from peerd import __version__
 from peerd.limits import PROMETHEUS_BYTES, PROMETHEUS_SECONDS, hit
+from peerd.model.clock import Clock
 from peerd.model.printable import printable
-from peerd.observe.traffic import AnswerError, Traffic, query, read_answer
+from peerd.observe.prometheus_query import AnswerError, query, read_answer
+from peerd.observe.traffic import Traffic
 
 _PATIENCE = 1.0  # seconds that a page waits for Prometheus
 _FRESH = 10.0  # seconds for which an answer is cached
@@ -23,9 +25,12 @@ _FRESH = 10.0  # seconds for which an answer is cached
 class Prometheus:
     """Fetches the traffic data of *cluster*. Each request reads the token file and the CA file again."""
 
-    def __init__(self, url: str, cluster: str, *, token_file: str = "", ca_file: str = "") -> None:
+    def __init__(
+        self, url: str, cluster: str, clock: Clock, *, token_file: str = "", ca_file: str = ""
+    ) -> None:
         self._url = f"{url.rstrip('/')}/api/v1/query"
         self._cluster = cluster
+        self._clock = clock
         self._token_file = token_file
         self._ca_file = ca_file
         self._last = Traffic(urlsplit(url).netloc, fault="it has not answered yet")
@@ -33,12 +38,15 @@ class Prometheus:
         self._request: asyncio.Task[None] | None = None
 
     async def traffic(self) -> Traffic:
+        return await self.count(_PATIENCE)
+
+    async def count(self, patience: float | None = None) -> Traffic:
         now = asyncio.get_running_loop().time()
         if self._request is None and now - self._asked_at >= _FRESH:
             self._asked_at = now
             self._request = asyncio.create_task(self._renew())
         if self._request is not None:
-            await asyncio.wait((self._request,), timeout=_PATIENCE)
+            await asyncio.wait((self._request,), timeout=patience)
         return self._last
 
     async def close(self) -> None:
@@ -51,7 +59,7 @@ class Prometheus:
         try:
             body = await self._ask()
             pairs, counted = await asyncio.to_thread(read_answer, body, self._cluster)
-            self._last = Traffic(self._last.server, pairs, counted)
+            self._last = Traffic(self._last.server, pairs, counted, at=self._clock.time())
         except TimeoutError:
             hit(PROMETHEUS_SECONDS)
             fault = f"no answer within {PROMETHEUS_SECONDS.value} s"
@@ -61,7 +69,7 @@ class Prometheus:
             self._request = None
         if fault:
             # Drop the old numbers, because readers would think that they are current.
-            self._last = Traffic(self._last.server, fault=printable(fault[:1000]))
+            self._last = Traffic(self._last.server, fault=printable(fault[:1000]), at=self._clock.time())
 
     async def _ask(self) -> bytes:
         headers = {"Accept": "application/json", "User-Agent": f"peerd/{__version__}"}

@@ -7,6 +7,7 @@ from typing import Any
 
 from peerd.kube.resources import POD, resource_of
 from peerd.model.kube import kinds
+from peerd.model.printable import some
 from peerd.model.record import Record
 from peerd.model.resource import SHORT_NAMES
 from peerd.observe.ztunnels import SERVES_ZTUNNELS
@@ -23,6 +24,7 @@ _LATE_SECONDS = 10.0
 """A client counts as late if it has not answered a push after this many seconds."""
 
 
+_FLOWS = 50  # rows in the table
 _NODES_AT_ONCE = 8
 _REDIRECTION = "ambient.istio.io/redirection"
 
@@ -166,6 +168,42 @@ async def read_mesh(cluster: Cluster) -> list[Tree]:
     replicas = await running_replicas(cluster)
     clusters: list[Tree] = await read_page(cluster, replicas[0], "mesh")
     return clusters
+
+
+async def read_traffic(cluster: Cluster) -> Tree:
+    """Return the flows of the mesh, and the state of each cluster's totals. An older peerd has neither."""
+    replicas = await running_replicas(cluster)
+    page = await read_page(cluster, replicas[0], "traffic")
+    return {"flows": page.get("flows"), "clusters": page.get("clusters", [])}
+
+
+def flow_rows(flows: Sequence[Tree]) -> list[list[str]]:
+    """Return the failing and the largest flows."""
+    table = [
+        ["FROM", "TO", "CONNECTIONS", "FAILED", "BYTES THERE", "BYTES BACK", "OVER", "COUNTED IN", "AGE"]
+    ]
+    for each in sorted(flows, key=lambda each: not each["failed"])[:_FLOWS]:
+        least = ">=" if each["partial"] else ""
+        counts = (each[key] for key in ("opened", "failed", "requested", "answered"))
+        numbers = ("?" if count is None else f"{least}{count:,}" for count in counts)
+        old = age(each["ageSeconds"]) + (" (STALE)" if each["state"] == "stale" else "")
+        table.append(
+            [each["source"], each["destination"], *numbers, age(each["seconds"]), each["countedIn"], old]
+        )
+    return table
+
+
+def flow_notes(traffic: Tree) -> list[str]:
+    """Return what the table of flows lacks."""
+    notes = []
+    if (more := len(traffic["flows"]) - _FLOWS) > 0:
+        notes.append(f"{more:,} more flows are in --output=json.")
+    clusters = traffic["clusters"]
+    if lacking := [each["cluster"] for each in clusters if each["state"] != "current"]:
+        notes.append(f"No current traffic numbers from {some(lacking)}.")
+    if partial := [each["cluster"] for each in clusters if each["partial"] or each["more"]]:
+        notes.append(f"Incomplete traffic numbers from {some(partial)}.")
+    return notes
 
 
 def mesh_rows(clusters: Iterable[Tree]) -> list[list[str]]:

@@ -21,6 +21,7 @@ from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.members import CAPABILITY, VIEW_CAPABILITY
 from peerd.peering.core.messages import HEARTBEAT_METHOD, Hello, PeerProtocolError
 from peerd.peering.core.session import PeerEvent, PeerSession
+from peerd.peering.core.shared_traffic import totals_in
 from peerd.peering.core.subscription import Delivery
 from peerd.peering.core.validation import PeerIsSelfError, check_certificate
 from peerd.peering.peers import PeerEntry, PeerTraffic
@@ -412,16 +413,19 @@ class PeerLink:
             await asyncio.sleep(heartbeats.wait(self._clock.monotonic()))
 
     async def _receive_heartbeats(self, stream: ClientStream, heartbeats: HeartbeatClient) -> None:
+        totals = None
         while (message := await stream.receive()) is not None:
             now = self._clock.monotonic()
             # Use the time when we sent the heartbeat, because the answer may have waited in a buffer while
             # this process was paused.
             round_trip = heartbeats.receive(message, now)
             self._last_alive = self._clock.time() - round_trip
+            totals = totals_in(message, self._last_alive) or totals
             # Count heartbeats only after PeerInfo is accepted. Before that, the answers could come from a
             # different cluster at the peer's address.
             if self._accepted:
                 self._importer.heartbeat(self._key, self._last_alive)
+                self._entry.set_totals(totals)
             # A connection counts as healthy once it has lasted for about one heartbeat interval.
             if not self._first_answer:
                 self._first_answer = now

@@ -7,6 +7,7 @@ from peerd.model.clock import Clock
 from peerd.model.federation import RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
+from peerd.model.traffic import EncodedTotals
 from peerd.peering.core.importer import ImportCounts, Importer
 from peerd.peering.core.session import CONNECTED, PeerEvent, PeerState, PeerStatus, next_status
 from peerd.transport.base import PeerCertificate
@@ -39,6 +40,8 @@ class PeerSnapshot(Record, frozen=True):
     next_attempt: float = 0.0
     refused: PeerCertificate | None = None
     """The certificate of a control plane that answered at the Gateway's address, and that we refused."""
+    totals: EncodedTotals | None = None
+    """The last traffic totals that the peer shared."""
 
     @property
     def connected(self) -> bool:
@@ -57,6 +60,7 @@ class _Row:
         self.attempts = 0
         self.next_attempt = 0.0
         self.refused: PeerCertificate | None = None
+        self.totals: EncodedTotals | None = None
         self.entry: PeerEntry | None = None
 
 
@@ -78,6 +82,10 @@ class PeerEntry:
     def set_refused(self, certificate: PeerCertificate | None) -> None:
         if self._owns_row:
             self._row.refused = certificate
+
+    def set_totals(self, totals: EncodedTotals | None) -> None:
+        if self._owns_row:
+            self._row.totals = totals
 
     def set_attempts(self, attempts: int, next_attempt: float) -> None:
         """*next_attempt* is a wall-clock time; 0 means now."""
@@ -132,6 +140,7 @@ class PeerTable:
         row = self._rows[key]
         row.entry = PeerEntry(row, partial(self.fire, key))
         row.traffic, row.attempts, row.next_attempt, row.refused = PeerTraffic(), 0, 0.0, None
+        row.totals = None
         return row.entry
 
     def detach(self, key: ObjectKey) -> None:
@@ -161,4 +170,5 @@ class PeerTable:
             attempts=row.attempts,
             next_attempt=row.next_attempt,
             refused=row.refused,
+            totals=row.totals,
         )

@@ -14,6 +14,7 @@ from peerd.model.federation import FederatedService, Member, PeerInfo, SharedVie
 from peerd.model.identity import Caller, CallerKind, SpiffeId, parse_spiffe_id
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, DELTA_METHOD, FEDERATED_SERVICE, SEGMENT
+from peerd.model.traffic import EncodedTotals
 from peerd.peering.access import PeerAuthorizer, PeerLocations
 from peerd.peering.chosen import ChosenExports, ChosenView
 from peerd.peering.core.heartbeat import HeartbeatRules
@@ -26,6 +27,7 @@ from peerd.peering.core.messages import (
     encode_heartbeat,
     node_of,
 )
+from peerd.peering.core.shared_traffic import TotalsSender
 from peerd.peering.exports import ExportView, PeerExports
 from peerd.peering.shares import Places
 from peerd.transport.address import host_of
@@ -173,6 +175,7 @@ class PeerService:
         self._exports = PeerExports(epoch, lineage)
         self._chosen = ChosenExports(self._exports)
         self._info: PeerInfo | None = None
+        self._totals: EncodedTotals | None = None
         self._synced = False
         self._draining = False
         self._log_limit = LogLimit()
@@ -212,6 +215,10 @@ class PeerService:
     def commit_view(self, view: SharedView) -> None:
         self._exports.commit_view(view)
         self._wake()
+
+    def commit_totals(self, totals: EncodedTotals) -> None:
+        """Share our traffic totals. Each peer gets them with an answer to a heartbeat."""
+        self._totals = totals
 
     def introduced(self) -> tuple[Member, ...]:
         """Return the connected diallers that link automatically, the earliest first.
@@ -333,7 +340,7 @@ class PeerService:
 
     async def _answer(self, stream: Stream, hello: Hello, certificate: PeerCertificate) -> None:
         key = hello.cluster, hello.instance
-        missed = False
+        missed, sender = False, TotalsSender()
         while True:
             try:
                 async with asyncio.timeout(self.heartbeat_rules.stale_after):
@@ -351,6 +358,8 @@ class PeerService:
                 _check_issuer(session, certificate)
                 session.last_heartbeat = self.clock.time()
                 session.last_alive = self.clock.monotonic()
+                # Only with a data stream, so that exactly the peers that get our view get our totals.
+                answer += sender.addition(self._totals, self.clock.time(), len(self._sessions))
             elif missed:
                 # Without a data stream, do not answer: the peer would believe that its data is current.
                 raise StreamClosed(StatusCode.UNAVAILABLE, "no data stream of this instance is served")

@@ -14,10 +14,13 @@ import yaml
 from peerd.api.peering.v1 import peering_pb2
 from peerd.cli.main import main
 from peerd.model.config import SETTINGS
-from peerd.observe.traffic import Pair, Traffic, traffic_page
+from peerd.model.traffic import Pair
+from peerd.observe.flows import traffic_page
+from peerd.observe.traffic import Traffic
 from peerd.operate.check import catalogue, report
 from tests.promises.samples import RELEASES, paths, promised
 from tests.support.builders import checked_facts as facts
+from tests.support.builders.page_facts import HEALTHY
 
 ROOT = Path(__file__).parents[2]
 CHARTS = ROOT / "manifests" / "charts"
@@ -97,7 +100,7 @@ def test_checks_keep_their_ids_and_their_json():
 
 def test_the_traffic_page_keeps_its_fields():
     traffic = Traffic("http://prometheus", (Pair("east", "west", "source"),), counted=True)
-    assert set(promised("traffic")) <= set(paths(traffic_page(traffic)))
+    assert set(promised("traffic")) <= set(paths(traffic_page(HEALTHY, traffic)))
 
 
 def test_fields_of_the_peering_protocol_keep_their_numbers_and_types():

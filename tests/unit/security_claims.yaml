@@ -223,6 +223,14 @@ peerd never links automatically to an:
   - tests/unit/peering/test_linking.py::test_links_are_limited_and_working_ones_come_first
 With shared views a peer sees:
   - tests/unit/peering/test_shared_view.py::test_broken_links_come_first_and_the_view_is_limited
+The same peers see our traffic:
+  - tests/unit/peering/test_shared_traffic.py::test_only_totals_by_pair_leave_the_cluster
+  - tests/integration/test_shared_traffic.py::test_east_sees_the_calls_from_west_to_north_while_west_shares_its_view
+A peer can report only flows:
+  - tests/unit/peering/test_shared_traffic.py::test_a_peer_is_one_end_of_each_flow_that_it_reports
+  - tests/unit/observe/test_flows.py::test_a_peer_can_neither_hide_nor_invent_failures_that_we_count
+To count traffic, peerd connects only:
+  - tests/unit/observe/test_ztunnel_counters.py::test_only_ready_ztunnels_of_trusted_accounts_are_read
 Our pages show data from other:
   - tests/unit/observe/test_mesh.py::test_the_page_shows_links_of_other_clusters_and_escapes_their_text
 This is not protected. With automatic: says what is not protected

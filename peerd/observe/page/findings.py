@@ -15,6 +15,7 @@ from peerd.model.printable import some
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, AUTHORIZATION, SHORT_NAMES
 from peerd.model.routing import Affected, Effect, Reason
+from peerd.model.traffic import UNKNOWN, Pair
 from peerd.observe.debug import (
     CertificatesView,
     CertificateView,
@@ -23,8 +24,9 @@ from peerd.observe.debug import (
     StreamView,
     sync_status,
 )
+from peerd.observe.flows import Flow, State
 from peerd.observe.mesh import MeshCluster
-from peerd.observe.traffic import MINUTES, UNKNOWN, Pair, Traffic
+from peerd.observe.traffic import Traffic
 from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
@@ -234,15 +236,26 @@ def member(cluster: MeshCluster) -> Finding:
 # -- traffic ---------------------------------------------------------------------------------------------
 
 
+def flow(traffic: Flow) -> Finding:
+    """What another cluster reports is at most a warning here, like its broken links."""
+    counts, report = traffic
+    if report.state is State.STALE:
+        return Finding(Level.UNKNOWN, "stale", f"these are the last numbers of {report.cluster}")
+    finding = pair(counts)
+    if report.is_own or finding.level > Level.WARNING:
+        return finding
+    return Finding(Level.WARNING, finding.word, f"the page of {report.cluster} has the reasons")
+
+
 def pair(counts: Pair) -> Finding:
     if counts.opened is None or counts.failed is None:
         return Finding(Level.UNKNOWN, "unknown", "not all of its numbers are known")
     if not counts.opened and not counts.failed:
-        text = f"no new connection in the last {MINUTES} minutes"
+        text = "no new connection"
         if counts.requested or counts.answered:
             return Finding(Level.GOOD, "works", f"{text}, but older connections are in use")
         return Finding(Level.NONE, "idle", text)
-    share = counts.failed / max(counts.opened, counts.failed)
+    share = counts.failing
     reasons = ", ".join(f"{number:,} {reason}" for reason, number in counts.reasons.items())
     if share < _MANY:
         return Finding(Level.GOOD, "works", reasons)
@@ -254,7 +267,11 @@ def pair(counts: Pair) -> Finding:
 
 
 def traffic(answer: Traffic) -> Finding | None:
-    """Return why there is no traffic data, or None if there is data."""
+    """Return why our own numbers are missing or incomplete, or None if they are complete."""
+    if answer.gap:
+        return Finding(Level.UNKNOWN, "incomplete", f"not counted: {answer.gap}", "ztunnel-metrics")
+    if answer.fault and not answer.server:
+        return Finding(Level.UNKNOWN, "unknown", answer.fault, "ztunnel-metrics")
     if answer.fault:
         return Finding(Level.UNKNOWN, "unknown", f"Prometheus {answer.server}: {answer.fault}", "prometheus")
     if not answer.counted:

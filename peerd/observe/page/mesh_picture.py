@@ -84,28 +84,33 @@ def group(sites: Sequence[Site]) -> tuple[Site, ...]:
     )
 
 
-def _line(start: _Point, end: _Point, level: Level) -> Markup:
+def _bend(start: _Point, end: _Point) -> _Point:
     """A link to the middle site is straight. A link between two outer sites is an arc."""
-    bend = ((start[0] + end[0]) / 2, (start[1] + end[1]) / 2)
-    if _MIDDLE not in (start, end):
-        away = (bend[0] - _MIDDLE[0], bend[1] - _MIDDLE[1])
-        if hypot(*away) < 1:
-            away = (end[1] - start[1], start[0] - end[0])
-        scale = _HEIGHT / 2 / hypot(*away)
-        bend = (_MIDDLE[0] + away[0] * scale, _MIDDLE[1] + away[1] * scale)
+    half = ((start[0] + end[0]) / 2, (start[1] + end[1]) / 2)
+    if _MIDDLE in (start, end):
+        return half
+    away = (half[0] - _MIDDLE[0], half[1] - _MIDDLE[1])
+    if hypot(*away) < 1:
+        away = (end[1] - start[1], start[0] - end[0])
+    scale = _HEIGHT / 2 / hypot(*away)
+    return _MIDDLE[0] + away[0] * scale, _MIDDLE[1] + away[1] * scale
+
+
+def _line(start: _Point, end: _Point, level: Level) -> Markup:
+    bend = _bend(start, end)
     points = " ".join(f"{x:.0f},{y:.0f}" for x, y in (bend, end))
     return element("path", d=f"M{start[0]:.0f},{start[1]:.0f} Q{points}", class_=f"link {level.name.lower()}")
 
 
 def _number(start: _Point, end: _Point, link: Link) -> Markup:
-    count = link.connections or 0
+    count, bend = link.connections or 0, _bend(start, end)
     rounded = float(f"{count:.3g}")
     unit = next((each for each in ((1e9, "G"), (1e6, "M"), (1e3, "k")) if rounded >= each[0]), (1, ""))
     return element(
         "text",
         f"{rounded / unit[0]:g}{unit[1]}" if unit[1] else str(count),
-        x=f"{(start[0] + end[0]) / 2:.0f}",
-        y=f"{(start[1] + end[1]) / 2 + 5:.0f}",
+        x=f"{(start[0] + 2 * bend[0] + end[0]) / 4:.0f}",
+        y=f"{(start[1] + 2 * bend[1] + end[1]) / 4 + 5:.0f}",
         class_=f"number {link.traffic.name.lower()}",
     )
 

@@ -5,6 +5,7 @@ from itertools import chain
 
 from peerd import __version__
 from peerd.observe.debug import Snapshot
+from peerd.observe.flows import Flow, State, mesh_traffic
 from peerd.observe.mesh import MeshCluster, mesh
 from peerd.observe.page import findings, tables
 from peerd.observe.page.change_list import CHANGES_TITLE, draw_changes
@@ -13,9 +14,11 @@ from peerd.observe.page.frame import Facts, document
 from peerd.observe.page.markup import Content, Markup, element, join, name
 from peerd.observe.page.mesh_picture import Link, Site, draw_mesh, group
 from peerd.observe.page.table import Choice, Table, age, badges, draw, fact_list, reasons
+from peerd.observe.page.traffic_table import traffic_table
 from peerd.observe.traffic import MINUTES, Traffic
 from peerd.peering.core.session import PeerState
 
+_FEW = 3  # with more peers, the links between them and their numbers would cover the picture
 _OPENINGS = {
     Level.ERROR: "Something is wrong with ",
     Level.WARNING: "It works, but look at ",
@@ -26,17 +29,19 @@ _OPENINGS = {
 def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
     """Return the view as UTF-8. Call this function in a thread: 20,000 global names take half a second.
 
-    *traffic* is None if no Prometheus is configured.
+    *traffic* is None if this cluster does not count.
     """
     snapshot = facts.snapshot
     clusters = mesh(snapshot)
     is_shared = any(each.view for each in clusters[1:])
     mesh_table = [tables.mesh_table(clusters, snapshot.taken_at)] if is_shared else []
+    counted = mesh_traffic(traffic, clusters, snapshot.taken_at)
+    is_counted = any(each.state is not State.MISSING for each in counted.reports)
     shown = (
         tables.peers(snapshot, choice),
         tables.global_names(snapshot, facts.names, choice),
         tables.clients(snapshot, facts.missing),
-        *(() if traffic is None else (tables.traffic(traffic),)),
+        *([traffic_table(counted, traffic, snapshot.taken_at)] if is_counted else []),
         *mesh_table,
         tables.problems(snapshot, snapshot.diagnostics),
     )
@@ -47,7 +52,7 @@ def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
         ("Cluster", snapshot.cluster),
         _summary(own, shown),
         _tools(choice, shown),
-        _cluster(snapshot, own, _picture(snapshot, clusters, traffic)),
+        _cluster(snapshot, own, _picture(snapshot, clusters, counted.flows)),
         draw_changes(facts.changes, snapshot.taken_at, choice),
         *(draw(table, choice) for table in shown),
     )
@@ -125,7 +130,7 @@ def _cluster(snapshot: Snapshot, own: Iterable[tuple[str, Finding]], picture: Ma
     )
 
 
-def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], traffic: Traffic | None) -> Markup:
+def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], flows: Iterable[Flow]) -> Markup:
     own = Site("", snapshot.cluster, findings.readiness(snapshot))
     sites = [
         Site(
@@ -140,28 +145,43 @@ def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], traffic: Traff
         Site(f"/{each.cluster}", each.cluster, findings.member(each)) for each in clusters if each.known_by
     ]
     around = group(sites)
-    numbers = _connections(snapshot.cluster, traffic)
-    links = [
-        Link(own.id, site.id, site.finding.level, *numbers.get(site.label, ()))
-        for site in around
-        if not site.id.startswith("/")
-    ]
-    drawn = draw_mesh(own, around, [*links, *_links_of_others(around, clusters)])
+    links = [Link(own.id, site.id, site.finding.level) for site in around if not site.id.startswith("/")]
+    others = list(_links_of_others(around, clusters))
+    if len(around) <= _FEW:
+        links = _with_connections([*links, *others], (own, *around), flows)
+    else:
+        links = _with_connections(links, (own, *around), flows)
+        peers = {link.end for link in links}
+        links += (each for each in others if each.level is not Level.GOOD or {each.start, each.end} - peers)
+    drawn = draw_mesh(own, around, links)
     if not any(link.connections is not None for link in links):
         return element("figure", drawn)
     text = f"Numbers: new connections in the last {MINUTES} minutes, in both directions"
     return element("figure", drawn, element("figcaption", text))
 
 
-def _connections(own: str, traffic: Traffic | None) -> dict[str, tuple[int, Level]]:
-    """For each remote cluster, return the number of new connections and the state of the worse direction."""
-    by_cluster: dict[str, tuple[int, Level]] = {}
-    for pair in () if traffic is None else traffic.pairs:
-        other = pair.destination if pair.source == own else pair.source
-        count, level = by_cluster.get(other, (0, Level.NONE))
-        if pair.opened is not None:
-            by_cluster[other] = count + pair.opened, min(level, findings.pair(pair).level)
-    return by_cluster
+def _with_connections(links: Iterable[Link], sites: Iterable[Site], flows: Iterable[Flow]) -> list[Link]:
+    """Give each link its current number of new connections, and the state of the worse direction."""
+    ids = {site.label: site.id for site in sites}
+    by_ends: dict[frozenset[str], list[Flow]] = {}
+    for flow in flows:
+        if flow.pair.source in ids and flow.pair.destination in ids:
+            by_ends.setdefault(frozenset((ids[flow.pair.source], ids[flow.pair.destination])), []).append(
+                flow
+            )
+
+    def numbered(link: Link) -> Link:
+        both = by_ends.get(frozenset((link.start, link.end)), [])
+        counts = [
+            each.pair.opened
+            for each in both
+            if each.pair.opened is not None and each.report.state is State.CURRENT
+        ]
+        if not counts:
+            return link
+        return link._replace(connections=sum(counts), traffic=min(findings.flow(each).level for each in both))
+
+    return list(map(numbered, links))
 
 
 def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> Iterator[Link]:

@@ -61,7 +61,8 @@ figure{margin:0}
 svg{display:block;width:100%;max-width:31rem;margin:auto}
 svg text{text-anchor:middle;font-size:15px;fill:var(--text);unicode-bidi:plaintext}
 svg .label{font-weight:600}svg .word{font-size:14px;fill:currentColor}
-svg .number{font-size:13px;fill:currentColor;stroke:var(--card);stroke-width:5;paint-order:stroke}
+svg .number{font-size:13px;fill:currentColor;stroke:var(--card);stroke-width:12;
+stroke-linejoin:round;paint-order:stroke}
 figcaption{color:var(--soft);font-size:.9rem;text-align:center}
 .site rect{fill:var(--card);stroke:currentColor;stroke-width:2}
 .link{fill:none;stroke:currentColor;stroke-width:3}
@@ -74,12 +75,14 @@ tbody th,td{overflow:clip}
 tbody th{font-weight:600;width:25%}
 td{min-width:5.2rem}td[data-label=Address]{min-width:9.7rem}
 td:last-child{width:32%}
-time,.badge{white-space:nowrap}
+#traffic thead th{white-space:normal;overflow-wrap:normal;vertical-align:bottom}
+#traffic td{min-width:0;overflow-wrap:break-word}
+time,.badge,td[data-label^=Bytes]{white-space:nowrap}
 details{margin-top:.15rem}summary{color:var(--accent);cursor:pointer}
 details p{border-left:3px solid var(--line);padding-left:.7rem;margin:.4rem 0}
 .clusters{display:flex;flex-wrap:wrap;gap:.2rem .9rem;list-style:none;margin:0;padding:0}
 .count{font-size:.9rem;font-weight:600;margin-left:.7rem;white-space:nowrap}
-.note,footer{color:var(--soft)}
+.note,footer{color:var(--soft)}.note+table{margin-top:.9rem}
 .pager{display:flex;flex-wrap:wrap;gap:.5rem 1.2rem;padding-top:.8rem;border-top:1px solid var(--line)}
 footer{padding-bottom:2rem;font-size:.9rem}
 @media (max-width:52rem){

@@ -55,6 +55,8 @@ class Table:
     show: Callable[[Any], Shown]
     empty: str
     """The text to show if there are no rows."""
+    note: str = ""
+    """A text above the rows."""
 
     @property
     def levels(self) -> Counter[Level]:
@@ -163,7 +165,7 @@ def draw(table: Table, choice: Choice) -> Markup:
     pages = max(1, -(-len(rows) // size))
     page = choice.page(table.id, pages)
     shown = rows[(page - 1) * size : page * size]
-    content: list[Content] = []
+    content: list[Content] = [element("p", table.note, class_="note")] if table.note else []
     if shown:
         content.append(_table(table, shown))
     else:

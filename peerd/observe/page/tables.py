@@ -1,4 +1,4 @@
-"""The tables: peers, traffic, global names, clients, the mesh, problems in objects."""
+"""The tables: peers, global names, clients, the mesh, problems in objects."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -15,8 +15,7 @@ from peerd.observe.mesh import MeshCluster
 from peerd.observe.page import findings
 from peerd.observe.page.findings import Finding, Level
 from peerd.observe.page.markup import Content, element, join, name
-from peerd.observe.page.table import Choice, Row, Shown, Table, age, size
-from peerd.observe.traffic import MINUTES, UNKNOWN, Pair, Traffic
+from peerd.observe.page.table import Choice, Row, Shown, Table, age
 from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.peers import PeerSnapshot
 
@@ -75,35 +74,6 @@ def refused(peer: PeerSnapshot) -> Table:
         lambda each: Shown(each[0], "", (Finding(Level.WARNING, "refused", each[1]),), ()),
         "All that it exports is imported.",
     )
-
-
-def traffic(answer: Traffic) -> Table:
-    unknown = findings.traffic(answer)
-    columns = ("From and to", f"New connections in {MINUTES} min", "Failed", "Bytes there", "Bytes back")
-    rows = [
-        Row(findings.pair(each).level, f"{each.source} {each.destination}", each) for each in answer.pairs
-    ]
-    return Table(
-        "traffic",
-        "Traffic between clusters",
-        "cluster pair",
-        columns,
-        rows if unknown is None else [Row(unknown.level, "", unknown)],
-        _pair,
-        "The ztunnels of this cluster have counted no connection from or to another cluster.",
-    )
-
-
-def _pair(pair: Pair | Finding) -> Shown:
-    if isinstance(pair, Finding):
-        return Shown("All clusters", "", (pair,), ("?", "?", "?", "?"))
-    names = ("an unknown cluster" if each == UNKNOWN else each for each in (pair.source, pair.destination))
-    side = {"source": "callers", "destination": "the called Pods"}.get(pair.counted_by, pair.counted_by)
-    cells = (
-        *("?" if count is None else f"{count:,}" for count in (pair.opened, pair.failed)),
-        *("?" if count is None else size(count) for count in (pair.requested, pair.answered)),
-    )
-    return Shown(" to ".join(names), f"counted by the ztunnels of {side}", (findings.pair(pair),), cells)
 
 
 def global_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: str = "") -> Table:

@@ -9,12 +9,12 @@ import pytest
 from peerd.model.federation import PeerInfo
 from peerd.model.resource import ADDRESS, DEBUG
 from peerd.model.routing import Reason
+from peerd.model.traffic import Pair
 from peerd.observe.advice import ADVICE, PAGE
 from peerd.observe.debug import CertificatesView, PublishingView
 from peerd.observe.mesh import mesh
 from peerd.observe.page import findings
 from peerd.observe.page.findings import Level
-from peerd.observe.traffic import Pair
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import TypeView

@@ -10,14 +10,15 @@ import pytest
 
 from peerd import limits
 from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.traffic import Pair
 from peerd.observe.page import frame, page, tables
 from peerd.observe.page.frame import Facts
 from peerd.observe.page.style import CSS
 from peerd.observe.page.table import Choice, size
-from peerd.observe.traffic import Pair, Traffic
+from peerd.observe.traffic import Traffic
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
-from tests.support.builders.page_facts import DAY, HEALTHY, NAMES, Names, name, peer, snapshot, stream
+from tests.support.builders.page_facts import DAY, HEALTHY, NAMES, NOW, Names, name, peer, snapshot, stream
 from tests.support.oracles.html_page import read_page
 
 REFUSED = peer("south", PeerState.REFUSED, "the certificate has expired")
@@ -100,15 +101,13 @@ def test_traffic_is_a_table_and_numbers_in_the_picture():
         Pair("east", "unknown", "source", 40, 40, 0, 0, {"CONNECT": 40}),
         Pair("west", "east", "destination", 100, 9, 5, None, {"DENY": 9}),
     )
-    document = show(traffic=Traffic("prometheus:9090", pairs=pairs, counted=True))
+    document = show(traffic=Traffic("prometheus:9090", pairs=pairs, counted=True, at=NOW - 9))
     summary = document.find(class_="summary error").text
     assert summary == "Something is wrong with 1 of 3 cluster pairs."
     text = document.find(id="traffic").text
-    assert "east to an unknown cluster counted by the ztunnels of callers ✕ 100% fail 40 40 0 B 0 B" in text
-    assert (
-        "west to east counted by the ztunnels of the called Pods ! 9% fail 100 9 5 B ? failed: 9 DENY" in text
-    )
-    assert "east to west counted by the ztunnels of callers ✓ works 1,900 0 2.0 kB 1.5 MB" in text
+    assert "east to an unknown cluster counted in east ✕ 100% fail 40 40 0 B 0 B" in text
+    assert "west to east counted in east ! 9% fail 100 9 5 B ? 9 s failed: 9 DENY" in text
+    assert "east to west counted in east ✓ works 1,900 0 2.0 kB 1.5 MB" in text
     assert document.find(class_="number warning").text == "2k"
 
 
@@ -125,7 +124,7 @@ def test_traffic_is_a_table_and_numbers_in_the_picture():
 )
 def test_a_count_is_rounded_before_its_unit_is_chosen(count, text):
     pairs = (Pair("east", "west", "source", count, 0, 0, 0),)
-    document = show(traffic=Traffic("prometheus:9090", pairs=pairs, counted=True))
+    document = show(traffic=Traffic("prometheus:9090", pairs=pairs, counted=True, at=NOW - 9))
     assert document.find(class_="number good").text == text
 
 
@@ -136,9 +135,13 @@ def test_a_size_is_rounded_before_its_unit_is_chosen():
 def test_old_connections_in_use_are_not_idle():
     """Connections to a database stay open for days."""
     pairs = (Pair("east", "north", "source", 0, 0, 0, 0), Pair("east", "west", "source", 0, 0, 5, 0))
-    text = show(traffic=Traffic("prometheus:9090", pairs=pairs, counted=True)).find(id="traffic").text
-    assert "east to north counted by the ztunnels of callers – idle" in text
-    assert "east to west counted by the ztunnels of callers ✓ works 0 0 5 B 0 B no new connection" in text
+    text = (
+        show(traffic=Traffic("prometheus:9090", pairs=pairs, counted=True, at=NOW - 9))
+        .find(id="traffic")
+        .text
+    )
+    assert "east to north counted in east – idle" in text
+    assert "east to west counted in east ✓ works 0 0 5 B 0 B 9 s no new connection" in text
 
 
 @pytest.mark.parametrize(
@@ -153,7 +156,7 @@ def test_traffic_that_is_not_known_is_unknown(traffic, reason):
     document = show(traffic=traffic)
     assert document.find(class_="summary unknown").text == "Not known yet: 1 of 1 cluster pair."
     text = document.find(id="traffic").text
-    assert "All clusters ? unknown ? ? ? ?" in text
+    assert "From and to east ? unknown ? ? ? ?" in text
     assert reason in text
 
 
@@ -224,7 +227,7 @@ HOSTILE = snapshot(
     "traffic",
     [
         Traffic(EVIL, fault=EVIL),
-        Traffic("", pairs=(Pair(EVIL, "east", EVIL, 9, 9, 9, 9, {EVIL: 9}),), counted=True),
+        Traffic("", pairs=(Pair(EVIL, "east", EVIL, 9, 9, 9, 9, {EVIL: 9}),), counted=True, at=NOW - 9),
     ],
     ids=["fault", "pair"],
 )

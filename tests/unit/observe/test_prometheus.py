@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
+from peerd.app.parts import SystemClock
 from peerd.observe import prometheus
 from peerd.observe.prometheus import Prometheus
 from tests.support.apiserver import keys
@@ -27,7 +28,7 @@ async def first_answer(client):
 
 
 async def ask(url, **files):
-    client = Prometheus(url, "east", **files)
+    client = Prometheus(url, "east", SystemClock(), **files)
     try:
         return await first_answer(client)
     finally:
@@ -43,7 +44,7 @@ async def test_an_answer_is_used_again_for_a_while(monkeypatch):
         return web.Response(body=RECORDED)
 
     async with server(answer) as url:
-        client = Prometheus(f"{url}/base/", "east")
+        client = Prometheus(f"{url}/base/", "east", SystemClock())
         first = await first_answer(client)
         assert await client.traffic() is first
         await client.close()

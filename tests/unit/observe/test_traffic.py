@@ -9,7 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from peerd.observe.traffic import AnswerError, Pair, Traffic, query, read_answer, traffic_page
+from peerd.model.traffic import Pair
+from peerd.observe.flows import traffic_page
+from peerd.observe.prometheus_query import AnswerError, query, read_answer
+from peerd.observe.traffic import Traffic
+from tests.support.builders.page_facts import HEALTHY
 
 RECORDED = Path(__file__).with_name("prometheus-traffic.json").read_bytes()
 
@@ -78,7 +82,7 @@ def test_the_name_of_the_cluster_cannot_change_the_query():
 
 
 def test_the_json_page_has_null_for_unknown_values():
-    assert traffic_page(None)["pairs"] is None
-    assert traffic_page(Traffic("p:9090", fault="refused"))["pairs"] is None
-    known = traffic_page(Traffic("p:9090", pairs=(Pair("east", "west", "source", 1),), counted=True))
+    assert traffic_page(HEALTHY, None)["pairs"] is None
+    assert traffic_page(HEALTHY, Traffic("p:9090", fault="refused"))["pairs"] is None
+    known = traffic_page(HEALTHY, Traffic("p:9090", pairs=(Pair("east", "west", "source", 1),), counted=True))
     assert known["pairs"][0]["failed"] is None

@@ -277,7 +277,39 @@ class Sync(_message.Message):
     def __init__(self, state: _Optional[_Union[Sync.State, str]] = ..., digest: _Optional[str] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ("sequence",)
+    __slots__ = ("sequence", "traffic", "traffic_age")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    TRAFFIC_FIELD_NUMBER: _ClassVar[int]
+    TRAFFIC_AGE_FIELD_NUMBER: _ClassVar[int]
     sequence: int
-    def __init__(self, sequence: _Optional[int] = ...) -> None: ...
+    traffic: bytes
+    traffic_age: int
+    def __init__(self, sequence: _Optional[int] = ..., traffic: _Optional[bytes] = ..., traffic_age: _Optional[int] = ...) -> None: ...
+
+class Traffic(_message.Message):
+    __slots__ = ("seconds", "partial", "flows", "more")
+    SECONDS_FIELD_NUMBER: _ClassVar[int]
+    PARTIAL_FIELD_NUMBER: _ClassVar[int]
+    FLOWS_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    seconds: int
+    partial: bool
+    flows: _containers.RepeatedCompositeFieldContainer[Flow]
+    more: int
+    def __init__(self, seconds: _Optional[int] = ..., partial: _Optional[bool] = ..., flows: _Optional[_Iterable[_Union[Flow, _Mapping]]] = ..., more: _Optional[int] = ...) -> None: ...
+
+class Flow(_message.Message):
+    __slots__ = ("cluster", "inbound", "opened", "failed", "requested", "answered")
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    INBOUND_FIELD_NUMBER: _ClassVar[int]
+    OPENED_FIELD_NUMBER: _ClassVar[int]
+    FAILED_FIELD_NUMBER: _ClassVar[int]
+    REQUESTED_FIELD_NUMBER: _ClassVar[int]
+    ANSWERED_FIELD_NUMBER: _ClassVar[int]
+    cluster: str
+    inbound: bool
+    opened: int
+    failed: int
+    requested: int
+    answered: int
+    def __init__(self, cluster: _Optional[str] = ..., inbound: _Optional[bool] = ..., opened: _Optional[int] = ..., failed: _Optional[int] = ..., requested: _Optional[int] = ..., answered: _Optional[int] = ...) -> None: ...
