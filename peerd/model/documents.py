@@ -96,14 +96,17 @@ def write_yaml(documents: Iterable[Any], *, marked: bool = True) -> str:
 
 
 class _Dumper(yaml.SafeDumper):
-    """A dumper that also quotes strings such as 12e5, 0o7 and y, which Go reads as numbers or booleans."""
+    """A dumper that also quotes strings such as 12e5, 089 and y, which Go reads as numbers or booleans."""
 
     def represent_text(self, text: str) -> yaml.Node:
-        return self.represent_scalar(_STRING, text, style="'" if _LOOKS_OTHER.fullmatch(text) else None)
+        looks_other = _LOOKS_OTHER.fullmatch(text.replace("_", ""))
+        return self.represent_scalar(_STRING, text, style="'" if looks_other else None)
 
 
 _Dumper.add_representer(str, _Dumper.represent_text)
-_LOOKS_OTHER = re.compile(r"[-+]?[0-9][0-9._]*[eE][-+]?[0-9]+|[-+]?0o[0-7_]+|[yYnN]", re.ASCII)
+_LOOKS_OTHER = re.compile(
+    r"[-+]?((\.\d+|\d+(\.\d*)?)(e[-+]?\d+)?|0x[\da-f]+|0o[0-7]+|0b[01]+)|[yn]", re.ASCII | re.IGNORECASE
+)
 
 _HINTS = (
     (re.compile(r"[ ]*\t"), "is indented with a tab; use spaces"),

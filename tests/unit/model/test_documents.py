@@ -82,8 +82,12 @@ def test_merged_fields_are_not_duplicates():
 
 
 @pytest.mark.parametrize(
-    "text", ["12e5", "1E+3", "0o17", "y", "N", "1_000", "012", "yes", "1.30", "~", "a: b"]
-)
+    "text",
+    [
+        "12e5", "1E+3", "0o17", "y", "N", "1_000", "012", "yes", "1.30", "~", "a: b",
+        "09162314", "-08", "0_9", "0X1F", "0O17", "0B1", ".5e3", "-.5", "1e1_0",
+    ],
+)  # fmt: skip
 def test_strings_are_written_so_that_go_parses_them_as_strings(text):
     """Some words are strings in Python's parser, but numbers or booleans in Go's parsers.
 
