@@ -154,7 +154,7 @@ LOCK = $$tools/bin/uv pip compile --quiet --universal --python-version 3.11 --ge
 	--custom-compile-command "make lock"
 lock:  ## write the versions and hashes that the image installs
 	tools=$$(mktemp -d) && trap 'rm -rf $$tools' EXIT && $(PYTHON) -m venv $$tools && $$tools/bin/pip install --quiet uv==0.13.15 && \
-	$(LOCK) pyproject.toml --constraint requirements.txt --output-file image/requirements.txt && \
+	$(LOCK) pyproject.toml --extra aws --constraint requirements.txt --output-file image/requirements.txt && \
 	echo setuptools | $(LOCK) - --output-file image/build-requirements.txt
 
 release:  ## build wheel, sdist, charts, the list of dependencies and checksums into dist/ (docs/releasing.md)

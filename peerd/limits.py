@@ -71,6 +71,16 @@ WORKLOAD_FIELDS = Limit("workload_fields", 4_096, "groups of fields",
 SOURCE_FILE_BYTES = Limit("source_file_bytes", 64 * _MIB, "bytes",
     "The file is refused; its last good objects stay.",
     "A manifest is parsed in memory. Larger files are a mistake, or belong in an API server.")
+INVENTORY_ENTRIES = Limit("inventory_entries", 10_000, "objects",
+    "The answer is refused; the inventory's entries stay as they are.",
+    "Counts the objects of one inventory in `--inventories`. Each becomes an object in the API server.")
+INVENTORY_PROBLEMS = Limit("inventory_problems", 100, "problems",
+    "Further problems of the inventory are only counted.",
+    "One wrong tag in a launch template is a problem of every instance.")
+AWS_PAGES = Limit("aws_pages", 500, "pages",
+    "The answer is refused; the inventory's entries stay as they are.",
+    "A page has up to 1,000 instances or 100 tasks. The list of an ECS cluster also has the tasks that the"
+    " inventory's tags do not choose.")
 SOURCE_ALIASES = Limit("source_aliases", 10, "values per byte",
     "The file is refused; its last good objects stay.",
     "A few hundred bytes of YAML aliases can become billions of values. Normal files have less than one"

@@ -22,6 +22,7 @@ from peerd.transport.tls import TlsSource
 
 if TYPE_CHECKING:  # `peerd gateway` uses this module, and needs no client of the API server
     from peerd.app.kube import Kube
+    from peerd.inventories.choose import Inventory
 
 
 class Network(Protocol):
@@ -78,3 +79,4 @@ class Parts:
     kube: "Kube | None" = None
     """The API server, if the objects come from one."""
     disk: Disk = field(default_factory=Disk)
+    inventories: "tuple[Inventory, ...]" = ()

@@ -11,6 +11,7 @@ from peerd.app.automatic_links import AutomaticLinks
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
 from peerd.app.intake import Intake, LineageCheck
+from peerd.app.inventories import build_inventories
 from peerd.app.listeners import Listeners, check_clash
 from peerd.app.own_cluster import OwnCluster
 from peerd.app.parts import Parts
@@ -110,6 +111,14 @@ class Peerd:
         )
         self.problems = Problems(None if publishing is None else publishing.problem)
         self.objects = Intake(self.problems)
+        self._inventories, self._source = build_inventories(
+            config,
+            parts,
+            own_cluster,
+            problems=self.problems,
+            owner=self._world.own_addresses.owner,
+            table=lambda: self._table(state / "inventories"),
+        )
 
         self._history = History(parts.clock, config.cluster_id, self._world.served_names)
         self.registry = ConnectionRegistry()
@@ -263,7 +272,7 @@ class Peerd:
         self.pipeline.submit(self.federation.restore())
         self._run(self.pipeline.run())
         self._follow_objects()
-        self._run(self._parts.source.run(self.objects))
+        self._run(self._source.run(self.objects))
         self._run(self.identity.follow_ca(self._ca_changed))
         if self._own_cluster is not None:
             self._run(self._own_cluster.run())
@@ -358,6 +367,7 @@ class Peerd:
             self.identity.other_roots.apply,
             self.identity.domains.apply,
             self.gateways.revocations.apply,
+            self._inventories.apply,
         ]
         if self._parts.kube is not None:
             followers.append(LineageCheck(self.problems, self._config.system_namespace, self.lineage))
@@ -442,6 +452,8 @@ class Peerd:
         self._run(self._follow_certificates())
         if self._snapshots is not None:
             self._run(self._snapshots.run())
+        if self._parts.inventories:
+            self._run(self._inventories.run())
         if self._own_cluster is not None:
             self._run(self._own_cluster.clean_up(self.federation, self.problems))
             self._own_cluster.publishing.settle()
@@ -566,6 +578,7 @@ class Peerd:
             ca=None if ca is None else ca_view(certificates, ca.bundle),
             publishing=None if own_cluster is None else own_cluster.publishing.view(),
             istiod=None if own_cluster is None else own_cluster.flags,
+            inventories=self._inventories.views(),
             withheld=self.ads.withheld(),
             withheld_for=self._awaited_peers.peers,
             accepted_peers=self.federation.accepted_identities(),

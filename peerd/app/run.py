@@ -17,6 +17,7 @@ from peerd.app.kube import connect
 from peerd.app.listeners import check_addresses
 from peerd.app.parts import Parts, SystemClock
 from peerd.app.peerd import Peerd
+from peerd.inventories.choose import choose_inventories
 from peerd.model.config import ServeConfig
 from peerd.sources.choose import choose
 
@@ -74,11 +75,12 @@ async def _serve(config: ServeConfig) -> int:
 
 
 async def _parts(config: ServeConfig) -> Parts:
+    inventories = choose_inventories(config)
     if not config.source.startswith("kube"):
-        return Parts(choose(config.source))
+        return Parts(choose(config.source), inventories=inventories)
     random, clock = SystemRandom(), SystemClock()
     kube = await connect(config, clock, random)
-    return Parts(kube.source(config, random), clock, random, kube=kube)
+    return Parts(kube.source(config, random), clock, random, kube=kube, inventories=inventories)
 
 
 async def _unless_stopped(

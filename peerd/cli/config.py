@@ -18,7 +18,7 @@ from peerd.model.config import SETTINGS, ServeConfig, Setting
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.forms import ConfigError
 from peerd.model.urls import without_secrets
-from peerd.sources.choose import choose
+from peerd.sources.choose import choose, is_several
 from peerd.transport.address import check_target, split_address
 
 _BY_NAME = {setting.name: setting for setting in SETTINGS}
@@ -180,7 +180,7 @@ def _read_seconds(setting: Setting, text: str, origin: str) -> int:
 
 def _check_source(config: ServeConfig) -> None:
     scheme, colon, path = config.source.partition(":")
-    if scheme == "kube" and bool(colon) == bool(path) and "://" not in path:
+    if scheme == "kube" and bool(colon) == bool(path) and "://" not in path and not is_several(path):
         return
     choose(config.source)
 

@@ -53,8 +53,8 @@ class ServeConfig(Record, frozen=True):
             "kube[:PATH]|dir:PATH|URL|plugin:NAME[:TEXT]",
             "Where the objects of the cluster come from. kube: the API server of the cluster that peerd runs"
             " in. kube:PATH: the API server of a kubeconfig. dir:PATH: a directory of manifests. URL: an HTTP"
-            " endpoint. plugin:NAME: an installed plug-in. Separate several sources with commas;"
-            " kube cannot be combined with others.",
+            " endpoint. plugin:NAME: an installed plug-in. Separate several sources with commas."
+            " To add others to kube, use inventories.",
             "dir:./manifests",
         ),
     ]
@@ -67,6 +67,17 @@ class ServeConfig(Record, frozen=True):
             form=forms.PATH,
         ),
     ]
+    inventories: Annotated[
+        str,
+        Setting(
+            "FILE",
+            "A YAML file that lists inventories, such as EC2, ECS or a plug-in. Each adds workloads to the"
+            " namespaces that the file gives it.",
+            "./inventories.yaml",
+            default="none",
+            form=forms.PATH,
+        ),
+    ] = ""
     mode: Annotated[
         str,
         Setting(

@@ -7,6 +7,12 @@ from peerd.model.record import Record
 SNAPSHOT_FIELD = "(snapshot of imports)"
 """The `field` of every problem with the snapshot of imports."""
 
+INVENTORY_PLACE = "inventory "
+"""The `where` of every problem of an inventory is this text and the inventory's name."""
+
+INVENTORY_FIELD = "(inventory)"
+"""The `field` of a problem that concerns a whole inventory."""
+
 OWN_CERTIFICATE_FIELD = "(certificate)"
 XDS_CERTIFICATE_FIELD = "(certificate for ztunnels)"
 MISDIRECTED_FIELD = "(address of the CA)"

@@ -6,6 +6,7 @@ from typing import Any
 
 from peerd import __version__
 from peerd.identity.holders import Outdated
+from peerd.inventories.keeper import InventoryView
 from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import GatewayNamespaces, ListedDomain, PeerInfo, SharedView
@@ -143,6 +144,7 @@ class Snapshot(Record, frozen=True):
     ca: CaView | None = None
     publishing: PublishingView | None = None
     istiod: IstiodFlags | None = None
+    inventories: tuple[InventoryView, ...] = ()
     work: WorkView = WorkView()
     convergence: HistogramView = HistogramView()
     withheld: int = 0

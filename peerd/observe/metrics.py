@@ -34,6 +34,8 @@ class Metrics(Collector):
             yield from _publishing(snapshot.publishing)
         if snapshot.istiod is not None:
             yield from _istiod(snapshot.istiod)
+        if snapshot.inventories:
+            yield from _inventories(snapshot)
         yield from _limits()
 
     def describe(self) -> list[Metric]:
@@ -142,6 +144,19 @@ def _istiod(flags: IstiodFlags) -> Iterator[Metric]:
     )
     wrong.add_metric(["" if flags.safe else flags.flag or "unknown"], int(not flags.safe))
     yield wrong
+
+
+def _inventories(snapshot: Snapshot) -> Iterator[Metric]:
+    current = GaugeMetricFamily(
+        "peerd_inventory_current",
+        "1 while the answers are complete and can be written.",
+        labels=["inventory"],
+    )
+    entries = GaugeMetricFamily("peerd_inventory_entries", "Stored entries.", labels=["inventory"])
+    for view in snapshot.inventories:
+        current.add_metric([view.name], int(view.current))
+        entries.add_metric([view.name], view.entries)
+    yield from (current, entries)
 
 
 def _limits() -> Iterator[Metric]:

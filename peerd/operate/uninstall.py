@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from peerd.gateway import manifests
+from peerd.inventories.entries import INVENTORY_LABEL, inventory_in
 from peerd.kube.base import CONFLICT, NOT_FOUND, ApiError
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import (
@@ -27,6 +28,7 @@ from peerd.kube.resources import (
     SERVICE,
     SERVICE_ENTRY,
     SERVICE_EXPORT,
+    WORKLOAD_ENTRY,
     Resource,
 )
 from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE, is_generated
@@ -76,6 +78,7 @@ class Uninstall:
             for tree in await self._list(resource, labels=f"{GENERATED_LABEL}={GENERATED_VALUE}"):
                 if is_generated(tree["metadata"]):
                     await self._delete(resource, tree)
+        await self._delete_inventories()
         for resource in WITH_STATUS:
             for tree in await self._list(resource):
                 if _has_peerd_status(tree):
@@ -86,6 +89,12 @@ class Uninstall:
         await self._delete_named(CONFIG_MAP, self._namespace, IMPORTS_CONFIG_MAP)
         for resource, name in PURGED if purge else ():
             await self._delete_named(resource, self._namespace if resource is SECRET else "", name)
+
+    async def _delete_inventories(self) -> None:
+        for resource in (SERVICE_ENTRY, WORKLOAD_ENTRY):
+            for tree in await self._list(resource, labels=INVENTORY_LABEL):
+                if inventory_in(tree["metadata"]):
+                    await self._delete(resource, tree)
 
     async def _stop(self, name: str, patience: float) -> None:
         deployments = await self._list(DEPLOYMENT, self._namespace, labels="app.kubernetes.io/name=peerd")

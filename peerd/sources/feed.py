@@ -21,6 +21,9 @@ Feed = Callable[[], AsyncIterator[Sequence[Any]]]
 
 RETRY_SECONDS = 5.0
 
+WHOLE_INVENTORY = "(inventory)"
+"""The `object` of the problem which says that the inventory's last answer was not used."""
+
 
 class FeedSource:
     """A source of the objects that *feed* yields. *name* is the inventory's name in diagnostics.
@@ -95,6 +98,6 @@ class FeedSource:
         # The objects that stay may be the incomplete first answer.
         blocks = any(each.blocks_start for each in self._manifest.diagnostics)
         diagnostic = Diagnostic(
-            "(inventory)", "(all objects)", problem, fix, Severity.ERROR, self._name, blocks
+            WHOLE_INVENTORY, "(all objects)", problem, fix, Severity.ERROR, self._name, blocks
         )
         sink.report(self._name, (diagnostic, *others))

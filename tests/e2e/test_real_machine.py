@@ -3,7 +3,9 @@
 One peerd serves two machines from a directory of manifests.
 """
 
+import json
 import os
+import re
 import subprocess
 import sys
 import time
@@ -15,6 +17,10 @@ import pytest
 import yaml
 
 from peerd.identity import local_tokens
+from peerd.inventories.aws.found import Member
+from peerd.inventories.aws.tags import entry_of
+from peerd.inventories.entries import manifest_of
+from peerd.inventories.settings import Aws
 from peerd.model.federation import GatewayNamespaces
 from peerd.operate.machines import objects
 from peerd.operate.machines.folder import Access, files_of, write_folder
@@ -84,7 +90,7 @@ class Site:
         done = subprocess.run([PEERD, *words], cwd=self._root, check=True, capture_output=True, text=True)
         return done.stdout
 
-    def start(self):
+    def start(self, *more):
         flags = {
             "cluster-id": "east",
             "source": "dir:objects",
@@ -99,7 +105,7 @@ class Site:
         enter = ["nsenter", f"--net=/run/netns/{self._internet.namespace}"]
         with (self._root / "peerd.log").open("ab") as log:
             self._peerd = subprocess.Popen(
-                [*enter, PEERD, "serve", *words], cwd=self._root, stdout=log, stderr=log
+                [*enter, PEERD, "serve", *words, *more], cwd=self._root, stdout=log, stderr=log
             )
 
     def stop(self):
@@ -168,3 +174,33 @@ def test_a_renewed_token_goes_on_without_a_dropped_connection(site, tmp_path):
     assert staying.returncode == 0
     assert set(output.split()) == {"other"}
     assert legacy.get(f"http://{host}/") == "other"
+
+
+def test_an_instance_of_an_inventory_runs_a_ztunnel_as_the_page_says(site, tmp_path):
+    """docs/aws.md. `other` becomes the instance, and a directory stands in for EC2."""
+    legacy, instance = site.machines["legacy"], site.machines["other"]
+    page = (Path(__file__).parents[2] / "docs/aws.md").read_text("utf-8")
+    (lines,) = re.findall(r"```ini\n(.*?)```", page, re.DOTALL)
+    with (instance.root / "etc/ztunnel/ztunnel.env").open("a") as file:
+        file.write(lines.replace("10.0.1.5", "203.0.113.6").replace("/legacy", "/other"))
+    own = tmp_path / "objects/all.yaml"
+    own.write_text(own.read_text().replace("203.0.113.6", "192.0.2.1"))
+    named = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)[1]
+    (tmp_path / "objects/named.yaml").write_text(named.replace("legacy", "web"))
+    member = Member("i-0123456789abcdef0", "", True, {"peerd:service": "web"}, "203.0.113.6")
+    entry = manifest_of(entry_of(member, Aws(region="eu-west-1", tags={}), {"shop": ("other",)}))
+    (tmp_path / "vms").mkdir()
+    (tmp_path / "vms/one.json").write_text(
+        json.dumps({"apiVersion": "networking.istio.io/v1", "kind": "WorkloadEntry", **entry})
+    )
+    (tmp_path / "inventories.yaml").write_text("vms: {source: 'dir:vms', namespaces: {shop: [other]}}")
+    site.stop()
+    site.start("--inventories=inventories.yaml")
+    instance.serve("instance")
+    for name, machine in site.machines.items():
+        site.token(name, f"shop/{name}")
+        assert machine.run("systemctl start ztunnel.service", 90).returncode == 0, machine.words()
+    call = partial(legacy.get, "http://web.shop.svc.cluster.local/")
+    assert wait_until(call, "instance") == "instance", legacy.words()
+    identity = 'dst.identity="spiffe://cluster.local/ns/shop/sa/other"'
+    assert wait_until(lambda: str(identity in legacy.words()), "True") == "True", legacy.words()

@@ -48,6 +48,8 @@ OTHER: dict[str, Any] = {
     "gateways.trustedNamespaces": [],
     "gatewayClasses.create": False,
     "imports.existingClaim": "peerd-snapshot",
+    "inventories": {"vms": {"source": "plugin:consul", "namespaces": {"istio-eastwest": ["legacy"]}}},
+    "aws.existingSecret": "peerd-aws",
     "rights.createCaSecret": "never",
     "rights.listSecrets": True,
     "serviceAccount.annotations": {"a": "b"},
@@ -75,6 +77,7 @@ OTHER: dict[str, Any] = {
     "uninstall.purge": True,
 }
 NEEDS = {
+    "aws.existingSecret": {"inventories": OTHER["inventories"]},
     "xdsSecret": {"caAddress": OTHER["caAddress"]},
     "podMonitor.interval": {"podMonitor.create": True},
     "podMonitor.labels": {"podMonitor.create": True},
@@ -183,7 +186,8 @@ def test_the_schema_allows_unknown_keys_only_in_kubernetes_and_istio_objects():
     closed = {".".join(path) for path in _closed(schema)}
     groups = {name for name, value in PEERD.items() if isinstance(value, dict)}
     assert groups - closed == {
-        "affinity", "meshConfig", "nodeSelector", "podAnnotations", "podLabels", "resources", "settings"
+        "affinity", "inventories", "meshConfig", "nodeSelector", "podAnnotations", "podLabels", "resources",
+        "settings",
     }  # fmt: skip
 
 
@@ -315,6 +319,7 @@ def test_the_schema_lists_options_without_a_chart_value_as_settings():
                             "revision",
                             "gateways.namespaces",
                             "imports.existingClaim",
+                            "inventories",
                         )
                     }
                 ),

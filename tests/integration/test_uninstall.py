@@ -3,8 +3,11 @@
 import pytest
 import yaml
 
+from peerd.inventories.entries import manifest_of, marked
 from peerd.kube.client import KubeClient
 from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE
+from peerd.model.kube.istio import WorkloadEntry, WorkloadEntrySpec
+from peerd.model.kube.meta import ObjectMeta
 from peerd.operate.uninstall import StillRunningError, Uninstall
 from tests.support.builders.cas import revocations
 from tests.support.builders.kube_objects import SYSTEM, condition, deployment, kube_object, namespace
@@ -90,6 +93,8 @@ def peerd_writes(server):
     endpoints = kube_object("WorkloadEntry", "autogen.west.shop.cart.0a", "shop")
     endpoints["metadata"]["labels"] = LABELS
     admin.apply({**endpoints, "spec": {"network": "west-net", "weight": 2}}, manager=FIELD_MANAGER)
+    instance = WorkloadEntry(ObjectMeta("i-1", "shop"), WorkloadEntrySpec("10.0.0.1"))
+    admin.create(kube_object("WorkloadEntry", "i-1") | manifest_of(marked(instance, "vms")))
     imported = kube_object("ServiceImport", "cart", "shop", labels=LABELS)
     spec = {"type": "ClusterSetIP", "ports": [{"port": 80}]}
     admin.apply({**imported, "spec": spec}, manager=FIELD_MANAGER)

@@ -144,6 +144,11 @@ A tenant can copy a generated:
 A WorkloadEntry lets a machine read:
   - tests/unit/identity/test_machines.py::test_an_entry_counts_only_where_an_operator_allows_machines
   - tests/unit/derive/test_outside.py::test_a_workload_entry_changes_nothing_where_no_operator_allows_machines
+credentials for AWS, and the URLs in:
+  - tests/integration/test_aws.py::test_workloads_come_and_go_and_no_failure_removes_one
+An inventory in --inventories writes only:
+  - tests/unit/inventories/test_keeper.py::test_an_entry_that_would_take_something_is_refused_and_the_others_work
+  - tests/unit/inventories/test_aws_answers.py::test_a_bad_tag_is_named_and_harms_nothing
 Host names and addresses outside the:
   - tests/unit/derive/test_export_to.py::test_an_export_to_that_differs_from_what_ztunnels_do_is_reported
 A mistake in a file or:

@@ -71,6 +71,17 @@ gatewayClasses:
 imports:
   existingClaim: ""
 
+# Inventories whose workloads join the mesh, by name (docs/inventories.md, docs/aws.md). The namespaces must exist.
+#   vms:
+#     ec2: {region: eu-west-1, tags: {mesh: east}}
+#     namespaces: {shop: [legacy]}  # each namespace with the service accounts that tags may choose
+inventories: {}
+
+aws:
+  # A Secret with AWS's file `credentials`, or its file `config`, or both. Leave it empty for EKS Pod Identity, and for
+  # IRSA, whose role goes into serviceAccount.annotations.
+  existingSecret: ""
+
 # Rights on the Secrets of the system namespace. SECURITY.md says what a stolen token of peerd can do with each.
 rights:
   # peerd creates Secret istio-ca-secret if there is no CA. auto: grant the right only if helm finds neither that Secret nor

@@ -60,7 +60,7 @@ async def test_a_faulty_answer_is_reported_without_the_url(answer):
 
 async def test_the_error_of_a_plug_in_is_reported_without_the_secrets_of_its_url(monkeypatch):
     error = ValueError("403 for secret-1:secret/2, url='https://inventory.example/v1?a=secret-4' (secret-3)")
-    monkeypatch.setattr(choosing, "_load", lambda _name: lambda _text: reading([error])())
+    monkeypatch.setattr(choosing, "_load", lambda *_: lambda _text: reading([error])())
     sink = await run(choose(f"plugin:consul:{URL}"), lambda sink: bool(sink.problems))
     assert "https://inventory.example/v1" in str(sink.problems)
     assert "secret" not in str(sink.problems)

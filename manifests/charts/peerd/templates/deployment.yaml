@@ -1,5 +1,6 @@
 {{- /* With --reuse-values, an upgrade from an older chart has no value imports. */}}
 {{- $claim := (.Values.imports | default dict).existingClaim }}
+{{- $awsSecret := and .Values.inventories (.Values.aws | default dict).existingSecret }}
 {{- $asksCa := or .Values.caAddress (not (include "peerd.standalone" .)) }}
 {{- $xdsSecret := and .Values.caAddress (ne .Values.mode "beside") (.Values.xdsSecret | default "istiod-tls") }}
 apiVersion: apps/v1
@@ -42,6 +43,9 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "15014"
         {{- end }}
+        {{- with .Values.inventories }}
+        checksum/inventories: {{ toJson . | sha256sum | quote }} # peerd reads them at its start
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -64,6 +68,9 @@ spec:
             - --state-dir=/var/lib/peerd
             {{- if $claim }}
             - --snapshot-dir=/var/lib/peerd-snapshot
+            {{- end }}
+            {{- if .Values.inventories }}
+            - --inventories=/etc/peerd/inventories.yaml
             {{- end }}
             {{- if .Values.gateways.create }}
             {{- if semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version }}
@@ -106,6 +113,14 @@ spec:
             {{- if include "peerd.standalone" . }}
             - {name: CLUSTER_ID, value: {{ .Values.clusterId | quote }}} # for Kiali only
             {{- end }}
+            {{- if .Values.inventories }}
+            # Without credentials of its own, peerd must not take those of the node.
+            - {name: AWS_EC2_METADATA_DISABLED, value: "true"}
+            {{- end }}
+            {{- if $awsSecret }}
+            - {name: AWS_SHARED_CREDENTIALS_FILE, value: /var/run/secrets/aws/credentials}
+            - {name: AWS_CONFIG_FILE, value: /var/run/secrets/aws/config}
+            {{- end }}
           ports:
             - {name: xds, containerPort: 15012}
             - {name: peers, containerPort: 15013}
@@ -132,6 +147,12 @@ spec:
             {{- if $claim }}
             - {name: snapshot, mountPath: /var/lib/peerd-snapshot}
             {{- end }}
+            {{- if .Values.inventories }}
+            - {name: inventories, mountPath: /etc/peerd, readOnly: true}
+            {{- end }}
+            {{- if $awsSecret }}
+            - {name: aws, mountPath: /var/run/secrets/aws, readOnly: true}
+            {{- end }}
             {{- if $xdsSecret }}
             - {name: xds-certificate, mountPath: /var/run/secrets/xds, readOnly: true}
             {{- end }}
@@ -146,6 +167,15 @@ spec:
         {{- with $claim }}
         - name: snapshot
           persistentVolumeClaim: {claimName: {{ . | quote }}}
+        {{- end }}
+        {{- if .Values.inventories }}
+        - name: inventories
+          secret: {secretName: {{ include "peerd.name" . }}-inventories}
+        {{- end }}
+        {{- with $awsSecret }}
+        # Optional, so that peerd serves the cluster even if this Secret is missing.
+        - name: aws
+          secret: {secretName: {{ . | quote }}, optional: true}
         {{- end }}
         {{- with $xdsSecret }}
         # The kubelet reads this Secret, so peerd needs no right on it.
