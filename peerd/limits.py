@@ -53,6 +53,13 @@ POD_NAMES = Limit("pod_names", 256, "Pods",
     "Further Pods of the headless Service get no name; a problem names the Service. A peer's service with"
     " more is refused.",
     "Each name needs a ServiceEntry in every cluster, and must fit into the summary of the service.")
+COMPARED_SELECTORS = Limit("compared_selectors", 32, "selectors",
+    "For this service, policies with such selectors are not compared between clusters; `check` says so.",
+    "Counts the selectors of policies that need other labels than the Service's own, and the sets of label"
+    " names in a namespace's selectors. Each adds about 50 bytes to the summary.")
+COMPARED_LABELS = Limit("compared_labels", 16, "labels",
+    "The same as for `compared_selectors`.",
+    "Applies to one such selector.")
 LISTED_CLUSTERS = Limit("listed_clusters", 4_000, "clusters",
     "The annotation counts as a mistake, and no cluster gets the services. A problem names the object.",
     "Counts the entries of export-to or importers. Kubernetes allows 256 KiB of annotations.")
@@ -448,6 +455,9 @@ HTTP_HEADER_BYTES = Limit("http_header_bytes", 16 * _KIB, "bytes",
 NAMES_PAGE = Limit("names_page", 10_000, "entries",
     "`next` in the answer says where the next page of `/debug/names` starts.",
     "Counts names and the clusters that serve them. A page has about 2 MB and takes a tenth of a second.")
+DIFFERENCES_PAGE = Limit("differences_page", 10_000, "entries",
+    "Further services that differ are only counted.",
+    "Counts the clusters and policies that `/debug/differences` lists.")
 PAGE_ROWS = Limit("page_rows", 50, "rows",
     "The other rows of the table are on further pages.",
     "Applies to each table of the page at `/`. The worst rows come first.")

@@ -57,6 +57,7 @@ def derivation_settings(config: ServeConfig) -> Settings:
         trusted_gateway_namespaces=config.trusted_gateway_namespaces,
         service_exports=config.service_exports,
         has_namespaces=config.source.startswith("kube"),
+        sends_digests=config.share_view != "off",
     )
 
 

@@ -33,6 +33,7 @@ from peerd.observe.debug import (
     StreamView,
     WorkView,
 )
+from peerd.observe.differences import differences_page
 from peerd.observe.flows import traffic_page
 from peerd.observe.http import Answer, HttpServer, Query
 from peerd.observe.mesh import mesh_page
@@ -105,6 +106,7 @@ class Views:
             page=self._page,
             views={name: partial(self._debug_page, view) for name, view in _VIEWS.items() if name}
             | {"config_dump": self._config_dump, "names": self._names_page, "call": self._call_page}
+            | {"differences": lambda _query: asyncio.to_thread(differences_page, self._names)}
             | {"probe": self._probe, "traffic": self._traffic_page},
             authorise=access,
         )

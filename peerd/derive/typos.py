@@ -15,6 +15,7 @@ from peerd.derive.names import scope
 from peerd.derive.names.global_names import DISTRIBUTIONS
 from peerd.derive.problems import warning
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.differences import EXCUSES, MAY_DIFFER
 from peerd.model.kube.core import Service
 from peerd.model.kube.meta import Annotations, KubeObject
 from peerd.model.record import Record
@@ -23,6 +24,7 @@ from peerd.model.record import Record
 class _Values(Record, frozen=True):
     words: tuple[str, ...]
     case_sensitive: bool = False
+    is_list: bool = False
 
 
 _FLAG = _Values(("true", "false", "1", "0", "t", "f"))
@@ -38,6 +40,7 @@ _VALUES = {
     "peering.peerd.io/cluster-names": _Values(("true", "false")),
     "peering.peerd.io/allow-steering": _Values(("true", "false"), case_sensitive=True),
     "peering.peerd.io/allow-takeover": _Values(("true", "false"), case_sensitive=True),
+    MAY_DIFFER: _Values(tuple(EXCUSES), is_list=True),
 }
 _ANNOTATIONS = tuple(field.encode_name for field in fields(Annotations))
 _KNOWN = (
@@ -88,8 +91,10 @@ def _check(where: str, place: str, written: Mapping[str, Mapping[str, str]]) -> 
                 yield warning(where, field, text, f"move it to {home}")
         elif (valid := _VALUES.get(name)) is not None:
             words = valid.words if valid.case_sensitive else [word.lower() for word in valid.words]
-            if (value if valid.case_sensitive else value.lower()) not in words:
-                yield warning(where, field, f"unknown {value!r}", f"write one of {', '.join(valid.words)}")
+            for each in value.replace(",", " ").split() if valid.is_list else (value,):
+                if (each if valid.case_sensitive else each.lower()) not in words:
+                    yield warning(where, field, f"unknown {each!r}", f"write one of {', '.join(valid.words)}")
+                    break
 
 
 @lru_cache(4096)

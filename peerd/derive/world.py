@@ -10,6 +10,7 @@ This file connects the collections, in dependency order. The rules are in these 
     workloads/    the workloads of this cluster
     gateways/     what our east-west gateways serve
     exports/      what we offer to peers
+    differences/  how clusters differ in the policies of a service
     routing/      where calls go
     generated/    objects that peerd writes into its own cluster
     incremental/  the engine that runs all of them
@@ -20,6 +21,9 @@ from typing import Any
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.commit import Commit
+from peerd.derive.differences.differences import Differences
+from peerd.derive.differences.digests import Digests
+from peerd.derive.differences.groups import Groups
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.flat_exports import FlatExports
@@ -32,6 +36,7 @@ from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
 from peerd.derive.generated.istiod_limits import LostFields, MisreadPolicies, PolicyTargets, SidecarCallers
+from peerd.derive.generated.names import service_entry_name
 from peerd.derive.generated.placement import Placement
 from peerd.derive.imports.link_trust import LinkTrust
 from peerd.derive.imports.network_gateways import NetworkGateways
@@ -89,6 +94,7 @@ class World:
         self._export()
         self._route()
         self._find_obstacles()
+        self._compare_policies()
         self._configure_gateways()
         if settings.generate is Generate.NOTHING:
             self._commit_as("takeovers", self.global_services.takeovers)
@@ -357,14 +363,6 @@ class World:
             for_machines=for_machines,
             istiod_has_ours=self._placement.selects_ours,
         )
-        self.served_names = ServedNames(
-            settings.cluster_id,
-            names,
-            self._exports.table,
-            self.hostnames,
-            unusual=calls.unusual.by_name,
-            plans=calls.routing.plans,
-        )
         self.flat = flat = FlatEndpoints(
             engine,
             mesh=self.mesh,
@@ -391,7 +389,6 @@ class World:
         )
         services = engine.union("services as ztunnels get them", weights.services, services)
         self._commit_as("addresses", services, gateways, *workloads, weights.copies)
-        self._commit_as("exports", calls.drained.offers)
         self._commit_as("peer_pods", flat.owned)
         self._commit_as("routes", calls.unusual.table)
         self._commit_as("affected", calls.unusual.affected)
@@ -401,7 +398,7 @@ class World:
     def _find_obstacles(self) -> None:
         engine = self.engine
         scoped = engine.filter("exported services", (self.global_services.scoped,), is_exported)
-        kinds = EndpointKinds(
+        self._kinds = kinds = EndpointKinds(
             engine,
             workloads=self.local_workloads,
             without_ztunnel=self._exports.without_ztunnel,
@@ -430,6 +427,48 @@ class World:
         )
         self._commit_as("obstacles", self._obstacles.table)
         self._report(*self._obstacles.diagnostics)
+
+    def _compare_policies(self) -> None:
+        engine, settings, inputs, names = self.engine, self._settings, self.inputs, self.global_services
+        groups = Groups(
+            engine,
+            mesh=self.mesh,
+            policies=self._policies,
+            authorizations=inputs.authorizations,
+            authentications=inputs.authentications,
+        )
+        digests = Digests(
+            engine,
+            mesh=self.mesh,
+            inputs=inputs,
+            groups=groups,
+            scoped=names.scoped,
+            hostnames=self.hostnames,
+            waypoints=self._waypoints,
+            summaries=self._exports,
+            entry_name=service_entry_name,
+        )
+        offers = self._calls.drained.offers
+        self._commit_as("exports", digests.add_to(engine, offers) if settings.sends_digests else offers)
+        differences = Differences(
+            engine,
+            cluster=settings.cluster_id,
+            global_services=names,
+            exports=self._exports.table,
+            groups=groups,
+            digests=digests,
+            shapes=self._kinds.shapes,
+            endpoints=self.endpoints,
+        )
+        self.served_names = ServedNames(
+            settings.cluster_id,
+            names,
+            self._exports.table,
+            self.hostnames,
+            unusual=self._calls.unusual.by_name,
+            plans=self._calls.routing.plans,
+            differences=differences,
+        )
 
     def _configure_gateways(self) -> None:
         own = GatewayConfig(

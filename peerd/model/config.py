@@ -420,7 +420,8 @@ class ServeConfig(Record, frozen=True):
         Setting(
             "",
             "Whether operators of other clusters see this cluster's links and traffic totals, and how many"
-            " global names and problems it has. auto: yes, if linking is automatic.",
+            " global names and problems it has. auto: yes, if linking is automatic. off also"
+            " withholds the digests of policies.",
             choices=("auto", "on", "off"),
         ),
     ] = "auto"

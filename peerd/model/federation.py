@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from peerd.model.address import AppProtocol, GatewayAddress, IPFamilies, Locality
 from peerd.model.audience import Audience, Visibility
+from peerd.model.differences import Difference, NotCompared, PolicyDigests
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.obstacles import Obstacle
@@ -92,6 +93,7 @@ class FederatedService(Record, frozen=True):
     steering: Steering | None = None  # the annotations of the Service and its Namespace
     # Who gets the service under any of its names; None: every peer. This is not sent.
     audience: Audience | None = None
+    policies: PolicyDigests | None = None  # None: the exporter does not say
 
     @property
     def visibility(self) -> Visibility:
@@ -148,6 +150,8 @@ class ServedName(Record, frozen=True):
     effect: Effect = Effect.NONE
     steered_by: str = ""  # the cluster whose annotations decide where calls go
     exported_to: tuple[str, ...] | None = None  # who gets our own service, if it has `export-to`
+    differences: tuple[Difference, ...] = ()  # in the policies and waypoints of the clusters
+    not_compared: tuple[NotCompared, ...] = ()
 
 
 class DataPlaneAddress(Record, frozen=True):

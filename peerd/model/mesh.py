@@ -25,6 +25,7 @@ class Settings(Record, frozen=True):
     trusted_gateway_namespaces: tuple[str, ...] = ("istio-eastwest",)
     service_exports: bool = True  # whether our own and our peers' ServiceExports have an effect
     has_namespaces: bool = False  # whether the source has a Namespace for each object, as an API server does
+    sends_digests: bool = True  # whether peers get the digests of our services' policies
 
 
 class ScopeRule(KubeRecord, frozen=True):

@@ -65,6 +65,11 @@ ADVICE: dict[str, Advice] = {
     "conflict": Advice(
         "Make the Services equal in all clusters. Until then the oldest Service wins.", "services"
     ),
+    "differences": Advice(
+        "Run `peerd multicluster check --only differences` with the contexts of these clusters to see how."
+        " If it is meant, annotate the Service with `peering.peerd.io/may-differ`.",
+        "differences",
+    ),
     "ztunnel-missing": Advice("Look at the DaemonSet ztunnel: its Pods, their logs, and the node's taints."),
     "ztunnel-silent": Advice("If this lasts, look at the ztunnel's log. It says why it cannot connect."),
     "clients": Advice("Correct the object that the reason names, or update the client."),

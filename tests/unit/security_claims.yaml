@@ -236,6 +236,11 @@ A peer can report only flows:
   - tests/unit/observe/test_flows.py::test_a_peer_can_neither_hide_nor_invent_failures_that_we_count
 To count traffic, peerd connects only:
   - tests/unit/observe/test_ztunnel_counters.py::test_only_ready_ztunnels_of_trusted_accounts_are_read
+A peer that gets a service also gets digests:
+  - tests/unit/derive/test_differences.py::test_no_name_or_text_of_a_policy_is_sent
+  - tests/unit/derive/test_differences.py::test_only_the_setting_off_withholds_digests
+  - tests/unit/derive/test_differences.py::test_a_peers_policy_changes_nothing_that_is_pushed_or_written
+  - tests/unit/peering/test_digests.py::test_unusable_digests_are_dropped
 Our pages show data from other:
   - tests/unit/observe/test_mesh.py::test_the_page_shows_links_of_other_clusters_and_escapes_their_text
 This is not protected. With automatic: says what is not protected

@@ -54,7 +54,7 @@ class Template(Record, frozen=True, order=True):
 
 
 class EndpointKinds:
-    """`kinds`, `owners` and `templates`, each by the resource name of a service."""
+    """`kinds`, `owners` and `templates`, each by the resource name of a service; and all `shapes` of Pods."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class EndpointKinds:
         self._endpoints = endpoints
         kinds = _distinct(engine, "kinds of endpoints", workloads, _kinds)
         owners = _distinct(engine, "owners of unreachable endpoints", (without_ztunnel,), _owners)
-        shapes = _distinct(engine, "shapes of pods", (pods,), _shapes)
+        self.shapes = shapes = _distinct(engine, "shapes of pods", (pods,), _shapes)
         of_shapes = engine.derive("templates of shapes", shapes, self._templates)
         templates = _distinct(engine, "templates of pods", (of_shapes,), lambda each: each)
         self.kinds = _by_service(engine, kinds, lambda kind: kind.entry.service)

@@ -322,11 +322,13 @@ def _weighed_like(model: Origin, origin: Origin) -> Origin:
 
 
 def same_description(old: Import, new: Import) -> bool:
-    """Return whether two imports are equal except for the location and weight of their endpoints."""
+    """Return whether two imports differ only in digests, and in the location and weight of endpoints."""
     origin = msgspec.structs.replace(
         _weighed_like(new.origin, old.origin), network=new.origin.network, flat=new.origin.flat
     )
-    service = msgspec.structs.replace(old.service, capacity=new.service.capacity)
+    service = msgspec.structs.replace(
+        old.service, capacity=new.service.capacity, policies=new.service.policies
+    )
     return (
         new == msgspec.structs.replace(old, origin=origin, service=service) and old.ip_family is new.ip_family
     )

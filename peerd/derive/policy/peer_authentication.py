@@ -128,20 +128,20 @@ def policies_of(
     )
     if own is None:
         return static if inherited is MtlsMode.STRICT else ()
-    mode = _mode(own.spec.mtls)
+    mode = read_mode(own.spec.mtls)
     strict = MtlsMode.STRICT in ((mode, inherited) if mode is MtlsMode.UNSET else (mode,))
-    port_modes = set(_port_modes(own).values())
+    of_ports = set(port_modes(own).values())
     converted = (f"{namespace}/{CONVERTED_PREFIX}{own.metadata.name}",)
     if not strict:
-        return converted if MtlsMode.STRICT in port_modes else ()
+        return converted if MtlsMode.STRICT in of_ports else ()
     # If STRICT is inherited, istiod does not exempt a port with mode DISABLE (seen in recordings).
     exempting = (MtlsMode.PERMISSIVE,) if mode is MtlsMode.UNSET else _EXEMPT
-    return converted if port_modes.intersection(exempting) else static
+    return converted if of_ports.intersection(exempting) else static
 
 
 def _port_rules(policy: PeerAuthentication, inherited: MtlsMode) -> tuple[Rule, ...]:
-    mode = _mode(policy.spec.mtls)
-    ports = sorted(_port_modes(policy).items())
+    mode = read_mode(policy.spec.mtls)
+    ports = sorted(port_modes(policy).items())
     if (inherited if mode is MtlsMode.UNSET else mode) is not MtlsMode.STRICT:
         return tuple(
             Rule((Clause((Match(not_principals=_ANYBODY, destination_ports=(port,)),)),))
@@ -172,7 +172,7 @@ def _inherited_mode(namespace: str, policies: Iterable[PeerAuthentication], root
             for policy in general
             if policy.metadata.namespace == level and (level == namespace or policy.spec.selector is None)
         )
-        if oldest is not None and (mode := _mode(oldest.spec.mtls)) is not MtlsMode.UNSET:
+        if oldest is not None and (mode := read_mode(oldest.spec.mtls)) is not MtlsMode.UNSET:
             return mode
     return MtlsMode.UNSET
 
@@ -189,13 +189,13 @@ def _selector(policy: PeerAuthentication) -> dict[str, str]:
     return {} if policy.spec.selector is None else policy.spec.selector.match_labels
 
 
-def _mode(mutual: MutualTls) -> MtlsMode:
+def read_mode(mutual: MutualTls) -> MtlsMode:
     return _MODES.get(mutual.mode, MtlsMode.UNSET)
 
 
-def _port_modes(policy: PeerAuthentication) -> dict[int, MtlsMode]:
+def port_modes(policy: PeerAuthentication) -> dict[int, MtlsMode]:
     return {
-        port: _mode(mutual)
+        port: read_mode(mutual)
         for text, mutual in policy.spec.port_level_mtls.items()
         if (port := parse_number(text))
     }

@@ -97,7 +97,7 @@ class Policies:
             ),
         )
 
-    def _is_ours(self, ctx: Context, namespace: str, marks: Mapping[str, str]) -> bool:
+    def is_ours(self, ctx: Context, namespace: str, marks: Mapping[str, str]) -> bool:
         return labels.in_revision(marks, self._revision) and ctx.ask(self._mesh.selected, namespace)
 
     def _trust_domains(self, ctx: Context, _key: str, mesh: MeshFacts) -> TrustDomains:
@@ -113,7 +113,7 @@ class Policies:
         return keyed([warning(self._mesh.source(ctx), "data.mesh.trustDomainAliases", text, fix)])
 
     def _authorization(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> PolicyInfo | None:
-        if not self._is_ours(ctx, policy.metadata.namespace, policy.metadata.labels):
+        if not self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels):
             return None
         mesh = self._mesh.of(ctx)
         policy, missed = with_aliases(
@@ -128,12 +128,12 @@ class Policies:
         return PolicyInfo(record, None if wanted is None else labels.freeze(wanted), problems)
 
     def _admit(self, ctx: Context, _key: str, policy: PeerAuthentication) -> PeerAuthentication | None:
-        ours = self._is_ours(ctx, policy.metadata.namespace, policy.metadata.labels)
+        ours = self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels)
         return policy if ours and not policy.spec.doubtful else None
 
     def _doubtful(self, ctx: Context, _key: str, policy: PeerAuthentication) -> dict[str, PolicyInfo]:
         """Refuse plaintext if a part of *policy* cannot be read, whatever other policies say."""
-        if not policy.spec.doubtful or not self._is_ours(
+        if not policy.spec.doubtful or not self.is_ours(
             ctx, policy.metadata.namespace, policy.metadata.labels
         ):
             return {}

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import msgspec
 
 from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.differences.differences import Differences
 from peerd.derive.incremental.engine import Collection
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
@@ -34,7 +35,9 @@ class ServedNames:
         *,
         unusual: Collection[str, tuple[ClusterRoute, ...]],
         plans: Collection[str, Plan],
+        differences: Differences,
     ) -> None:
+        self.differences = differences
         self._cluster = cluster
         self._names = global_services.names.values
         self._definitions = global_services.definitions.values
@@ -73,6 +76,7 @@ class ServedNames:
         routes = {each.peer: each.route for each in unusual}
         clusters = (*self._own(key, name), *sorted(map(self._peer, filter(_of_peer, definitions))))
         export = self._exports.get(f"{name.namespace}/{name.name}")
+        compared = self.differences.of(key)
         return ServedName(
             name=name.name,
             namespace=name.namespace,
@@ -82,6 +86,8 @@ class ServedNames:
             effect=effect_of(unusual),
             steered_by="" if plan is None else plan.author,
             exported_to=None if export is None or export.audience is None else export.audience.names,
+            differences=compared.differences,
+            not_compared=compared.not_compared,
         )
 
     def _own(self, key: str, name: GlobalName) -> Iterator[ServingCluster]:

@@ -138,6 +138,12 @@ class PolicySelector(KubeRecord, frozen=True):
     match_labels: dict[str, str] | None = None  # empty: selects everything; None: selects nothing
 
 
+class PolicyProvider(KubeRecord, frozen=True):
+    """The external authorizer of a policy with the action CUSTOM."""
+
+    name: str = ""
+
+
 class AuthorizationPolicySpec(KubeRecord, frozen=True):
     """The spec of an AuthorizationPolicy."""
 
@@ -147,6 +153,7 @@ class AuthorizationPolicySpec(KubeRecord, frozen=True):
     action: str = "ALLOW"
     rules: tuple[PolicyRule, ...] = ()
     doubtful: bool = False  # a field could not be read (peerd/sources/faulty_policies.py)
+    provider: PolicyProvider = PolicyProvider()
 
 
 class AuthorizationPolicy(KubeObject, frozen=True):

@@ -289,10 +289,13 @@ _NO_FAULTS = frozenset(
 
 
 def served_name(name: ServedName) -> tuple[Finding, ...]:
-    state = _service(name.clusters, name.effect)
-    if not name.conflict:
-        return (state,)
-    return worst_first(state, Finding(Level.WARNING, "conflict", name.conflict, "conflict"))
+    found = [_service(name.clusters, name.effect)]
+    if name.conflict:
+        found.append(Finding(Level.WARNING, "conflict", name.conflict, "conflict"))
+    if name.differences:
+        text = f"it has {'; '.join(map(str, name.differences))}"
+        found.append(Finding(Level.WARNING, "differs", text, "differences"))
+    return worst_first(*found)
 
 
 def serving(cluster: ServingCluster) -> Finding:

@@ -11,6 +11,7 @@ from peerd.model.address import parse_number
 from peerd.model.authorization import PolicyScope
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import ServedName, ServingCluster
+from peerd.model.printable import some
 from peerd.observe.page import findings, tables
 from peerd.observe.page.change_list import draw_changes
 from peerd.observe.page.findings import Finding, Level
@@ -74,6 +75,8 @@ def _problems(view: View, call: Call, served: ServedName) -> list[Diagnostic]:
 def _settings(served: ServedName) -> Content:
     settings = {
         "Clusters disagree": served.conflict,
+        "Policies and waypoint differ": "; ".join(map(str, served.differences)),
+        "Policies not compared": some([str(each) for each in served.not_compared]),
         "Steered by": served.steered_by and f"the annotations in cluster {served.steered_by}",
         "Exported only to": "" if served.exported_to is None else ", ".join(served.exported_to) or "nobody",
     }

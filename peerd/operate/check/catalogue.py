@@ -8,6 +8,7 @@ from peerd.operate.check import (
     certificates,
     components,
     control_planes,
+    differences,
     inventories,
     links,
     networks,
@@ -72,6 +73,7 @@ MESH_CHECKS = (
     Check("certs", "Intermediate Certs Compatibility Check", certificates.certs),
     Check("roots", "Root Rotation Check", certificates.roots),
     Check("network", "Network Configuration Check", networks.network),
+    Check("differences", "Policy Differences Check", differences.differences, linked=True),
 )
 """Checks that compare clusters. Each runs once."""
 

@@ -31,7 +31,7 @@ _PROBE_SECONDS = 60.0
 _MULTICLUSTER = frozenset({REMOTE_CLASS, *EAST_WEST_CLASSES})
 _OF_GATEWAYS = frozenset({"gateway pods", "gateway deployments", "roots"})
 
-PAGES = ("overview", "peers", "diagnostics", "mesh", "syncz")
+PAGES = ("overview", "peers", "diagnostics", "mesh", "syncz", "differences")
 
 
 class Query(Record, frozen=True):
@@ -158,7 +158,7 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
         try:
             return await read_page(cluster, replica, page, **query)
         except PageError as error:
-            if page not in {"mesh", "names"}:  # an older peerd has no such page
+            if page not in {"mesh", "names", "differences"}:  # an older peerd has no such page
                 problems[page] = str(error)
             return None
 

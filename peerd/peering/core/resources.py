@@ -43,6 +43,7 @@ from peerd.model.resource import (
     Resource,
 )
 from peerd.model.steering import read_steering
+from peerd.peering.core.digests import decode_digests, encode_digests
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
 PEER_INFO_NAME = "self"
@@ -94,6 +95,7 @@ def service_payload(service: FederatedService) -> bytes:
             pods=[
                 pb.NamedPod(hostname=p.hostname, ready=p.ready, workloads=p.workloads) for p in service.pods
             ],
+            policies=None if service.policies is None else encode_digests(service.policies),
         ),
         capacity=[_encode_capacity(c, service.offered) for c in service.capacity if c.healthy],
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
@@ -138,6 +140,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         steering=read_steering(
             Annotations(failover=summary.failover, weights=summary.weights, min_ready=summary.min_ready)
         ),
+        policies=decode_digests(summary.policies),
     )
 
 

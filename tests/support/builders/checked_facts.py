@@ -142,6 +142,7 @@ def replica(cluster, *others, name="peerd-0", **pages):
             "peers": [peer_row(f"istio-system/{other}", other) for other in others],
             "diagnostics": [],
             "affected names": {"names": []},
+            "differences": {"compared": 1, "services": [], "more": 0, "notCompared": []},
             **pages,
         },
         probes={f"istio-system/{other}": probe() for other in others},

@@ -43,6 +43,8 @@ def test_a_small_mesh_is_one_page():
         "conflict": "",
         "effect": "none",
         "steered_by": "",
+        "differences": [],
+        "not_compared": [],
     }
 
 

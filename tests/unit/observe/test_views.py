@@ -17,6 +17,7 @@ from tests.support.builders import kube_objects
 from tests.support.builders.page_facts import NOW, peer, snapshot, stream
 from tests.support.oracles.html_page import read_page
 from tests.support.rigs.clusters import Cluster, gone, pod, put, remote_gateway, service, system
+from tests.support.rigs.compared import policy
 from tests.support.rigs.explained import store_of
 from tests.support.rigs.worlds import finish
 from tests.unit.derive.builders import GLOBAL, NAME
@@ -238,3 +239,11 @@ async def test_a_node_with_pods_of_the_mesh_needs_a_ztunnel(objects, facts, stat
     document = await rig.show({}, **{"streams": (), "identity": identity} | facts)
     rows = [each for each in items(document, "clients", "tr") if "on node" in each]
     assert [("on node n1" in row, state in row) for row in rows] == ([(True, True)] if state else [])
+
+
+async def test_a_difference_of_policies_is_shown_in_the_table_and_in_the_view():
+    rig = Rig(REVIEWS, OURS, policy("nobody"))
+    text = "other authorization policies in east than in west"
+    assert text in (await rig.show({})).find(id="names").text
+    view = await rig.show({"name": NAME})
+    assert text in view.find(id="settings").text

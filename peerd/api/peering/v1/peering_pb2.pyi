@@ -27,7 +27,7 @@ class FederatedService(_message.Message):
     def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ...) -> None: ...
 
 class Summary(_message.Message):
-    __slots__ = ("name", "namespace", "global_host", "local_host", "scope", "takeover", "aliases", "ports", "identities", "distribution", "waypoint", "created", "headless", "affinity_seconds", "failover", "weights", "min_ready", "ip_family", "cluster_name", "pods")
+    __slots__ = ("name", "namespace", "global_host", "local_host", "scope", "takeover", "aliases", "ports", "identities", "distribution", "waypoint", "created", "headless", "affinity_seconds", "failover", "weights", "min_ready", "ip_family", "cluster_name", "pods", "policies")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     GLOBAL_HOST_FIELD_NUMBER: _ClassVar[int]
@@ -48,6 +48,7 @@ class Summary(_message.Message):
     IP_FAMILY_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_NAME_FIELD_NUMBER: _ClassVar[int]
     PODS_FIELD_NUMBER: _ClassVar[int]
+    POLICIES_FIELD_NUMBER: _ClassVar[int]
     name: str
     namespace: str
     global_host: str
@@ -68,7 +69,48 @@ class Summary(_message.Message):
     ip_family: str
     cluster_name: bool
     pods: _containers.RepeatedCompositeFieldContainer[NamedPod]
-    def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ...) -> None: ...
+    policies: Policies
+    def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ...) -> None: ...
+
+class Policies(_message.Message):
+    __slots__ = ("scheme", "authorization", "authentication", "selectors", "unlisted", "at_waypoint", "in_namespace", "may_differ")
+    SCHEME_FIELD_NUMBER: _ClassVar[int]
+    AUTHORIZATION_FIELD_NUMBER: _ClassVar[int]
+    AUTHENTICATION_FIELD_NUMBER: _ClassVar[int]
+    SELECTORS_FIELD_NUMBER: _ClassVar[int]
+    UNLISTED_FIELD_NUMBER: _ClassVar[int]
+    AT_WAYPOINT_FIELD_NUMBER: _ClassVar[int]
+    IN_NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    MAY_DIFFER_FIELD_NUMBER: _ClassVar[int]
+    scheme: int
+    authorization: Digest
+    authentication: Digest
+    selectors: _containers.RepeatedCompositeFieldContainer[SelectorDigest]
+    unlisted: Digest
+    at_waypoint: Digest
+    in_namespace: bool
+    may_differ: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, scheme: _Optional[int] = ..., authorization: _Optional[_Union[Digest, _Mapping]] = ..., authentication: _Optional[_Union[Digest, _Mapping]] = ..., selectors: _Optional[_Iterable[_Union[SelectorDigest, _Mapping]]] = ..., unlisted: _Optional[_Union[Digest, _Mapping]] = ..., at_waypoint: _Optional[_Union[Digest, _Mapping]] = ..., in_namespace: _Optional[bool] = ..., may_differ: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class SelectorDigest(_message.Message):
+    __slots__ = ("labels", "authorization", "authentication", "within")
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    AUTHORIZATION_FIELD_NUMBER: _ClassVar[int]
+    AUTHENTICATION_FIELD_NUMBER: _ClassVar[int]
+    WITHIN_FIELD_NUMBER: _ClassVar[int]
+    labels: _containers.RepeatedScalarFieldContainer[int]
+    authorization: Digest
+    authentication: Digest
+    within: bool
+    def __init__(self, labels: _Optional[_Iterable[int]] = ..., authorization: _Optional[_Union[Digest, _Mapping]] = ..., authentication: _Optional[_Union[Digest, _Mapping]] = ..., within: _Optional[bool] = ...) -> None: ...
+
+class Digest(_message.Message):
+    __slots__ = ("written", "meant")
+    WRITTEN_FIELD_NUMBER: _ClassVar[int]
+    MEANT_FIELD_NUMBER: _ClassVar[int]
+    written: int
+    meant: int
+    def __init__(self, written: _Optional[int] = ..., meant: _Optional[int] = ...) -> None: ...
 
 class NamedPod(_message.Message):
     __slots__ = ("hostname", "ready", "workloads")

@@ -1,0 +1,1 @@
+"""How the policies and the waypoint of a global service differ between clusters."""

@@ -1,0 +1,140 @@
+"""Digests of the policies of a global service, and how clusters differ in them (docs/differences.md)."""
+
+from enum import StrEnum
+from typing import NamedTuple
+
+from peerd.model.printable import some
+from peerd.model.record import Record
+
+MAY_DIFFER = "peering.peerd.io/may-differ"
+
+
+class Digest(NamedTuple):
+    """Two readings of some policies, with 64 bits each. Clusters agree if they agree in either reading.
+
+    `written` is equal for equal files. `meant` is equal for files that have the same effect, each in its own
+    cluster: it has a placeholder for the cluster's trust domain, and only the PeerAuthentication that wins.
+    """
+
+    written: int = 0
+    meant: int = 0
+
+
+NO_POLICY = Digest()
+
+
+class Aspect(StrEnum):
+    """What can differ."""
+
+    AUTHORIZATION = "authorization"
+    AUTHENTICATION = "authentication"
+    WAYPOINT = "waypoint"
+    WAYPOINT_AUTHORIZATION = "waypoint-authorization"
+
+    @property
+    def text(self) -> str:
+        return _ASPECTS[self]
+
+
+_ASPECTS = {
+    Aspect.AUTHORIZATION: "authorization policies",
+    Aspect.AUTHENTICATION: "peer authentication",
+    Aspect.WAYPOINT: "waypoint",
+    Aspect.WAYPOINT_AUTHORIZATION: "authorization policies of the waypoint",
+}
+EXCUSES: dict[str, tuple[Aspect, ...]] = {
+    "authorization": (Aspect.AUTHORIZATION, Aspect.WAYPOINT_AUTHORIZATION),
+    "authentication": (Aspect.AUTHENTICATION,),
+    "waypoint": (Aspect.WAYPOINT,),
+    "all": tuple(Aspect),
+    "none": (),
+}
+"""The words of the annotation MAY_DIFFER."""
+
+
+class SelectorDigest(Record, frozen=True):
+    """The policies with one selector, which needs labels that the service's selector lacks."""
+
+    labels: tuple[int, ...]  # a hash of each such label
+    authorization: Digest = NO_POLICY  # of the rules that they add
+    authentication: Digest | None = None  # of the mode that they set, if any
+    within: bool = False  # the selector includes the service's, so it selects no other Pods
+
+
+class PolicyDigests(Record, frozen=True):
+    """The policies of one service in one cluster. They do not depend on its Pods."""
+
+    # For every Pod that the service may select:
+    authorization: Digest = NO_POLICY
+    authentication: Digest = NO_POLICY
+    # For some of them:
+    selectors: tuple[SelectorDigest, ...] = ()
+    unlisted: Digest = NO_POLICY  # replaces `selectors` if there are too many
+    at_waypoint: Digest = NO_POLICY
+    in_namespace: bool = False  # a policy of the service's own namespace applies
+    may_differ: tuple[Aspect, ...] = ()
+
+
+class Difference(Record, frozen=True):
+    """`groups` has the clusters that agree with each other. For a waypoint, those that have one are first."""
+
+    aspect: Aspect
+    groups: tuple[tuple[str, ...], ...]
+
+    def __str__(self) -> str:
+        first, *others = (some(group) for group in self.groups[:3])
+        if self.aspect is Aspect.WAYPOINT:
+            return f"a waypoint in {first}, but none in {others[0]}"
+        more = ", and more" if len(self.groups) > 3 else ""
+        return f"other {self.aspect.text} in {first} than in {', and than in '.join(others)}{more}"
+
+
+class Gap(StrEnum):
+    """Why a cluster's policies are not compared, or not all of them."""
+
+    SILENT = "silent"
+    STALE = "stale"
+    TOO_MANY = "too-many-selectors"
+    NO_PODS = "no-pods"
+    ONLY_CALLS = "only-calls"
+    MEANT = "may-differ"
+
+    @property
+    def text(self) -> str:
+        return _GAPS[self]
+
+
+_GAPS = {
+    Gap.SILENT: "sends no digests of its policies",
+    Gap.STALE: "does not answer, so its digests may be outdated",
+    Gap.TOO_MANY: "has too many policies whose selectors use other labels than the Service's",
+    Gap.NO_PODS: "has no Pod that shows whether policies with other labels than the Service's apply",
+    Gap.ONLY_CALLS: "has neither Pods nor policies for it, so it only calls it",
+    Gap.MEANT: f"has the annotation {MAY_DIFFER}",
+}
+
+
+class NotCompared(Record, frozen=True):
+    """A cluster that is left out of a comparison, or of a part of it."""
+
+    cluster: str
+    reason: Gap
+
+    def __str__(self) -> str:
+        return f"{self.cluster} {self.reason.text}"
+
+
+class Comparison(Record, frozen=True):
+    """The result for one global service."""
+
+    differences: tuple[Difference, ...] = ()
+    not_compared: tuple[NotCompared, ...] = ()
+    clusters: int = 0  # how many were compared
+
+
+class AppliedPolicy(Record, frozen=True, order=True):
+    """A policy of this cluster that applies to a service. It is shown to operators, never to peers."""
+
+    aspect: Aspect
+    object: str  # `<Kind>/<namespace>/<name>`
+    digests: tuple[str, str]  # of both readings; they also cover how it applies
