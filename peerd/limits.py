@@ -481,7 +481,7 @@ MESH_FLOWS = Limit("mesh_flows", 20_000, "flows",
 ZTUNNEL_METRICS_BYTES = Limit("ztunnel_metrics_bytes", 128 * _MIB, "bytes",
     "The page shows that the traffic is unknown. peerd tries again after ten minutes.",
     "Applies to the metrics of all ztunnels together, which peerd reads every 30 s if it has no"
-    " `--prometheus-url`. That is about 40,000 pairs of a caller and a service.")
+    " `--prometheus-url`. That is about 35,000 pairs of a caller and a service.")
 ZTUNNEL_METRICS_SECONDS = Limit("ztunnel_metrics_seconds", 25, "s",
     "The remaining ztunnels are not counted, and the page shows that the numbers are incomplete.",
     "The time in which peerd reads the metrics of all ztunnels. One ztunnel has 5 s.")

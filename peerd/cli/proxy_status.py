@@ -113,8 +113,10 @@ def proxy_status(
 
 def _say_mesh(members: list[dict[str, Any]], traffic: dict[str, Any]) -> None:
     if members:
-        say_table([[], *read.mesh_rows(members)])
+        say("")
+        say_table(read.mesh_rows(members))
     if traffic["flows"] is not None:
-        say_table([[], *read.flow_rows(traffic["flows"])])
+        say("")
+        say_table(read.flow_rows(traffic["flows"]))
         for note in read.flow_notes(traffic):
             say(note)

@@ -28,10 +28,10 @@ _REST = 600.0  # seconds without a count after the metrics were too large
 _LINE_BYTES = 64 * 1024
 
 _COUNT_OF = {metric: count for count, metric in METRICS.items()}
-# prometheus_client's parser is too slow for megabytes, and ztunnel does not escape quotes in labels.
+# ztunnel does not escape quotes in labels, so one caller's header could make a strict parser fail (D68).
 _SAMPLE = re.compile(r"([a-z_]+)\{(.*)\} (\d{1,20})")
 _LABEL = re.compile(
-    r"(?:^|,)(reporter|source_cluster|destination_cluster|destination_workload|destination_service"
+    r",(reporter|source_cluster|destination_cluster|destination_workload|destination_service"
     r'|response_flags|connection_security_policy)="([^"]{0,300})"'
 )
 
@@ -219,7 +219,7 @@ def add_samples(counters: Counter[Series], text: str, cluster: str) -> None:
             continue
         sample = _SAMPLE.fullmatch(line)
         if sample is not None and sample[1] in _COUNT_OF:
-            series = _series(_COUNT_OF[sample[1]], dict(_LABEL.findall(sample[2])), cluster)
+            series = _series(_COUNT_OF[sample[1]], dict(_LABEL.findall(f",{sample[2]}")), cluster)
             if series is not None:
                 counters[series] += int(sample[3])
 

@@ -158,7 +158,12 @@ async def test_proxy_status_shows_who_is_served_and_who_is_not(pair, tmp_path):
         ["east", "west-0", "3 (FSDS,SGDS,WDS)"],
         ["west", "east-0", "3 (FSDS,SGDS,WDS)"],
     ]
-    await peerd("ps", "--context=east", "--fail-on=stale", config=config)
+    done = await peerd("ps", "--context=east", "--fail-on=stale", "--all", config=config)
+    assert [line.split()[0] for line in done.stdout.split("\n\n")[1].splitlines()] == [
+        "CLUSTER",
+        "east",
+        "west",
+    ]
     await peerd("ps", "--context=west", "--fail-on=error", config=config, code=1)
     done = await peerd("ps", "ztunnel-1", "--context=east", config=config)
     assert "served by east-0" in done.stdout

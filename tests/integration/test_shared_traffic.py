@@ -1,7 +1,8 @@
-"""Whole peerds share their traffic totals: with whom, and only while they share their view."""
+"""Traffic totals: both sources count the same connections, and whole peerds share them with their view."""
 
 import asyncio
 import itertools
+from collections import Counter
 from contextlib import AsyncExitStack
 
 import msgspec
@@ -9,12 +10,37 @@ import yaml
 from aiohttp import web
 
 from peerd.observe import own_traffic
+from peerd.observe.prometheus_query import query
+from peerd.observe.ztunnel_counters import add_samples
 from tests.integration.test_observers import Watched
 from tests.support.builders import kube_objects
 from tests.support.fakes.http_server import serving
+from tests.support.oracles.prometheus import Recording, check_values
 from tests.support.rigs.peerds import PATIENCE
 from tests.support.rigs.ports import unused_ports
-from tests.unit.observe.test_ztunnel_counters import line
+from tests.unit.observe.test_ztunnel_counters import RECORDED, line
+
+
+def test_prometheus_selects_the_series_that_peerd_reads_itself(tmp_path):
+    lost = {"source_cluster": "west", "destination_cluster": "unknown", "destination_workload": "unknown"}
+    inbound = {"reporter": "destination", "source_cluster": "unknown"}
+    text = (
+        RECORDED
+        + line(1, "connections_closed", **lost, response_flags="CONNECT")
+        + line(1, "sent_bytes", **lost, destination_service="unknown")
+        + line(1, "sent_bytes", **inbound, connection_security_policy="unknown")
+        + line(1, **inbound)
+    )
+    recording, counters = Recording(), Counter()
+    for _ in range(2):
+        recording.add({"west": text})
+    add_samples(counters, text, "west")
+    assert len(counters) == 14
+    names = ("count", "reporter", "source_cluster", "destination_cluster", "response_flags")
+    series = {
+        ",".join(f'{name}="{value}"' for name, value in zip(names, each, strict=True)): 0 for each in counters
+    }
+    check_values(recording, {query("west"): series}, tmp_path)
 
 
 class Sharing(Watched):

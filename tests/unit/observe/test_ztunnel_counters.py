@@ -5,6 +5,7 @@ from collections import Counter
 from contextlib import AsyncExitStack
 from datetime import UTC, datetime
 from ipaddress import ip_address
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -16,6 +17,9 @@ from peerd.observe import ztunnel_counters
 from peerd.observe.traffic import pairs_of
 from peerd.observe.ztunnel_counters import ZtunnelCounters, add_samples
 from tests.support.fakes.http_server import serving
+
+RECORDED = Path(__file__).with_name("ztunnel-metrics.txt").read_text()
+"""The answer of west's ztunnel 1.30.3 after tests/real/test_flows.py. Each call got 20,115 bytes."""
 
 
 def line(number, metric="connections_opened", **changes):
@@ -32,10 +36,10 @@ def line(number, metric="connections_opened", **changes):
     return f"istio_tcp_{metric}_total{{{text}}} {number}\n"
 
 
-def pairs_in(text):
+def pairs_in(text, cluster="east"):
     counters = Counter()
-    add_samples(counters, text, "east")
-    return pairs_of(counters.items(), "east")
+    add_samples(counters, text, cluster)
+    return pairs_of(counters.items(), cluster)
 
 
 class Nodes:
@@ -93,6 +97,13 @@ def opened(traffic):
 
 async def fails(_request):
     return web.Response(status=503)
+
+
+def test_a_real_ztunnel_counts_both_directions():
+    calls = [("east", "west", 31), ("north", "west", 181), ("west", "east", 91), ("west", "north", 121)]
+    pairs = pairs_in(RECORDED, "west")
+    assert [(each.source, each.destination, each.opened) for each in pairs] == calls
+    assert {(each.failed, each.answered / each.opened) for each in pairs} == {(0, 20_115)}
 
 
 def test_only_connections_between_clusters_count():
