@@ -63,6 +63,9 @@ COMPARED_LABELS = Limit("compared_labels", 16, "labels",
 LISTED_CLUSTERS = Limit("listed_clusters", 4_000, "clusters",
     "The annotation counts as a mistake, and no cluster gets the services. A problem names the object.",
     "Counts the entries of export-to or importers. Kubernetes allows 256 KiB of annotations.")
+BRIDGE_CALLERS = Limit("bridge_callers", 500, "entries",
+    "The bridge of the Service stays closed. A problem names the Service.",
+    "Counts the entries of the annotation peering.peerd.io/bridge. One entry can admit a whole namespace.")
 MACHINE_NETWORKS = Limit("machine_networks", 16, "networks",
     "Machines in further networks cannot resolve global names.",
     "Each global name has an address for each network in which there are machines outside Kubernetes.")

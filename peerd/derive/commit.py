@@ -12,7 +12,13 @@ from peerd.model.federation import (
     RemotePeer,
     Takeover,
 )
-from peerd.model.gateway_config import GatewayCluster, GatewayEndpoints, GatewayListener, OwnGateway
+from peerd.model.gateway_config import (
+    GatewayBridge,
+    GatewayCluster,
+    GatewayEndpoints,
+    GatewayListener,
+    OwnGateway,
+)
 from peerd.model.generated import Generated
 from peerd.model.obstacles import Obstacle
 from peerd.model.record import Record
@@ -88,5 +94,6 @@ class Commit(Record, frozen=True):
     gateways: tuple[tuple[str, OwnGateway | None], ...] = ()
     # Their configuration, by resource name.
     gateway_listeners: tuple[tuple[str, GatewayListener | None], ...] = ()
+    gateway_bridges: tuple[tuple[str, GatewayBridge | None], ...] = ()
     gateway_clusters: tuple[tuple[str, GatewayCluster | None], ...] = ()
     gateway_endpoints: tuple[tuple[str, GatewayEndpoints | None], ...] = ()

@@ -25,6 +25,7 @@ from peerd.derive.differences.differences import Differences
 from peerd.derive.differences.digests import Digests
 from peerd.derive.differences.groups import Groups
 from peerd.derive.exports.audiences import Audiences
+from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.flat_exports import FlatExports
 from peerd.derive.exports.obstacles import Obstacles, is_exported
@@ -305,6 +306,16 @@ class World:
             scoped=names.scoped,
             sidecar_port=self._info.sidecar_port,
         )
+        self._bridges = Bridges(
+            engine,
+            mesh=self.mesh,
+            objects=self.inputs.services,
+            scoped=names.scoped,
+            gateways=self._info.gateways,
+            sidecar_port=self._info.sidecar_port,
+            audiences=audiences,
+        )
+        self._report(self._bridges.diagnostics)
         self._exports = Summaries(
             engine,
             mesh=self.mesh,
@@ -312,6 +323,7 @@ class World:
             workloads=self.local_workloads,
             sidecar_port=self._info.sidecar_port,
             audiences=audiences,
+            bridges=self._bridges.table,
             waypoints_know_names=settings.generate.waypoints_know_names,
         )
         flat = FlatExports(
@@ -478,6 +490,7 @@ class World:
             global_services=self.global_services,
             gateways=self.inputs.gateways,
             exports=self._exports.table,
+            bridges=self._bridges.table,
             workloads=self.local_workloads,
             without_ztunnel=self._exports.without_ztunnel,
         )
@@ -491,8 +504,9 @@ class World:
         )
         self._commit_as("gateways", own.gateways)
         self._commit_as("gateway_listeners", own.listeners)
-        self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters)
-        self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints)
+        self._commit_as("gateway_bridges", own.bridges.ways)
+        self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters, own.bridges.clusters)
+        self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, ways_round.diagnostics)
 
     def _generate(self) -> None:
@@ -504,6 +518,7 @@ class World:
             routing=self._calls.routing,
             unusual=self._calls.unusual.by_name,
             obstacles=self._obstacles.table,
+            bridges=self._bridges.table,
         )
         generation = Generation(
             engine,
@@ -529,7 +544,9 @@ class World:
         targets = PolicyTargets(engine, policies=inputs.authorizations, scoped=names.scoped)
         self._report(targets.diagnostics, *generation.diagnostics)
         if settings.generate.for_istiod:
-            callers = SidecarCallers(engine, workloads=self.local_workloads, imports=names.imports)
+            callers = SidecarCallers(
+                engine, workloads=self.local_workloads, imports=names.imports, generate=settings.generate
+            )
             lost = LostFields(
                 engine, generate=settings.generate, scoped=names.scoped, workloads=self.local_workloads
             )

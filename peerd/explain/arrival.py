@@ -139,14 +139,14 @@ def _closed_by(view: View, pod: Tree, port: int) -> list[str]:
 
 
 def _policy(view: View, caller: Caller, workload: Workload, port: int, called: int) -> Finding:
+    if workload.native_tunnel or view.has_sidecar(workload):
+        return Result.UNKNOWN, "the sidecar of {pods} judges the call", "see `istioctl x authz check`"
     if workload.tunnel_protocol is TunnelProtocol.NONE:
         return (
             Result.WARNING,
             "the call reaches {pods} as plain TCP, outside the mesh, where no policy applies",
             "",
         )
-    if workload.native_tunnel:
-        return Result.UNKNOWN, "the sidecar of {pods} judges the call", "see `istioctl x authz check`"
     if not caller.workload.name:
         return Result.OK, "policies are judged for a named caller only", ""
     connection = Connection(caller.identity, caller.address, next(iter(workload.addresses), None), port)

@@ -1,6 +1,5 @@
 """The first hop: is the caller in the mesh?"""
 
-from peerd.derive import labels
 from peerd.derive.labels import DATAPLANE_MODE
 from peerd.derive.local.pod_facts import pod_uid
 from peerd.explain.facts import Call, Tree, dig
@@ -47,7 +46,7 @@ def find_caller(call: Call, home: View) -> tuple[Caller | None, Hop]:
 
 
 def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, Hop]:
-    if labels.has_sidecar(dig(home.pod(workload), "metadata", "labels") or {}):
+    if home.has_sidecar(workload):
         text = f"{name} has a sidecar, and istiod decides where its calls go"
         return None, home.hop(Step.CALLER, Result.UNKNOWN, text, "see `istioctl proxy-config`")
     if workload.tunnel_protocol is TunnelProtocol.NONE:

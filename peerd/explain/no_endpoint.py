@@ -12,6 +12,7 @@ from peerd.explain.hostnames import object_of
 from peerd.explain.records import own_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service, TunnelProtocol
+from peerd.model.bridge import BRIDGE
 from peerd.model.record import Record
 from peerd.model.routing import REFUSALS, Reason
 
@@ -98,12 +99,14 @@ def _lacks(service: Service, port: int, view: View, *, from_afar: bool) -> Itera
             yield Lack(text, "name the container's port so, or write its number as targetPort")
         yield Lack(f"no Pod of {what} has a port behind port {port}", "correct the Service's ports")
     for workload in with_port if from_afar else ():
+        if workload.native_tunnel or view.has_sidecar(workload):
+            text = f"other clusters cannot reach {workload.name}, because it has a sidecar"
+            yield Lack(
+                text, f"use ambient, put a waypoint in front of the Service, or open its bridge ({BRIDGE})"
+            )
         if workload.tunnel_protocol is TunnelProtocol.NONE:
             text, fix = outside_mesh(workload, view)
             yield Lack(f"other clusters cannot reach {workload.name}, because it {text}", fix)
-        if workload.native_tunnel:
-            text = f"other clusters cannot reach {workload.name}, because it has a sidecar"
-            yield Lack(text, "put a waypoint in front of the Service, or use ambient")
     if with_port and (service.load_balancing or LoadBalancing()).mode is Mode.STRICT:
         text = f"{what} has internalTrafficPolicy Local, and no ready Pod on the caller's node"
         yield Lack(text, "run a Pod on that node, or remove the field")

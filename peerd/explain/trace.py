@@ -9,6 +9,7 @@ import msgspec
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.explain import name, waypoint
 from peerd.explain.arrival import arrive, policy_hops
+from peerd.explain.bridge import behind_bridge, bridge_hop
 from peerd.explain.caller import Caller, find_caller
 from peerd.explain.clusters import CHECK, clusters_hop, gateway_hop, no_port, unseen
 from peerd.explain.derived import Routed, routed
@@ -233,7 +234,11 @@ class _Trace:
         service = None if far is None else far.same(called)
         if far is None or service is None:
             return True
-        return bool(far.records.waypoints(service) or self._behind_gateway(far, service))
+        return bool(
+            far.records.waypoints(service)
+            or self._behind_gateway(far, service)
+            or behind_bridge(service, self._port, far)
+        )
 
     def _nowhere(self, service: Service, share: Fraction, exporters: Sequence[str] = ()) -> Iterator[Hop]:
         """No cluster has an endpoint. The first cause stands for all calls."""
@@ -297,7 +302,18 @@ class _Trace:
             yield hop
             if hop.result is Result.UNKNOWN:
                 return
+        yield from self._to_pods(far, caller, called, service, share)
+
+    def _to_pods(
+        self, far: View, caller: Caller, called: Service, service: Service, share: Fraction
+    ) -> Iterator[Hop]:
+        """Follow the call from the gateway to the Pods of *service*, which our cluster knows as *called*."""
         chosen = by_weight(self._behind_gateway(far, service), share)
+        if not chosen and (bridged := behind_bridge(service, self._port, far)):
+            yield (hop := bridge_hop(service, caller, far, share))
+            if hop.result is Result.OK:
+                yield from self._arrive(far, caller, service, by_weight(bridged, share))
+            return
         if not chosen:
             yield lack_of(service, self._port, far, from_afar=True).hop(far, share)
             return

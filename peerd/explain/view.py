@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from fractions import Fraction
 
+from peerd.derive import labels
 from peerd.explain.facts import Call, Objects, Served, Tree, dig
 from peerd.explain.hops import Hop, Result, Step
 from peerd.explain.hostnames import GLOBAL_DOMAINS, object_of
@@ -39,6 +40,10 @@ class View:
 
     def pod(self, workload: Workload) -> Tree | None:
         return self._pods.get((workload.namespace, workload.name)) if "//Pod/" in workload.uid else None
+
+    def has_sidecar(self, workload: Workload) -> bool:
+        """Only the Pod tells: the record of a sidecar without HBONE is like one outside the mesh."""
+        return labels.has_sidecar(dig(self.pod(workload), "metadata", "labels") or {})
 
     def is_global(self, host: str) -> bool:
         """Whether *host* has the form of a global name."""

@@ -8,8 +8,8 @@ import json
 from typing import Any
 
 from peerd.gateway.companion_settings import GatewaySettings
-from peerd.gateway.envoy_listeners import IDENTITY_FILE, IDENTITY_SECRET, PEERS_CLUSTER
-from peerd.gateway.envoy_secrets import ROOTS_FILE, ROOTS_SECRET
+from peerd.gateway.envoy_listeners import PEERS_CLUSTER
+from peerd.gateway.envoy_tls import IDENTITY_FILE, IDENTITY_SECRET, ROOTS_FILE, ROOTS_SECRET
 from peerd.limits import GATEWAY_CONNECTIONS, GATEWAY_RESETS
 from peerd.model.gateway_config import (
     ANY_IPV6,
@@ -31,6 +31,10 @@ _USELESS = [
     {"safe_regex": {"regex": r".*\.ejections_[^a].*"}},  # of these, keep only `ejections_active`
 ]
 _HTTP_MANAGER = f"{_TYPES}extensions.filters.network.http_connection_manager.v3.HttpConnectionManager"
+_INTERNAL_LISTENERS = {  # bridges are such listeners
+    "name": "envoy.bootstrap.internal_listener",
+    "typed_config": {"@type": f"{_TYPES}extensions.bootstrap.internal_listener.v3.InternalListener"},
+}
 _ADS = {"ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s"}
 
 
@@ -73,6 +77,7 @@ def bootstrap(settings: GatewaySettings) -> str:
             ],
             "listeners": [_health_listener(settings), _stats_listener(settings)],
         },
+        "bootstrap_extensions": [_INTERNAL_LISTENERS],
         "layered_runtime": {"layers": [{"name": "limits", "static_layer": _reset_limit()}]},
         "overload_manager": {"resource_monitors": [_connection_limit()]},
         # There may be thousands of clusters, but few are used. So Envoy keeps only statistics about tunnels,

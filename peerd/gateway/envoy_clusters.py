@@ -11,15 +11,18 @@ from google.protobuf.duration_pb2 import Duration
 from google.protobuf.wrappers_pb2 import UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
-from peerd.limits import GATEWAY_TUNNELS
+from peerd.gateway import envoy_tls
+from peerd.gateway.envoy_packing import number, packed
+from peerd.limits import GATEWAY_TUNNELS, GATEWAY_WINDOW_BYTES
 from peerd.model.address import Locality
+from peerd.model.bridge import Way
 from peerd.model.gateway_config import CHOSEN_CLUSTERS, GatewayCluster, GatewayEndpoint, GatewayEndpoints
 from peerd.model.resource import CLUSTER, ENDPOINT, Resource
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
 ADS = pb.ConfigSource(ads=pb.AggregatedConfigSource(), resource_api_version=pb.V3)
 
-_TUNNELS = UInt32Value(value=GATEWAY_TUNNELS.value)
+_TUNNELS = number(GATEWAY_TUNNELS)
 # The common part of all clusters, serialised once. Protobuf messages can be merged by joining their bytes.
 _COMMON = pb.Cluster(
     type=pb.Cluster.EDS,
@@ -58,6 +61,17 @@ _COMMON = pb.Cluster(
     ),
 ).SerializeToString(deterministic=True)
 
+_HTTP_OPTIONS = "extensions.upstreams.http.v3.HttpProtocolOptions"
+_HTTP2 = pb.UpstreamHttpOptions(
+    explicit_http_config=pb.UpstreamHttpOptions.ExplicitHttpConfig(
+        http2_protocol_options=pb.Http2ProtocolOptions(
+            allow_connect=True,
+            max_concurrent_streams=UInt32Value(value=100),  # a waypoint takes no more on one connection
+            initial_stream_window_size=number(GATEWAY_WINDOW_BYTES),
+        )
+    )
+)
+
 _STATISTICS = str.maketrans(".:", "__")
 
 _CLUSTER_TYPE = any_header(CLUSTER)
@@ -71,6 +85,14 @@ def encode_cluster(cluster: GatewayCluster) -> Resource:
         alt_stat_name=cluster.authority.removeprefix(CHOSEN_CLUSTERS).translate(_STATISTICS),
         eds_cluster_config=pb.Cluster.EdsClusterConfig(service_name=cluster.endpoints),
     )
+    if cluster.way is not None:
+        callees = [pb.StringMatcher(prefix=each) for each in cluster.callees]
+        is_hbone = cluster.way is Way.FROM_SIDECARS
+        own.transport_socket.CopyFrom(envoy_tls.as_client("h2" if is_hbone else "istio", callees))
+        if is_hbone:
+            own.typed_extension_protocol_options[f"envoy.{_HTTP_OPTIONS}"].CopyFrom(
+                packed(_HTTP_OPTIONS, _HTTP2)
+            )
     payload = _COMMON + own.SerializeToString(deterministic=True)
     version = version_of(payload)
     return Resource(cluster.authority, version, frame(cluster.authority, version, _CLUSTER_TYPE, payload))
@@ -85,6 +107,11 @@ def encode_endpoints(endpoints: GatewayEndpoints) -> Resource:
         cluster_name=endpoints.name,
         endpoints=[_place(*key, sorted(members)) for key, members in sorted(merged.items())],
     )
+    if endpoints.bridge:
+        inside = pb.Address(
+            envoy_internal_address=pb.EnvoyInternalAddress(server_listener_name=endpoints.bridge)
+        )
+        message.endpoints.add(lb_endpoints=[pb.LbEndpoint(endpoint=pb.Endpoint(address=inside))])
     payload = message.SerializeToString(deterministic=True)
     version = version_of(payload + _unseen(endpoints))
     return Resource(endpoints.name, version, frame(endpoints.name, version, _ENDPOINT_TYPE, payload))

@@ -1,8 +1,7 @@
 """The listeners of an east-west gateway, as Envoy's messages (docs/gateway.md).
 
 The listener `hbone` terminates TLS 1.3. Callers must belong to a trust domain in the gateway's trust file.
-Its requests take the routes of envoy_routes.py. Certificates and roots are files beside Envoy, and are never
-sent over xDS (decision D37).
+Its requests take the routes of envoy_routes.py.
 """
 
 from collections.abc import Mapping
@@ -14,26 +13,26 @@ from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
 from peerd import limits
 from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_clusters import ADS
-from peerd.gateway.envoy_packing import packed, resource
-from peerd.gateway.envoy_routes import LUA_FILTER, METADATA, ROUTE_NAME, SERIALS_HEADER
-from peerd.limits import Limit
-from peerd.model.gateway_config import ANY_IPV6, SIDECAR_CLUSTERS, TRUST_FILE, GatewayListener, ListenerKind
+from peerd.gateway.envoy_packing import number, packed, resource, seconds
+from peerd.gateway.envoy_routes import LUA_FILTER, METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER
+from peerd.model.gateway_config import (
+    ANY_IPV6,
+    BRIDGED_CLUSTERS,
+    SIDECAR_CLUSTERS,
+    GatewayListener,
+    ListenerKind,
+)
 from peerd.model.resource import LISTENER, Resource
 
 PEERS_CLUSTER = "peerd-peers"
 """The bootstrap's cluster for peerd's peer port. CONNECT cannot select it: the name is not `host:port`."""
 
-IDENTITY_FILE = "sds/identity.yaml"
-"""The file with the gateway's certificate, relative to Envoy's working directory."""
-
-IDENTITY_SECRET = "identity"  # noqa: S105 (a name)
-TRUST_SECRET = "trust"  # noqa: S105 (a name)
-
 _NETWORK = "extensions.filters.network"
 
 # Uses the same field names as ztunnel's log where possible.
-_TUNNEL_LOG: Mapping[str, str] = {
+TUNNEL_LOG = {
     "time": "%START_TIME%",
     "message": "connection complete",
     "direction": "eastwest",
@@ -53,7 +52,7 @@ _TUNNEL_LOG: Mapping[str, str] = {
     "route": "%ROUTE_NAME%",
     "reason": "%RESPONSE_CODE_DETAILS%",
 }
-_TLS_LOG: Mapping[str, str] = {
+TLS_LOG = {
     "time": "%START_TIME%",
     "message": "connection refused",
     "direction": "eastwest",
@@ -69,7 +68,7 @@ _REFUSED = (
     " && (!connection.transport_failure_reason.contains('system_library')"
     " || connection.transport_failure_reason.contains('SSL_routines'))"
 )
-_STREAM_LOG: Mapping[str, str] = {
+STREAM_LOG = {
     "time": "%START_TIME%",
     "message": "connection complete",
     "src.addr": "%DOWNSTREAM_REMOTE_ADDRESS%",
@@ -79,9 +78,9 @@ _STREAM_LOG: Mapping[str, str] = {
     "duration": "%DURATION%ms",
     "flags": "%RESPONSE_FLAGS%",
 }
-_PEERS_LOG = {**_STREAM_LOG, "direction": "peering"}
+_PEERS_LOG = {**STREAM_LOG, "direction": "peering"}
 _SIDECARS_LOG = {
-    **_STREAM_LOG,
+    **STREAM_LOG,
     "direction": "eastwest",
     "dst.service": "%REQUESTED_SERVER_NAME%",
     "route": "sidecar",
@@ -92,26 +91,28 @@ _ISTIO_MTLS = ("istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1
 
 def encode_listener(listener: GatewayListener) -> Resource:
     """Return the listener for one port of one gateway. Replicas with the same bind address share it."""
-    make_chain = _CHAINS[listener.kind]
+    chains = [_CHAINS[listener.kind](), *([_sidecar_chain(BRIDGED_CLUSTERS)] if listener.bridges else [])]
+    reads_hello = listener.bridges or listener.kind is ListenerKind.SIDECARS
     address = pb.SocketAddress(
         address=listener.bind, port_value=listener.port, ipv4_compat=listener.bind == ANY_IPV6
     )
     message = pb.Listener(
         name=listener.name,
         address=pb.Address(socket_address=address),
-        filter_chains=[make_chain()],
-        listener_filters=[_TLS_INSPECTOR] if listener.kind is ListenerKind.SIDECARS else [],
-        per_connection_buffer_limit_bytes=_number(limits.GATEWAY_BUFFER_BYTES),
-        access_log=[_log(_TLS_LOG, only=_REFUSED)],
+        filter_chains=chains,
+        listener_filters=[_TLS_INSPECTOR] if reads_hello else [],
+        listener_filters_timeout=seconds(limits.GATEWAY_HANDSHAKE_S) if reads_hello else None,
+        per_connection_buffer_limit_bytes=number(limits.GATEWAY_BUFFER_BYTES),
+        access_log=[refused_handshakes(TLS_LOG)],
     )
     return resource(listener.name, LISTENER, message, groups=(listener.group,))
 
 
-def _hbone_chain() -> pb.FilterChain:
-    manager = pb.HttpConnectionManager(
+def hbone_manager(log: Mapping[str, str]) -> pb.HttpConnectionManager:
+    """Return the filter that ends HBONE tunnels, without its routes. *log* has the access log's fields."""
+    return pb.HttpConnectionManager(
         codec_type=pb.HttpConnectionManager.HTTP2,
         stat_prefix="hbone",
-        rds=pb.Rds(config_source=ADS, route_config_name=ROUTE_NAME),
         http_filters=[
             # It runs only for routes that turn it on. They also bring the script.
             pb.Filter(
@@ -126,55 +127,44 @@ def _hbone_chain() -> pb.FilterChain:
         ],
         http2_protocol_options=pb.Http2ProtocolOptions(
             allow_connect=True,
-            max_concurrent_streams=_number(limits.GATEWAY_STREAMS),
-            initial_stream_window_size=_number(limits.GATEWAY_WINDOW_BYTES),
+            max_concurrent_streams=number(limits.GATEWAY_STREAMS),
+            initial_stream_window_size=number(limits.GATEWAY_WINDOW_BYTES),
             initial_connection_window_size=UInt32Value(value=4 * limits.GATEWAY_WINDOW_BYTES.value),
-            max_outbound_control_frames=_number(limits.GATEWAY_CONTROL_FRAMES),
-            max_consecutive_inbound_frames_with_empty_payload=_number(limits.GATEWAY_EMPTY_FRAMES),
-            max_inbound_priority_frames_per_stream=_number(limits.GATEWAY_PRIORITY_FRAMES),
+            max_outbound_control_frames=number(limits.GATEWAY_CONTROL_FRAMES),
+            max_consecutive_inbound_frames_with_empty_payload=number(limits.GATEWAY_EMPTY_FRAMES),
+            max_inbound_priority_frames_per_stream=number(limits.GATEWAY_PRIORITY_FRAMES),
             # Keepalive pings detect callers that vanished behind a firewall. Envoy then ends their tunnels.
             connection_keepalive=pb.KeepaliveSettings(
                 interval=Duration(seconds=30), timeout=Duration(seconds=10)
             ),
         ),
-        access_log=[_log(_TUNNEL_LOG)],
+        access_log=[access_log(log)],
         generate_request_id=BoolValue(value=False),
         skip_xff_append=True,
         upgrade_configs=[pb.HttpConnectionManager.UpgradeConfig(upgrade_type="CONNECT")],
-        stream_idle_timeout=_seconds(limits.GATEWAY_IDLE_TUNNEL_S),
-        max_request_headers_kb=_number(limits.GATEWAY_HEADER_KIB),
+        stream_idle_timeout=seconds(limits.GATEWAY_IDLE_TUNNEL_S),
+        max_request_headers_kb=number(limits.GATEWAY_HEADER_KIB),
         common_http_protocol_options=pb.HttpProtocolOptions(
-            idle_timeout=_seconds(limits.GATEWAY_IDLE_CONNECTION_S),
-            max_headers_count=_number(limits.GATEWAY_HEADERS),
+            idle_timeout=seconds(limits.GATEWAY_IDLE_CONNECTION_S),
+            max_headers_count=number(limits.GATEWAY_HEADERS),
         ),
-        request_headers_timeout=_seconds(limits.GATEWAY_HEAD_S),
+        request_headers_timeout=seconds(limits.GATEWAY_HEAD_S),
         early_header_mutation_extensions=[_serials_header()],
     )
-    tls = pb.DownstreamTlsContext(
-        common_tls_context=pb.CommonTlsContext(
-            tls_params=pb.TlsParameters(tls_minimum_protocol_version=pb.TLSv1_3),
-            alpn_protocols=["h2"],
-            tls_certificate_sds_secret_configs=[_secret(IDENTITY_SECRET, IDENTITY_FILE)],
-            validation_context_sds_secret_config=_secret(TRUST_SECRET, TRUST_FILE),
-        ),
-        require_client_certificate=BoolValue(value=True),
-        # TLS session resumption is off, because a caller that resumes a session would not be verified again
-        # after the roots are rotated (D42).
-        disable_stateless_session_resumption=True,
-        disable_stateful_session_resumption=True,
-    )
+
+
+def _hbone_chain() -> pb.FilterChain:
+    manager = hbone_manager(TUNNEL_LOG)
+    manager.rds.CopyFrom(pb.Rds(config_source=ADS, route_config_name=ROUTE_NAME))
     return pb.FilterChain(
-        filters=[_filter("http_connection_manager.v3.HttpConnectionManager", manager)],
-        transport_socket=pb.Extension(
-            name="envoy.transport_sockets.tls",
-            typed_config=packed("extensions.transport_sockets.tls.v3.DownstreamTlsContext", tls),
-        ),
-        transport_socket_connect_timeout=_seconds(limits.GATEWAY_HANDSHAKE_S),
+        filters=[network_filter("http_connection_manager.v3.HttpConnectionManager", manager)],
+        transport_socket=envoy_tls.as_server(["h2"]),
+        transport_socket_connect_timeout=seconds(limits.GATEWAY_HANDSHAKE_S),
     )
 
 
 def _serials_header() -> pb.TypedExtensionConfig:
-    value = pb.HeaderValue(key=SERIALS_HEADER, value=",%DOWNSTREAM_PEER_CHAIN_SERIALS%,")
+    value = pb.HeaderValue(key=SERIALS_HEADER, value=SERIALS)
     append = pb.HeaderValueOption(header=value, append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD)
     mutations = pb.HeaderMutations(mutations=[pb.HeaderMutations.HeaderMutation(append=append)])
     name = "extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation"
@@ -188,35 +178,35 @@ def _peers_chain() -> pb.FilterChain:
     proxy = pb.TcpProxy(
         stat_prefix="peers",
         cluster=PEERS_CLUSTER,
-        access_log=[_log(_PEERS_LOG)],
+        access_log=[access_log(_PEERS_LOG)],
         # Heartbeats come every 15 s (decision D17), so a stream that is silent for 300 s is dead.
         idle_timeout=Duration(seconds=300),
     )
-    return pb.FilterChain(filters=[_filter("tcp_proxy.v3.TcpProxy", proxy)])
+    return pb.FilterChain(filters=[network_filter("tcp_proxy.v3.TcpProxy", proxy)])
 
 
-def _sidecar_chain() -> pb.FilterChain:
-    """Return the chain that forwards Istio's mutual TLS to the sidecar named in the SNI.
+def _sidecar_chain(prefix: str = SIDECAR_CLUSTERS) -> pb.FilterChain:
+    """Return the chain that forwards Istio's mutual TLS to the Envoy cluster `<prefix><SNI>`.
 
     Other TLS connections are refused, because a sidecar might pass them on to its application.
     """
-    sni = pb.InlineString(inline_string=f"{SIDECAR_CLUSTERS}%REQUESTED_SERVER_NAME%")
+    sni = pb.InlineString(inline_string=f"{prefix}%REQUESTED_SERVER_NAME%")
     choose = pb.SetFilterState.FilterStateValue(
         object_key="envoy.tcp_proxy.cluster",
         format_string=pb.SubstitutionFormatString(text_format_source=sni),
     )
     proxy = pb.TcpProxy(
         stat_prefix="sidecars",
-        cluster=SIDECAR_CLUSTERS,  # the previous filter chooses the real cluster
-        access_log=[_log(_SIDECARS_LOG)],
+        cluster=prefix,  # the previous filter chooses the real cluster
+        access_log=[access_log(_SIDECARS_LOG)],
         max_connect_attempts=UInt32Value(value=4),
-        idle_timeout=_seconds(limits.GATEWAY_IDLE_TUNNEL_S),
+        idle_timeout=seconds(limits.GATEWAY_IDLE_TUNNEL_S),
     )
     return pb.FilterChain(
         filter_chain_match=pb.FilterChainMatch(application_protocols=_ISTIO_MTLS),
         filters=[
-            _filter("set_filter_state.v3.Config", pb.SetFilterState(on_new_connection=[choose])),
-            _filter("tcp_proxy.v3.TcpProxy", proxy),
+            network_filter("set_filter_state.v3.Config", pb.SetFilterState(on_new_connection=[choose])),
+            network_filter("tcp_proxy.v3.TcpProxy", proxy),
         ],
     )
 
@@ -228,7 +218,11 @@ _CHAINS = {
 }
 
 
-def _log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
+def refused_handshakes(fields: Mapping[str, str]) -> pb.AccessLog:
+    return access_log(fields, only=_REFUSED)
+
+
+def access_log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
     """Log to standard output as JSON. JSON escapes a caller's text, so callers cannot forge other fields."""
     json = Struct()
     json.update(fields)
@@ -250,14 +244,7 @@ def _log(fields: Mapping[str, str], only: str = "") -> pb.AccessLog:
     )
 
 
-def _secret(name: str, path: str) -> pb.SdsSecretConfig:
-    source = pb.ConfigSource(
-        path_config_source=pb.PathConfigSource(path=f"./{path}"), resource_api_version=pb.V3
-    )
-    return pb.SdsSecretConfig(name=name, sds_config=source)
-
-
-def _filter(name: str, message: Message) -> pb.Filter:
+def network_filter(name: str, message: Message) -> pb.Filter:
     return pb.Filter(
         name=f"envoy.filters.network.{name.partition('.')[0]}",
         typed_config=packed(f"{_NETWORK}.{name}", message),
@@ -268,11 +255,3 @@ _TLS_INSPECTOR = pb.Extension(
     name="envoy.filters.listener.tls_inspector",
     typed_config=packed("extensions.filters.listener.tls_inspector.v3.TlsInspector"),
 )
-
-
-def _number(limit: Limit) -> UInt32Value:
-    return UInt32Value(value=limit.value)
-
-
-def _seconds(limit: Limit) -> Duration:
-    return Duration(seconds=limit.value)

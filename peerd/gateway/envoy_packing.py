@@ -1,8 +1,11 @@
-"""Wraps Envoy's messages: in an Any inside another message, or in a resource."""
+"""Wraps Envoy's messages in an Any or in a resource, and limits in messages."""
 
 from google.protobuf.any_pb2 import Any
+from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
+from google.protobuf.wrappers_pb2 import UInt32Value
 
+from peerd.limits import Limit
 from peerd.model.resource import Resource
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
@@ -18,3 +21,11 @@ def resource(name: str, type_url: str, message: Message, groups: tuple[str, ...]
     payload = message.SerializeToString(deterministic=True)
     version = version_of(payload)
     return Resource(name, version, frame(name, version, any_header(type_url), payload), groups=groups)
+
+
+def number(limit: Limit) -> UInt32Value:
+    return UInt32Value(value=limit.value)
+
+
+def seconds(limit: Limit) -> Duration:
+    return Duration(seconds=limit.value)

@@ -30,6 +30,8 @@ NOT_CHOSEN = "cluster-not-chosen"
 SERIALS_HEADER = "x-peerd-serials"
 """This header has the serial numbers of the caller's certificate and its issuers. Only the route reads it."""
 
+SERIALS = ",%DOWNSTREAM_PEER_CHAIN_SERIALS%,"
+
 LUA_FILTER = "envoy.filters.http.lua"
 METADATA = "peerd"
 """The script puts its result into dynamic metadata of this name. Unlike a header, no caller can set that."""
@@ -61,8 +63,7 @@ def encode_route(
         importers: who may call the names that are not in *audiences*; None means every cluster.
         audiences: who may call a name, by `<host>:<port>`.
     """
-    first = [_refusal(REVOKED, 403, _connect(_has_serial(serial))) for serial in revoked]
-    last = [_refusal(MALFORMED, 404, _connect()), _refusal(NOT_CONNECT, 405, pb.RouteMatch(prefix="/"))]
+    first, last = _refusals(revoked)
     if importers is None:
         others = [_forward(":authority")]
     else:
@@ -74,6 +75,22 @@ def encode_route(
             pb.VirtualHost(name="chosen", domains=sorted(audiences), routes=[*first, *chosen, *last])
         )
     return resource(ROUTE_NAME, ROUTE, pb.RouteConfiguration(name=ROUTE_NAME, virtual_hosts=hosts))
+
+
+def bridge_routes(cluster: str, revoked: Iterable[str]) -> pb.RouteConfiguration:
+    """Return routes that lead all tunnels to one *cluster*."""
+    first, last = _refusals(revoked)
+    forward = _forward("")
+    forward.route.cluster = cluster
+    host = pb.VirtualHost(name="bridge", domains=["*"], routes=[*first, forward, *last])
+    return pb.RouteConfiguration(virtual_hosts=[host])
+
+
+def _refusals(revoked: Iterable[str]) -> tuple[list[pb.Route], list[pb.Route]]:
+    """Return the routes that come before those that forward, and the routes that come after them."""
+    first = [_refusal(REVOKED, 403, _connect(_has_serial(serial))) for serial in revoked]
+    last = [_refusal(MALFORMED, 404, _connect()), _refusal(NOT_CONNECT, 405, pb.RouteMatch(prefix="/"))]
+    return first, last
 
 
 def _lists(audiences: Mapping[str, Audience]) -> dict[str, str]:

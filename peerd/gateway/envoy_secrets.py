@@ -9,15 +9,12 @@ from typing import Any
 from cryptography import x509
 
 from peerd.gateway.companion_settings import GatewaySettings
-from peerd.gateway.envoy_listeners import IDENTITY_FILE, IDENTITY_SECRET, TRUST_SECRET
+from peerd.gateway.envoy_tls import IDENTITY_FILE, IDENTITY_SECRET, ROOTS_FILE, ROOTS_SECRET, TRUST_SECRET
 from peerd.identity import pem
 from peerd.identity.ca_create import replace
 from peerd.identity.certificate_client import CertificateError, Identity
 from peerd.model.gateway_config import TRUST_FILE
 from peerd.transport.tls import extension
-
-ROOTS_FILE = "sds/roots.yaml"
-ROOTS_SECRET = "roots"  # noqa: S105 (a name)
 
 _TLS = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3"
 

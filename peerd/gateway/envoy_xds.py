@@ -3,12 +3,20 @@
 from collections.abc import Callable, Iterator, Mapping
 
 from peerd.derive.commit import Commit
-from peerd.gateway import envoy_clusters, envoy_listeners, envoy_routes
+from peerd.gateway import envoy_bridges, envoy_clusters, envoy_listeners, envoy_routes
 from peerd.gateway.endpoint_views import GatewayPlaces, GatewayViews
 from peerd.gateway.revocations import Revocations
 from peerd.identity.authentication import Authenticate, by_certificate, chain
 from peerd.model.audience import Audience
-from peerd.model.gateway_config import BIND_ADDRESS, CHOSEN_CLUSTERS, GATEWAY_NAME, OwnGateway, gateway_group
+from peerd.model.gateway_config import (
+    BIND_ADDRESS,
+    BRIDGE_GROUP,
+    CHOSEN_CLUSTERS,
+    GATEWAY_NAME,
+    GatewayBridge,
+    OwnGateway,
+    gateway_group,
+)
 from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, ResourceChange
 from peerd.transport.base import StatusCode, StreamClosed
@@ -32,7 +40,7 @@ def gateway_rules(view: Callable[[Node], View | None] | None = None) -> dict[str
         CLUSTER: TypeRules(),
         ENDPOINT: TypeRules(view=view),
         LISTENER: TypeRules(
-            own_groups=lambda node: (gateway_group(gateway_of(node), node.text(BIND_ADDRESS)),),
+            own_groups=lambda node: (gateway_group(gateway_of(node), node.text(BIND_ADDRESS)), BRIDGE_GROUP),
             own_only=True,
         ),
         ROUTE: TypeRules(),
@@ -86,6 +94,7 @@ class Gateways:
         self._refused: tuple[str, ...] | None = None  # the serial numbers that the current route refuses
         self._importers: Audience | None = None
         self._audiences: dict[str, Audience] = {}  # by authority
+        self._bridges: dict[str, GatewayBridge] = {}
         self.revocations = revocations
         self.places = GatewayPlaces()
         self._views = GatewayViews(self.places)
@@ -102,7 +111,8 @@ class Gateways:
     def resources(self, commit: Commit) -> Iterator[ResourceChange]:
         if not self._active:
             return
-        if self._note_audiences(commit) or self._refused != self.revocations.serials:
+        revocations_changed = self._refused != self.revocations.serials
+        if self._note_audiences(commit) or revocations_changed:
             self._refused = self.revocations.serials
             route = envoy_routes.encode_route(self._refused, self._importers, self._audiences)
             yield ResourceChange(ROUTE, route.name, route)
@@ -118,6 +128,19 @@ class Gateways:
         for name, listener in commit.gateway_listeners:
             resource = None if listener is None else envoy_listeners.encode_listener(listener)
             yield ResourceChange(LISTENER, name, resource)
+        yield from self._changed_bridges(commit, again=revocations_changed)
+
+    def _changed_bridges(self, commit: Commit, *, again: bool) -> Iterator[ResourceChange]:
+        """Each bridge lists the revoked certificates. So all are sent *again* when those change."""
+        for name, bridge in ((self._bridges if again else {}) | dict(commit.gateway_bridges)).items():
+            if bridge is None:
+                self._bridges.pop(name, None)
+                yield ResourceChange(LISTENER, name, None)
+            else:
+                self._bridges[name] = bridge
+                yield ResourceChange(
+                    LISTENER, name, envoy_bridges.encode_bridge(bridge, self.revocations.serials)
+                )
 
     def _note_audiences(self, commit: Commit) -> bool:
         """Return whether the commit changes who may call."""

@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from peerd.model.address import AppProtocol, GatewayAddress, IPFamilies, Locality
 from peerd.model.audience import Audience, Visibility
+from peerd.model.bridge import Bridge
 from peerd.model.differences import Difference, NotCompared, PolicyDigests
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
@@ -79,6 +80,9 @@ class FederatedService(Record, frozen=True):
     capacity: tuple[Capacity, ...] = ()
     # Endpoints with a sidecar. Only sidecars and ingress gateways can call them.
     sidecars: tuple[Capacity, ...] = ()
+    # The identities of the exporter's gateways, if they bridge for this service: callers of each kind may
+    # then use `capacity` or `sidecars`, whichever has endpoints.
+    bridge: tuple[str, ...] = ()
     distribution: str = ""  # the user's traffic distribution, such as `PreferClose`
     waypoint: str = ""
     created: str = ""  # RFC 3339; the oldest service wins a conflict
@@ -114,6 +118,7 @@ class FederatedName(Record, frozen=True):
     clusters: tuple[str, ...]  # other clusters that export it, sorted; at most STATUS_NAMES of them
     others: int  # the number of all other clusters that export it
     obstacles: tuple[Obstacle, ...] = ()  # between other clusters and our endpoints, the worst first
+    bridge: Bridge | None = None
     # Clusters that export the service, but have no usable endpoint:
     idle_here: bool = False
     idle: tuple[str, ...] = ()  # other clusters, sorted; at most STATUS_NAMES of them

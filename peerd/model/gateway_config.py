@@ -4,6 +4,7 @@ from enum import StrEnum
 
 from peerd.model.address import Locality, Scope
 from peerd.model.audience import Audience
+from peerd.model.bridge import Callers, Way
 from peerd.model.record import Record
 
 ANY_IPV4 = "0.0.0.0"  # noqa: S104 (a Pod's own network namespace)
@@ -40,6 +41,7 @@ class GatewayListener(Record, frozen=True):
     kind: ListenerKind
     bind: str  # in a Pod, all interfaces; on a machine with several gateways, an address of the Gateway
     port: int
+    bridges: bool = False  # an HBONE port that also takes the calls of sidecars to Services with a bridge
 
     @property
     def name(self) -> str:
@@ -59,11 +61,41 @@ def gateway_group(gateway: str, bind: str) -> str:
 SIDECAR_CLUSTERS = "sidecars/"
 """The name prefix of Envoy clusters that callers choose by SNI. So an SNI cannot select other clusters."""
 
+BRIDGED_CLUSTERS = "bridged/"
+"""The same on the HBONE port, to which istiod sends sidecars. Only Services with a bridge have these."""
+
 CHOSEN_CLUSTERS = "chosen/"
 """The name prefix of Envoy clusters that only chosen clusters may call.
 
 No authority has this form. So such a cluster is closed until Envoy has the route that checks its callers.
 """
+
+
+BRIDGE_GROUP = "bridges"
+"""All gateways have the listeners of this group."""
+
+
+def bridge_name(way: Way, host: str, port: int) -> str:
+    """Return the name of a way's listener and of its Envoy cluster. No authority or SNI can select it."""
+    return f"{way}/{host}:{port}"
+
+
+class GatewayBridge(Record, frozen=True):
+    """One way over the bridge, for one port of a Service."""
+
+    way: Way
+    host: str  # the global name
+    port: int
+    trust_domain: str
+    callers: tuple[Callers, ...]
+
+    @property
+    def name(self) -> str:
+        return bridge_name(self.way, self.host, self.port)
+
+    @property
+    def authority(self) -> str:
+        return f"{self.host}:{self.port}"
 
 
 class GatewayCluster(Record, frozen=True):
@@ -76,6 +108,9 @@ class GatewayCluster(Record, frozen=True):
     # have the same Pods also share one.
     endpoints: str
     audience: Audience | None = None
+    # Only behind a bridge, where the gateway itself is the caller. `callees` are prefixes of identities.
+    way: Way | None = None
+    callees: tuple[str, ...] = ()
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):
@@ -104,6 +139,7 @@ class GatewayEndpoints(Record, frozen=True):
     prefers: tuple[Scope, ...] = ()
     hosts: tuple[str, ...] = ()  # the names and ports that callers use
     ports: tuple[int, ...] = ()
+    bridge: str = ""  # the name of the GatewayBridge that takes the calls instead of `places`
 
 
 class GatewayLocation(Record, frozen=True):

@@ -124,6 +124,7 @@ class GeneratedWorkloadEntry(Record, frozen=True):
     locality: str = ""  # `region/zone/subzone`
     service_account: str = ""
     sidecar: bool = False  # the endpoint accepts Istio's older mutual TLS, not HBONE
+    bridged: bool = False  # the endpoint accepts both: its gateway has a bridge for sidecars
     ports: tuple[tuple[str, int], ...] = ()  # (name, number) of each port that differs from the ServiceEntry
 
 

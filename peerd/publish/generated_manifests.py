@@ -138,7 +138,7 @@ def _workload_entry(entry: GeneratedWorkloadEntry) -> dict[str, Any]:
     }
     redirection = "" if entry.sidecar else "enabled"
     annotations = {REDIRECTION: redirection, CLUSTER: entry.cluster, GATEWAY: entry.gateway}
-    tls_mode = (_TLS_MODE, "istio" if entry.sidecar else "disabled")
+    tls_mode = (_TLS_MODE, "istio" if entry.sidecar or entry.bridged else "disabled")
     return {"metadata": _metadata(entry, (*entry.labels, tls_mode), annotations), "spec": _nonempty(spec)}
 
 

@@ -9,9 +9,11 @@ from peerd.derive.exports.obstacles import OF_OBSTACLE
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.derive.names.service_exports import FAILED, MISSING, TYPE
 from peerd.limits import STATUS_NAMES, hit
+from peerd.model.bridge import OPEN, Bridge
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
 from peerd.model.obstacles import NO_READY_POD, Cause, Obstacle
+from peerd.model.printable import some
 from peerd.model.routing import REFUSALS, Effect, Reason
 from peerd.publish.conditions import Condition, false, problem, true
 
@@ -197,13 +199,24 @@ def _conflict(diagnostics: Sequence[Diagnostic]) -> Condition:
 
 
 def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Condition:
-    obstacles = next(name.obstacles for name in names if name.own)
+    obstacles, bridge = next((name.obstacles, name.bridge) for name in names if name.own)
     is_in_order = all(each.cause in {Cause.ONLY_ELSEWHERE, Cause.NO_ENDPOINTS} for each in obstacles)
     if routed is not None and routed.reason == NO_WAY and is_in_order:
         return false(REACHABLE, NO_WAY, routed.message)  # users read this condition as "calls work"
     if obstacles:
-        return false(REACHABLE, obstacles[0].cause.value, _text(obstacles))
+        also = "" if bridge is None else f"; {_bridged(bridge)}"
+        return false(REACHABLE, obstacles[0].cause.value, _text(obstacles) + also)
+    if bridge is not None:
+        return true(REACHABLE, "Bridged", _bridged(bridge))
     return true(REACHABLE, "InMesh", "other clusters reach all of its Pods")
+
+
+def _bridged(bridge: Bridge) -> str:
+    callers = some([*map(str, bridge.callers)])
+    return (
+        f"{OPEN} for the callers {callers} of our trust domain in other networks;"
+        f" on the bridge, policies see {some(bridge.identities)} and not the caller"
+    )
 
 
 def _waiting(condition: Condition) -> Condition:

@@ -9,8 +9,8 @@ from cryptography import x509
 
 from peerd.demo.hbone import Caller, Receiver, tunnel_through
 from peerd.demo.pipes import HboneError, SocketPipe
-from peerd.gateway.envoy_listeners import IDENTITY_FILE
 from peerd.gateway.envoy_secrets import write_secrets
+from peerd.gateway.envoy_tls import IDENTITY_FILE
 from peerd.model.resource import CLUSTER, ENDPOINT
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders.identities import material

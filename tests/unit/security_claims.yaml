@@ -255,6 +255,11 @@ The Pod's ztunnel checks the caller's:
   - tests/integration/test_gateway_refusals.py::test_an_inner_tunnel_without_a_certificate_is_refused_by_the_pod
 Port 15443, if you open it:
   - tests/e2e/test_gateway_traffic.py::test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni
+A bridge is the exception:
+  - tests/e2e/test_gateway_bridge.py::test_a_bridge_admits_only_listed_callers_and_leads_only_to_its_namespace
+  - tests/unit/derive/test_bridges.py::test_a_bridge_in_doubt_stays_closed_and_the_service_says_why
+  - tests/unit/derive/test_bridges.py::test_no_way_over_the_bridge_bypasses_a_waypoint
+Policies behind a bridge: says what is not protected
 The ConfigMap with a Gateway's parameters:
   - tests/unit/gateway/test_parameters.py::test_settings_that_reach_beyond_a_gateway_are_refused
 This is not protected. A gateway: says what is not protected

@@ -10,7 +10,7 @@ eastwest:
   fixedUser: true
   # loadbalancer or nodeport. Peers receive the addresses of the first type in the list.
   dataplaneServiceTypes: [loadbalancer]
-  # Also pass on calls between Pods with sidecars, on port 15443 (docs/gateway.md).
+  # Also pass on calls between Pods with sidecars, on port 15443 (docs/gateway.md), and allow bridges (docs/sidecars.md).
   sidecars: false
   # More annotations of the Gateway.
   annotations: {}

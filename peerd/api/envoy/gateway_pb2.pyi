@@ -45,11 +45,19 @@ class SocketAddress(_message.Message):
     ipv4_compat: bool
     def __init__(self, address: _Optional[str] = ..., port_value: _Optional[int] = ..., ipv4_compat: _Optional[bool] = ...) -> None: ...
 
+class EnvoyInternalAddress(_message.Message):
+    __slots__ = ("server_listener_name",)
+    SERVER_LISTENER_NAME_FIELD_NUMBER: _ClassVar[int]
+    server_listener_name: str
+    def __init__(self, server_listener_name: _Optional[str] = ...) -> None: ...
+
 class Address(_message.Message):
-    __slots__ = ("socket_address",)
+    __slots__ = ("socket_address", "envoy_internal_address")
     SOCKET_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    ENVOY_INTERNAL_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     socket_address: SocketAddress
-    def __init__(self, socket_address: _Optional[_Union[SocketAddress, _Mapping]] = ...) -> None: ...
+    envoy_internal_address: EnvoyInternalAddress
+    def __init__(self, socket_address: _Optional[_Union[SocketAddress, _Mapping]] = ..., envoy_internal_address: _Optional[_Union[EnvoyInternalAddress, _Mapping]] = ...) -> None: ...
 
 class Locality(_message.Message):
     __slots__ = ("region", "zone", "sub_zone")
@@ -203,10 +211,12 @@ class StdoutAccessLog(_message.Message):
     def __init__(self, log_format: _Optional[_Union[SubstitutionFormatString, _Mapping]] = ...) -> None: ...
 
 class TlsParameters(_message.Message):
-    __slots__ = ("tls_minimum_protocol_version",)
+    __slots__ = ("tls_minimum_protocol_version", "tls_maximum_protocol_version")
     TLS_MINIMUM_PROTOCOL_VERSION_FIELD_NUMBER: _ClassVar[int]
+    TLS_MAXIMUM_PROTOCOL_VERSION_FIELD_NUMBER: _ClassVar[int]
     tls_minimum_protocol_version: TlsProtocol
-    def __init__(self, tls_minimum_protocol_version: _Optional[_Union[TlsProtocol, str]] = ...) -> None: ...
+    tls_maximum_protocol_version: TlsProtocol
+    def __init__(self, tls_minimum_protocol_version: _Optional[_Union[TlsProtocol, str]] = ..., tls_maximum_protocol_version: _Optional[_Union[TlsProtocol, str]] = ...) -> None: ...
 
 class SdsSecretConfig(_message.Message):
     __slots__ = ("name", "sds_config")
@@ -216,17 +226,52 @@ class SdsSecretConfig(_message.Message):
     sds_config: ConfigSource
     def __init__(self, name: _Optional[str] = ..., sds_config: _Optional[_Union[ConfigSource, _Mapping]] = ...) -> None: ...
 
+class SubjectAltNameMatcher(_message.Message):
+    __slots__ = ("san_type", "matcher")
+    class SanType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        SAN_TYPE_UNSPECIFIED: _ClassVar[SubjectAltNameMatcher.SanType]
+        URI: _ClassVar[SubjectAltNameMatcher.SanType]
+    SAN_TYPE_UNSPECIFIED: SubjectAltNameMatcher.SanType
+    URI: SubjectAltNameMatcher.SanType
+    SAN_TYPE_FIELD_NUMBER: _ClassVar[int]
+    MATCHER_FIELD_NUMBER: _ClassVar[int]
+    san_type: SubjectAltNameMatcher.SanType
+    matcher: StringMatcher
+    def __init__(self, san_type: _Optional[_Union[SubjectAltNameMatcher.SanType, str]] = ..., matcher: _Optional[_Union[StringMatcher, _Mapping]] = ...) -> None: ...
+
+class CertificateValidationContext(_message.Message):
+    __slots__ = ("match_typed_subject_alt_names",)
+    MATCH_TYPED_SUBJECT_ALT_NAMES_FIELD_NUMBER: _ClassVar[int]
+    match_typed_subject_alt_names: _containers.RepeatedCompositeFieldContainer[SubjectAltNameMatcher]
+    def __init__(self, match_typed_subject_alt_names: _Optional[_Iterable[_Union[SubjectAltNameMatcher, _Mapping]]] = ...) -> None: ...
+
 class CommonTlsContext(_message.Message):
-    __slots__ = ("tls_params", "alpn_protocols", "tls_certificate_sds_secret_configs", "validation_context_sds_secret_config")
+    __slots__ = ("tls_params", "alpn_protocols", "tls_certificate_sds_secret_configs", "validation_context_sds_secret_config", "combined_validation_context")
+    class CombinedCertificateValidationContext(_message.Message):
+        __slots__ = ("default_validation_context", "validation_context_sds_secret_config")
+        DEFAULT_VALIDATION_CONTEXT_FIELD_NUMBER: _ClassVar[int]
+        VALIDATION_CONTEXT_SDS_SECRET_CONFIG_FIELD_NUMBER: _ClassVar[int]
+        default_validation_context: CertificateValidationContext
+        validation_context_sds_secret_config: SdsSecretConfig
+        def __init__(self, default_validation_context: _Optional[_Union[CertificateValidationContext, _Mapping]] = ..., validation_context_sds_secret_config: _Optional[_Union[SdsSecretConfig, _Mapping]] = ...) -> None: ...
     TLS_PARAMS_FIELD_NUMBER: _ClassVar[int]
     ALPN_PROTOCOLS_FIELD_NUMBER: _ClassVar[int]
     TLS_CERTIFICATE_SDS_SECRET_CONFIGS_FIELD_NUMBER: _ClassVar[int]
     VALIDATION_CONTEXT_SDS_SECRET_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    COMBINED_VALIDATION_CONTEXT_FIELD_NUMBER: _ClassVar[int]
     tls_params: TlsParameters
     alpn_protocols: _containers.RepeatedScalarFieldContainer[str]
     tls_certificate_sds_secret_configs: _containers.RepeatedCompositeFieldContainer[SdsSecretConfig]
     validation_context_sds_secret_config: SdsSecretConfig
-    def __init__(self, tls_params: _Optional[_Union[TlsParameters, _Mapping]] = ..., alpn_protocols: _Optional[_Iterable[str]] = ..., tls_certificate_sds_secret_configs: _Optional[_Iterable[_Union[SdsSecretConfig, _Mapping]]] = ..., validation_context_sds_secret_config: _Optional[_Union[SdsSecretConfig, _Mapping]] = ...) -> None: ...
+    combined_validation_context: CommonTlsContext.CombinedCertificateValidationContext
+    def __init__(self, tls_params: _Optional[_Union[TlsParameters, _Mapping]] = ..., alpn_protocols: _Optional[_Iterable[str]] = ..., tls_certificate_sds_secret_configs: _Optional[_Iterable[_Union[SdsSecretConfig, _Mapping]]] = ..., validation_context_sds_secret_config: _Optional[_Union[SdsSecretConfig, _Mapping]] = ..., combined_validation_context: _Optional[_Union[CommonTlsContext.CombinedCertificateValidationContext, _Mapping]] = ...) -> None: ...
+
+class UpstreamTlsContext(_message.Message):
+    __slots__ = ("common_tls_context",)
+    COMMON_TLS_CONTEXT_FIELD_NUMBER: _ClassVar[int]
+    common_tls_context: CommonTlsContext
+    def __init__(self, common_tls_context: _Optional[_Union[CommonTlsContext, _Mapping]] = ...) -> None: ...
 
 class DownstreamTlsContext(_message.Message):
     __slots__ = ("common_tls_context", "require_client_certificate", "disable_stateless_session_resumption", "disable_stateful_session_resumption")
@@ -259,47 +304,132 @@ class FilterChain(_message.Message):
     def __init__(self, filter_chain_match: _Optional[_Union[FilterChainMatch, _Mapping]] = ..., filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., transport_socket_connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class Listener(_message.Message):
-    __slots__ = ("name", "address", "filter_chains", "listener_filters", "per_connection_buffer_limit_bytes", "access_log")
+    __slots__ = ("name", "address", "filter_chains", "listener_filters", "per_connection_buffer_limit_bytes", "listener_filters_timeout", "access_log", "internal_listener", "stat_prefix")
+    class InternalListenerConfig(_message.Message):
+        __slots__ = ()
+        def __init__(self) -> None: ...
     NAME_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     FILTER_CHAINS_FIELD_NUMBER: _ClassVar[int]
     LISTENER_FILTERS_FIELD_NUMBER: _ClassVar[int]
     PER_CONNECTION_BUFFER_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LISTENER_FILTERS_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     ACCESS_LOG_FIELD_NUMBER: _ClassVar[int]
+    INTERNAL_LISTENER_FIELD_NUMBER: _ClassVar[int]
+    STAT_PREFIX_FIELD_NUMBER: _ClassVar[int]
     name: str
     address: Address
     filter_chains: _containers.RepeatedCompositeFieldContainer[FilterChain]
     listener_filters: _containers.RepeatedCompositeFieldContainer[Extension]
     per_connection_buffer_limit_bytes: _wrappers_pb2.UInt32Value
+    listener_filters_timeout: _duration_pb2.Duration
     access_log: _containers.RepeatedCompositeFieldContainer[AccessLog]
-    def __init__(self, name: _Optional[str] = ..., address: _Optional[_Union[Address, _Mapping]] = ..., filter_chains: _Optional[_Iterable[_Union[FilterChain, _Mapping]]] = ..., listener_filters: _Optional[_Iterable[_Union[Extension, _Mapping]]] = ..., per_connection_buffer_limit_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ...) -> None: ...
+    internal_listener: Listener.InternalListenerConfig
+    stat_prefix: str
+    def __init__(self, name: _Optional[str] = ..., address: _Optional[_Union[Address, _Mapping]] = ..., filter_chains: _Optional[_Iterable[_Union[FilterChain, _Mapping]]] = ..., listener_filters: _Optional[_Iterable[_Union[Extension, _Mapping]]] = ..., per_connection_buffer_limit_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., listener_filters_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ..., internal_listener: _Optional[_Union[Listener.InternalListenerConfig, _Mapping]] = ..., stat_prefix: _Optional[str] = ...) -> None: ...
 
 class SetFilterState(_message.Message):
-    __slots__ = ("on_new_connection",)
+    __slots__ = ("on_new_connection", "on_downstream_tls_handshake")
     class FilterStateValue(_message.Message):
-        __slots__ = ("object_key", "format_string")
+        __slots__ = ("object_key", "format_string", "factory_key")
         OBJECT_KEY_FIELD_NUMBER: _ClassVar[int]
         FORMAT_STRING_FIELD_NUMBER: _ClassVar[int]
+        FACTORY_KEY_FIELD_NUMBER: _ClassVar[int]
         object_key: str
         format_string: SubstitutionFormatString
-        def __init__(self, object_key: _Optional[str] = ..., format_string: _Optional[_Union[SubstitutionFormatString, _Mapping]] = ...) -> None: ...
+        factory_key: str
+        def __init__(self, object_key: _Optional[str] = ..., format_string: _Optional[_Union[SubstitutionFormatString, _Mapping]] = ..., factory_key: _Optional[str] = ...) -> None: ...
     ON_NEW_CONNECTION_FIELD_NUMBER: _ClassVar[int]
+    ON_DOWNSTREAM_TLS_HANDSHAKE_FIELD_NUMBER: _ClassVar[int]
     on_new_connection: _containers.RepeatedCompositeFieldContainer[SetFilterState.FilterStateValue]
-    def __init__(self, on_new_connection: _Optional[_Iterable[_Union[SetFilterState.FilterStateValue, _Mapping]]] = ...) -> None: ...
+    on_downstream_tls_handshake: _containers.RepeatedCompositeFieldContainer[SetFilterState.FilterStateValue]
+    def __init__(self, on_new_connection: _Optional[_Iterable[_Union[SetFilterState.FilterStateValue, _Mapping]]] = ..., on_downstream_tls_handshake: _Optional[_Iterable[_Union[SetFilterState.FilterStateValue, _Mapping]]] = ...) -> None: ...
+
+class FilterStateMatcher(_message.Message):
+    __slots__ = ("key", "string_match")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    STRING_MATCH_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    string_match: StringMatcher
+    def __init__(self, key: _Optional[str] = ..., string_match: _Optional[_Union[StringMatcher, _Mapping]] = ...) -> None: ...
+
+class Principal(_message.Message):
+    __slots__ = ("and_ids", "not_id", "filter_state")
+    class Set(_message.Message):
+        __slots__ = ("ids",)
+        IDS_FIELD_NUMBER: _ClassVar[int]
+        ids: _containers.RepeatedCompositeFieldContainer[Principal]
+        def __init__(self, ids: _Optional[_Iterable[_Union[Principal, _Mapping]]] = ...) -> None: ...
+    AND_IDS_FIELD_NUMBER: _ClassVar[int]
+    NOT_ID_FIELD_NUMBER: _ClassVar[int]
+    FILTER_STATE_FIELD_NUMBER: _ClassVar[int]
+    and_ids: Principal.Set
+    not_id: Principal
+    filter_state: FilterStateMatcher
+    def __init__(self, and_ids: _Optional[_Union[Principal.Set, _Mapping]] = ..., not_id: _Optional[_Union[Principal, _Mapping]] = ..., filter_state: _Optional[_Union[FilterStateMatcher, _Mapping]] = ...) -> None: ...
+
+class Rbac(_message.Message):
+    __slots__ = ("rules", "stat_prefix")
+    class Permission(_message.Message):
+        __slots__ = ("any",)
+        ANY_FIELD_NUMBER: _ClassVar[int]
+        any: bool
+        def __init__(self, any: _Optional[bool] = ...) -> None: ...
+    class Policy(_message.Message):
+        __slots__ = ("permissions", "principals")
+        PERMISSIONS_FIELD_NUMBER: _ClassVar[int]
+        PRINCIPALS_FIELD_NUMBER: _ClassVar[int]
+        permissions: _containers.RepeatedCompositeFieldContainer[Rbac.Permission]
+        principals: _containers.RepeatedCompositeFieldContainer[Principal]
+        def __init__(self, permissions: _Optional[_Iterable[_Union[Rbac.Permission, _Mapping]]] = ..., principals: _Optional[_Iterable[_Union[Principal, _Mapping]]] = ...) -> None: ...
+    class Rules(_message.Message):
+        __slots__ = ("policies",)
+        class PoliciesEntry(_message.Message):
+            __slots__ = ("key", "value")
+            KEY_FIELD_NUMBER: _ClassVar[int]
+            VALUE_FIELD_NUMBER: _ClassVar[int]
+            key: str
+            value: Rbac.Policy
+            def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[Rbac.Policy, _Mapping]] = ...) -> None: ...
+        POLICIES_FIELD_NUMBER: _ClassVar[int]
+        policies: _containers.MessageMap[str, Rbac.Policy]
+        def __init__(self, policies: _Optional[_Mapping[str, Rbac.Policy]] = ...) -> None: ...
+    RULES_FIELD_NUMBER: _ClassVar[int]
+    STAT_PREFIX_FIELD_NUMBER: _ClassVar[int]
+    rules: Rbac.Rules
+    stat_prefix: str
+    def __init__(self, rules: _Optional[_Union[Rbac.Rules, _Mapping]] = ..., stat_prefix: _Optional[str] = ...) -> None: ...
 
 class TcpProxy(_message.Message):
-    __slots__ = ("stat_prefix", "cluster", "access_log", "max_connect_attempts", "idle_timeout")
+    __slots__ = ("stat_prefix", "cluster", "access_log", "max_connect_attempts", "idle_timeout", "tunneling_config", "upstream_connect_mode", "max_early_data_bytes")
+    class UpstreamConnectMode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        IMMEDIATE: _ClassVar[TcpProxy.UpstreamConnectMode]
+        ON_DOWNSTREAM_TLS_HANDSHAKE: _ClassVar[TcpProxy.UpstreamConnectMode]
+    IMMEDIATE: TcpProxy.UpstreamConnectMode
+    ON_DOWNSTREAM_TLS_HANDSHAKE: TcpProxy.UpstreamConnectMode
+    class TunnelingConfig(_message.Message):
+        __slots__ = ("hostname",)
+        HOSTNAME_FIELD_NUMBER: _ClassVar[int]
+        hostname: str
+        def __init__(self, hostname: _Optional[str] = ...) -> None: ...
     STAT_PREFIX_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     ACCESS_LOG_FIELD_NUMBER: _ClassVar[int]
     MAX_CONNECT_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     IDLE_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
+    TUNNELING_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    UPSTREAM_CONNECT_MODE_FIELD_NUMBER: _ClassVar[int]
+    MAX_EARLY_DATA_BYTES_FIELD_NUMBER: _ClassVar[int]
     stat_prefix: str
     cluster: str
     access_log: _containers.RepeatedCompositeFieldContainer[AccessLog]
     max_connect_attempts: _wrappers_pb2.UInt32Value
     idle_timeout: _duration_pb2.Duration
-    def __init__(self, stat_prefix: _Optional[str] = ..., cluster: _Optional[str] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ..., max_connect_attempts: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., idle_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    tunneling_config: TcpProxy.TunnelingConfig
+    upstream_connect_mode: TcpProxy.UpstreamConnectMode
+    max_early_data_bytes: _wrappers_pb2.UInt32Value
+    def __init__(self, stat_prefix: _Optional[str] = ..., cluster: _Optional[str] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ..., max_connect_attempts: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., idle_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., tunneling_config: _Optional[_Union[TcpProxy.TunnelingConfig, _Mapping]] = ..., upstream_connect_mode: _Optional[_Union[TcpProxy.UpstreamConnectMode, str]] = ..., max_early_data_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
 
 class Rds(_message.Message):
     __slots__ = ("config_source", "route_config_name")
@@ -310,7 +440,7 @@ class Rds(_message.Message):
     def __init__(self, config_source: _Optional[_Union[ConfigSource, _Mapping]] = ..., route_config_name: _Optional[str] = ...) -> None: ...
 
 class HttpConnectionManager(_message.Message):
-    __slots__ = ("codec_type", "stat_prefix", "rds", "http_filters", "http2_protocol_options", "access_log", "generate_request_id", "skip_xff_append", "upgrade_configs", "stream_idle_timeout", "max_request_headers_kb", "common_http_protocol_options", "request_headers_timeout", "early_header_mutation_extensions")
+    __slots__ = ("codec_type", "stat_prefix", "rds", "route_config", "http_filters", "http2_protocol_options", "access_log", "generate_request_id", "skip_xff_append", "upgrade_configs", "stream_idle_timeout", "max_request_headers_kb", "common_http_protocol_options", "request_headers_timeout", "early_header_mutation_extensions")
     class CodecType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         CODEC_AUTO: _ClassVar[HttpConnectionManager.CodecType]
@@ -327,6 +457,7 @@ class HttpConnectionManager(_message.Message):
     CODEC_TYPE_FIELD_NUMBER: _ClassVar[int]
     STAT_PREFIX_FIELD_NUMBER: _ClassVar[int]
     RDS_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_CONFIG_FIELD_NUMBER: _ClassVar[int]
     HTTP_FILTERS_FIELD_NUMBER: _ClassVar[int]
     HTTP2_PROTOCOL_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     ACCESS_LOG_FIELD_NUMBER: _ClassVar[int]
@@ -341,6 +472,7 @@ class HttpConnectionManager(_message.Message):
     codec_type: HttpConnectionManager.CodecType
     stat_prefix: str
     rds: Rds
+    route_config: RouteConfiguration
     http_filters: _containers.RepeatedCompositeFieldContainer[Filter]
     http2_protocol_options: Http2ProtocolOptions
     access_log: _containers.RepeatedCompositeFieldContainer[AccessLog]
@@ -352,7 +484,7 @@ class HttpConnectionManager(_message.Message):
     common_http_protocol_options: HttpProtocolOptions
     request_headers_timeout: _duration_pb2.Duration
     early_header_mutation_extensions: _containers.RepeatedCompositeFieldContainer[TypedExtensionConfig]
-    def __init__(self, codec_type: _Optional[_Union[HttpConnectionManager.CodecType, str]] = ..., stat_prefix: _Optional[str] = ..., rds: _Optional[_Union[Rds, _Mapping]] = ..., http_filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., http2_protocol_options: _Optional[_Union[Http2ProtocolOptions, _Mapping]] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ..., generate_request_id: _Optional[_Union[_wrappers_pb2.BoolValue, _Mapping]] = ..., skip_xff_append: _Optional[bool] = ..., upgrade_configs: _Optional[_Iterable[_Union[HttpConnectionManager.UpgradeConfig, _Mapping]]] = ..., stream_idle_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_request_headers_kb: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., common_http_protocol_options: _Optional[_Union[HttpProtocolOptions, _Mapping]] = ..., request_headers_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., early_header_mutation_extensions: _Optional[_Iterable[_Union[TypedExtensionConfig, _Mapping]]] = ...) -> None: ...
+    def __init__(self, codec_type: _Optional[_Union[HttpConnectionManager.CodecType, str]] = ..., stat_prefix: _Optional[str] = ..., rds: _Optional[_Union[Rds, _Mapping]] = ..., route_config: _Optional[_Union[RouteConfiguration, _Mapping]] = ..., http_filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., http2_protocol_options: _Optional[_Union[Http2ProtocolOptions, _Mapping]] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ..., generate_request_id: _Optional[_Union[_wrappers_pb2.BoolValue, _Mapping]] = ..., skip_xff_append: _Optional[bool] = ..., upgrade_configs: _Optional[_Iterable[_Union[HttpConnectionManager.UpgradeConfig, _Mapping]]] = ..., stream_idle_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_request_headers_kb: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., common_http_protocol_options: _Optional[_Union[HttpProtocolOptions, _Mapping]] = ..., request_headers_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., early_header_mutation_extensions: _Optional[_Iterable[_Union[TypedExtensionConfig, _Mapping]]] = ...) -> None: ...
 
 class HeaderValue(_message.Message):
     __slots__ = ("key", "value")
@@ -408,12 +540,16 @@ class RegexMatcher(_message.Message):
     def __init__(self, regex: _Optional[str] = ...) -> None: ...
 
 class StringMatcher(_message.Message):
-    __slots__ = ("safe_regex", "contains")
+    __slots__ = ("exact", "prefix", "safe_regex", "contains")
+    EXACT_FIELD_NUMBER: _ClassVar[int]
+    PREFIX_FIELD_NUMBER: _ClassVar[int]
     SAFE_REGEX_FIELD_NUMBER: _ClassVar[int]
     CONTAINS_FIELD_NUMBER: _ClassVar[int]
+    exact: str
+    prefix: str
     safe_regex: RegexMatcher
     contains: str
-    def __init__(self, safe_regex: _Optional[_Union[RegexMatcher, _Mapping]] = ..., contains: _Optional[str] = ...) -> None: ...
+    def __init__(self, exact: _Optional[str] = ..., prefix: _Optional[str] = ..., safe_regex: _Optional[_Union[RegexMatcher, _Mapping]] = ..., contains: _Optional[str] = ...) -> None: ...
 
 class HeaderMatcher(_message.Message):
     __slots__ = ("name", "string_match")
@@ -488,7 +624,7 @@ class RetryPolicy(_message.Message):
     def __init__(self, retry_on: _Optional[str] = ..., num_retries: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., retry_priority: _Optional[_Union[Extension, _Mapping]] = ..., retry_host_predicate: _Optional[_Iterable[_Union[Extension, _Mapping]]] = ..., host_selection_retry_max_attempts: _Optional[int] = ..., retry_back_off: _Optional[_Union[RetryPolicy.RetryBackOff, _Mapping]] = ...) -> None: ...
 
 class RouteAction(_message.Message):
-    __slots__ = ("cluster_header", "timeout", "retry_policy", "upgrade_configs")
+    __slots__ = ("cluster", "cluster_header", "timeout", "retry_policy", "upgrade_configs")
     class UpgradeConfig(_message.Message):
         __slots__ = ("upgrade_type", "connect_config")
         class ConnectConfig(_message.Message):
@@ -499,15 +635,17 @@ class RouteAction(_message.Message):
         upgrade_type: str
         connect_config: RouteAction.UpgradeConfig.ConnectConfig
         def __init__(self, upgrade_type: _Optional[str] = ..., connect_config: _Optional[_Union[RouteAction.UpgradeConfig.ConnectConfig, _Mapping]] = ...) -> None: ...
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_HEADER_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     RETRY_POLICY_FIELD_NUMBER: _ClassVar[int]
     UPGRADE_CONFIGS_FIELD_NUMBER: _ClassVar[int]
+    cluster: str
     cluster_header: str
     timeout: _duration_pb2.Duration
     retry_policy: RetryPolicy
     upgrade_configs: _containers.RepeatedCompositeFieldContainer[RouteAction.UpgradeConfig]
-    def __init__(self, cluster_header: _Optional[str] = ..., timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., retry_policy: _Optional[_Union[RetryPolicy, _Mapping]] = ..., upgrade_configs: _Optional[_Iterable[_Union[RouteAction.UpgradeConfig, _Mapping]]] = ...) -> None: ...
+    def __init__(self, cluster: _Optional[str] = ..., cluster_header: _Optional[str] = ..., timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., retry_policy: _Optional[_Union[RetryPolicy, _Mapping]] = ..., upgrade_configs: _Optional[_Iterable[_Union[RouteAction.UpgradeConfig, _Mapping]]] = ...) -> None: ...
 
 class DirectResponseAction(_message.Message):
     __slots__ = ("status",)
@@ -602,8 +740,19 @@ class UpstreamConnectionOptions(_message.Message):
     tcp_keepalive: TcpKeepalive
     def __init__(self, tcp_keepalive: _Optional[_Union[TcpKeepalive, _Mapping]] = ...) -> None: ...
 
+class UpstreamHttpOptions(_message.Message):
+    __slots__ = ("explicit_http_config",)
+    class ExplicitHttpConfig(_message.Message):
+        __slots__ = ("http2_protocol_options",)
+        HTTP2_PROTOCOL_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+        http2_protocol_options: Http2ProtocolOptions
+        def __init__(self, http2_protocol_options: _Optional[_Union[Http2ProtocolOptions, _Mapping]] = ...) -> None: ...
+    EXPLICIT_HTTP_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    explicit_http_config: UpstreamHttpOptions.ExplicitHttpConfig
+    def __init__(self, explicit_http_config: _Optional[_Union[UpstreamHttpOptions.ExplicitHttpConfig, _Mapping]] = ...) -> None: ...
+
 class Cluster(_message.Message):
-    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "lb_policy", "circuit_breakers", "outlier_detection", "alt_stat_name", "upstream_connection_options")
+    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "lb_policy", "circuit_breakers", "outlier_detection", "transport_socket", "alt_stat_name", "upstream_connection_options", "typed_extension_protocol_options")
     class DiscoveryType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         STATIC: _ClassVar[Cluster.DiscoveryType]
@@ -625,6 +774,13 @@ class Cluster(_message.Message):
         eds_config: ConfigSource
         service_name: str
         def __init__(self, eds_config: _Optional[_Union[ConfigSource, _Mapping]] = ..., service_name: _Optional[str] = ...) -> None: ...
+    class TypedExtensionProtocolOptionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: _any_pb2.Any
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[_any_pb2.Any, _Mapping]] = ...) -> None: ...
     NAME_FIELD_NUMBER: _ClassVar[int]
     TYPE_FIELD_NUMBER: _ClassVar[int]
     EDS_CLUSTER_CONFIG_FIELD_NUMBER: _ClassVar[int]
@@ -632,8 +788,10 @@ class Cluster(_message.Message):
     LB_POLICY_FIELD_NUMBER: _ClassVar[int]
     CIRCUIT_BREAKERS_FIELD_NUMBER: _ClassVar[int]
     OUTLIER_DETECTION_FIELD_NUMBER: _ClassVar[int]
+    TRANSPORT_SOCKET_FIELD_NUMBER: _ClassVar[int]
     ALT_STAT_NAME_FIELD_NUMBER: _ClassVar[int]
     UPSTREAM_CONNECTION_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    TYPED_EXTENSION_PROTOCOL_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     name: str
     type: Cluster.DiscoveryType
     eds_cluster_config: Cluster.EdsClusterConfig
@@ -641,9 +799,11 @@ class Cluster(_message.Message):
     lb_policy: Cluster.LbPolicy
     circuit_breakers: CircuitBreakers
     outlier_detection: OutlierDetection
+    transport_socket: Extension
     alt_stat_name: str
     upstream_connection_options: UpstreamConnectionOptions
-    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ...) -> None: ...
+    typed_extension_protocol_options: _containers.MessageMap[str, _any_pb2.Any]
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ..., typed_extension_protocol_options: _Optional[_Mapping[str, _any_pb2.Any]] = ...) -> None: ...
 
 class Endpoint(_message.Message):
     __slots__ = ("address",)

@@ -14,6 +14,7 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, warning
+from peerd.model.bridge import BRIDGE
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.obstacles import Cause, Obstacle
 from peerd.model.printable import some
@@ -75,9 +76,9 @@ class Obstacles:
             obstacles.append(self._no_endpoint(ctx, scoped.info, scoped.definition.key))
         return tuple(sorted(obstacles, key=lambda each: list(Cause).index(each.cause))) or None
 
-    def _of_kinds(self, ctx: Context, _key: str, scoped: ScopedService) -> tuple[Obstacle, ...] | None:
+    def _of_kinds(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Obstacle, ...] | None:
         # A waypoint reaches endpoints without a ztunnel too.
-        outsiders = () if waypoints_of(scoped.info) else self._outsiders(ctx, scoped)
+        outsiders = () if waypoints_of(scoped.info) else self._outsiders(ctx, key, scoped)
         refusal = ctx.same(self._refusals.table)
         refused = () if refusal is None or refusal.obstacle is None else (refusal.obstacle,)
         return (*self._missing_ports(ctx, scoped), *outsiders, *refused) or None
@@ -156,10 +157,11 @@ class Obstacles:
             text = f"its waypoint {scoped.waypoint} has no healthy Pod: other clusters cannot reach it"
             yield Obstacle(Cause.WAYPOINT, field, text, "repair the waypoint, or remove the label")
 
-    def _outsiders(self, ctx: Context, scoped: ScopedService) -> Iterator[Obstacle]:
+    def _outsiders(self, ctx: Context, key: str, scoped: ScopedService) -> Iterator[Obstacle]:
         owners = ctx.find(self._endpoints.owners, scoped.info.key)
         for why in Outsider:
-            if names := [owner.name for owner in owners if owner.why is why]:
+            names = [owner.name for owner in owners if owner.why is why]
+            if names and (why is not Outsider.SIDECAR or ctx.get(self._summaries.bridges, key) is None):
                 text, fix = self._advice(ctx, scoped, why, some(names))
                 cause = Cause.SIDECARS if why is Outsider.SIDECAR else Cause.OUTSIDE_MESH
                 yield Obstacle(cause, _selector_field(scoped.info), text, fix)
@@ -173,11 +175,13 @@ class Obstacles:
             case Outsider.POD:
                 return f"Pods of {names} are outside ambient: {lost}", self._how_to_join(ctx, scoped.info)
             case Outsider.SIDECAR:
+                lost = "callers in other networks do not reach them"
                 if self._summaries.has_sidecar_port(ctx, scoped):
-                    lost = "only sidecars and ingress gateways reach them from other clusters"
+                    lost = "only sidecars and ingress gateways reach them from other networks"
                 elif ctx.get(self._sidecar_port, ONLY):
                     lost += ", because the gateway's port for sidecars cannot enforce export-to"
-                return f"Pods of {names} have a sidecar: {lost}", f"use ambient, or {waypoint}"
+                fix = f"use ambient, or {waypoint}, or list the callers in the annotation {BRIDGE}"
+                return f"Pods of {names} have a sidecar: {lost}", fix
             case Outsider.HOST_NETWORK:
                 text = f"Pods of {names} use the host's network, so they cannot be in the mesh: {lost}"
                 return text, f"run them without hostNetwork, or {waypoint}"

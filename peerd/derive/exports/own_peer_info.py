@@ -43,7 +43,7 @@ class OwnPeerInfo:
         self._mesh = mesh
         self._segments = segments
         own = engine.derive("east-west gateways", gateways, self._own_gateway)
-        self._gateways = engine.index("all east-west gateways", own, lambda _key, _gateway: (ONLY,))
+        self.gateways = engine.index("all east-west gateways", own, lambda _key, _gateway: (ONLY,))
         # Only the Services of gateways are indexed, so that other Services cause no work here.
         self._services = engine.index("services of gateways", services, _gateway_of)
         self._nodes = nodes
@@ -65,11 +65,11 @@ class OwnPeerInfo:
         return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
 
     def _draining(self, ctx: Context, _key: str, _mesh: object) -> int:
-        return max(map(draining_weight, ctx.find(self._gateways, ONLY)), default=0)
+        return max(map(draining_weight, ctx.find(self.gateways, ONLY)), default=0)
 
     def _sidecar_port(self, ctx: Context, _key: str, _mesh: object) -> int:
         """Return the external port through which other clusters reach our sidecars; 0 if there is none."""
-        ports = (self._sidecar_port_of(ctx, gateway) for gateway in ctx.find(self._gateways, ONLY))
+        ports = (self._sidecar_port_of(ctx, gateway) for gateway in ctx.find(self.gateways, ONLY))
         return next(filter(None, ports), 0)
 
     def _sidecar_port_of(self, ctx: Context, gateway: Gateway) -> int:
@@ -129,7 +129,7 @@ class OwnPeerInfo:
 
     def _info(self, ctx: Context, _key: str, _mesh: object) -> PeerInfo:
         mesh, segment = self._mesh.of(ctx), self._segments.of(ctx)
-        gateways = ctx.find(self._gateways, ONLY)
+        gateways = ctx.find(self.gateways, ONLY)
         first = gateways[0] if gateways else None
         return PeerInfo(
             cluster=self._settings.cluster_id,

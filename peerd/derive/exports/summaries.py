@@ -17,6 +17,7 @@ from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Workload, WorkloadStatus
+from peerd.model.bridge import Bridge
 from peerd.model.federation import Capacity, FederatedService, NamedPod
 from peerd.model.identity import SpiffeId
 from peerd.model.record import Record
@@ -80,10 +81,12 @@ class Summaries:
         workloads: tuple[Collection[str, Workload], ...],
         sidecar_port: Collection[str, int],
         audiences: Audiences,
+        bridges: Collection[str, Bridge],
         waypoints_know_names: bool = True,
     ) -> None:
         self._sidecar_port = sidecar_port
         self._audiences = audiences
+        self.bridges = bridges
         self._mesh = mesh
         self._waypoints_know_names = waypoints_know_names
         self._global_services = global_services
@@ -110,7 +113,9 @@ class Summaries:
             "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
         )
         scoped = global_services.scoped
-        self.table = engine.derive("summaries", scoped, self._summary, joined=(global_services.narrow.table,))
+        self.table = engine.derive(
+            "summaries", scoped, self._summary, joined=(global_services.narrow.table, bridges)
+        )
 
     def _usable(self, ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
         """Endpoints that are not ready count only for a service that publishes them."""
@@ -126,6 +131,7 @@ class Summaries:
             return None
         mesh = self._mesh.of(ctx)
         sidecars = self.sidecars(ctx, scoped)
+        bridge = ctx.same(self.bridges)
         narrowed = ctx.same(self._global_services.narrow.table) or _NOT_NARROWED
         local_host = self._global_services.local_host(definition.name, definition.namespace)
         return FederatedService(
@@ -141,6 +147,7 @@ class Summaries:
             # We do not export endpoints in other networks.
             capacity=tuple(each for each in self.capacity(ctx, scoped) if each.network == mesh.network),
             sidecars=tuple(each for each in sidecars if each.network == mesh.network),
+            bridge=() if bridge is None else bridge.identities,
             distribution=definition.distribution,
             waypoint=scoped.waypoint,
             created=definition.created,

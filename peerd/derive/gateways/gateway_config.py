@@ -10,6 +10,7 @@ from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.combined.alias_owners import age_rank
 from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.gateways.bridge_routes import BridgeRoutes
 from peerd.derive.gateways.gateway_endpoints import RANKED, Member, places
 from peerd.derive.gateways.sidecar_endpoints import SidecarEndpoints
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
@@ -32,6 +33,7 @@ from peerd.model.address import (
     WorkloadStatus,
     parse_number,
 )
+from peerd.model.bridge import Bridge, Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
 from peerd.model.gateway_config import (
@@ -43,6 +45,7 @@ from peerd.model.gateway_config import (
     GatewayListener,
     ListenerKind,
     OwnGateway,
+    bridge_name,
 )
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
@@ -74,8 +77,9 @@ def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
         ListenerKind.PEERS: exposed_port(gateway),
         ListenerKind.SIDECARS: sidecar_port(gateway),
     }
+    has_sidecars = bool(ports[ListenerKind.SIDECARS])
     configured = (
-        GatewayListener(str(gateway.key), kind, address, port)
+        GatewayListener(str(gateway.key), kind, address, port, has_sidecars and kind is ListenerKind.HBONE)
         for kind, port in ports.items()
         if port
         for address in dict.fromkeys(addresses)
@@ -138,6 +142,7 @@ class GatewayConfig:
         global_services: GlobalServices,
         gateways: Input[str, Gateway],
         exports: Collection[str, FederatedService],
+        bridges: Collection[str, Bridge],
         workloads: tuple[Collection[str, Workload], ...],
         without_ztunnel: Collection[str, Workload],
     ) -> None:
@@ -189,6 +194,14 @@ class GatewayConfig:
             publishing=global_services.publishing,
             aliases=self._owned_aliases,
         )
+        self.bridges = BridgeRoutes(
+            engine,
+            mesh=mesh,
+            scoped=global_services.scoped,
+            bridges=bridges,
+            exports=exports,
+            members={Way.TO_SIDECARS: self.sidecars.by_port, Way.FROM_SIDECARS: self._by_port},
+        )
         self.diagnostics = engine.derive_many("gateway port diagnostics", own, _check_ports)
 
     def members(self, ctx: Context, service: str) -> tuple[Workload, ...]:
@@ -215,23 +228,42 @@ class GatewayConfig:
         if scoped is None:
             return None
         numbers = [port.number for port in service.ports]
-        waypoints = self._waypoints(ctx, scoped)
-        if waypoints is None:
-            prefers = preference(service.distribution)
-            name = f"{service.namespace}/{service.global_host}"
-            groups = _group_ports(numbers, self._healthy(ctx, name, scoped.info.key, service.ip_family))
-        else:
-            prefers = ()
-            groups = [(numbers, waypoints)] if numbers else []
+        prefers = () if scoped.info.service.has_waypoint else preference(service.distribution)
         hosts = (service.global_host, service.local_host, *self._owned_aliases(ctx, service))
         names: dict[int, str] = {}
         endpoints: list[GatewayEndpoints] = []
-        for ports, members in groups:
+        for ports, members in self._groups(ctx, scoped, service):
             # A new Envoy cluster waits for its endpoints, so they are renamed together with it.
             name = f"{'' if service.audience is None else CHOSEN_CLUSTERS}{key}:{ports[0]}"
             names |= dict.fromkeys(ports, name)
-            endpoints.append(GatewayEndpoints(name, places(members, prefers), prefers, hosts, tuple(ports)))
+            if service.bridge and service.sidecars and not members:
+                bridge = bridge_name(Way.TO_SIDECARS, service.global_host, ports[0])
+                endpoints.append(GatewayEndpoints(name, hosts=hosts, ports=tuple(ports), bridge=bridge))
+            else:
+                endpoints.append(
+                    GatewayEndpoints(name, places(members, prefers), prefers, hosts, tuple(ports))
+                )
         return PortEndpoints(tuple((number, names[number]) for number in numbers), tuple(endpoints))
+
+    def _groups(
+        self, ctx: Context, scoped: ScopedService, service: FederatedService
+    ) -> list[tuple[list[int], list[Member]]]:
+        """Return the ports that share their Pods, each time with these Pods."""
+        numbers = [port.number for port in service.ports]
+        waypoints = self._waypoints(ctx, scoped)
+        if waypoints is None:
+            name = f"{service.namespace}/{service.global_host}"
+            groups = _group_ports(numbers, self._healthy(ctx, name, scoped.info.key, service.ip_family))
+        else:
+            groups = [(numbers, waypoints)] if numbers else []
+        if service.bridge:  # each port has a bridge of its own
+            return [([port], members) for ports, members in groups for port in ports]
+        return groups
+
+    def _by_port(self, ctx: Context, service: FederatedService) -> dict[int, list[Member]]:
+        scoped = ctx.get(self._global_services.scoped, service.resource_name)
+        groups = [] if scoped is None else self._groups(ctx, scoped, service)
+        return {port: members for ports, members in groups for port in ports}
 
     def _healthy(
         self, ctx: Context, service: str, local: str = "", family: IPFamilies = IPFamilies.AUTOMATIC

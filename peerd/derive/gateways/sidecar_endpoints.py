@@ -10,13 +10,20 @@ from peerd.derive.gateways.gateway_endpoints import Member, places
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.workloads.endpoints import takes_names
 from peerd.model.address import Service, Workload, WorkloadStatus
+from peerd.model.bridge import Way
 from peerd.model.federation import FederatedService
-from peerd.model.gateway_config import SIDECAR_CLUSTERS, GatewayCluster, GatewayEndpoints
+from peerd.model.gateway_config import (
+    BRIDGED_CLUSTERS,
+    SIDECAR_CLUSTERS,
+    GatewayCluster,
+    GatewayEndpoints,
+    bridge_name,
+)
 
 
-def cluster_name(host: str, port: int) -> str:
-    """Return the Envoy cluster name for calls to a host. It contains the calls' SNI, with an empty subset."""
-    return f"{SIDECAR_CLUSTERS}outbound_.{port}_._.{host}"
+def sni(host: str, port: int) -> str:
+    """Return the SNI of a sidecar's calls to a host, with an empty subset."""
+    return f"outbound_.{port}_._.{host}"
 
 
 def has_only_sidecar(workload: Workload) -> bool:
@@ -25,7 +32,7 @@ def has_only_sidecar(workload: Workload) -> bool:
 
 
 class SidecarEndpoints:
-    """Envoy clusters (by SNI) and endpoints (by name) for the exports that offer Pods with a sidecar."""
+    """Envoy clusters (by SNI) and endpoints (by name) for the exports that sidecars can call."""
 
     def __init__(
         self,
@@ -46,23 +53,33 @@ class SidecarEndpoints:
         return (service.global_host, service.local_host, *self._aliases(ctx, service))
 
     def _clusters(self, ctx: Context, _key: str, service: FederatedService) -> dict[str, GatewayCluster]:
-        if not service.sidecars:
+        if not service.sidecars and not service.bridge:
             return {}
-        return {
-            cluster_name(host, port.number): GatewayCluster(
-                cluster_name(host, port.number), _name(service, port.number)
-            )
-            for host in dict.fromkeys(self._hosts(ctx, service))
+        names = {
+            prefix + sni(host, port.number): _name(service, port.number)
+            for prefix in ((SIDECAR_CLUSTERS, BRIDGED_CLUSTERS) if service.bridge else (SIDECAR_CLUSTERS,))
+            for host in self._hosts(ctx, service)
             for port in service.ports
         }
+        return {name: GatewayCluster(name, endpoints) for name, endpoints in names.items()}
 
     def _endpoints(self, ctx: Context, _key: str, service: FederatedService) -> dict[str, GatewayEndpoints]:
-        if not service.sidecars:
+        if not service.sidecars and not service.bridge:
             return {}
+        hosts, endpoints = self._hosts(ctx, service), {}
+        for port, members in self.by_port(ctx, service).items():
+            name, bridge = _name(service, port), ""
+            if service.bridge and not members:
+                bridge = bridge_name(Way.FROM_SIDECARS, service.global_host, port)
+            endpoints[name] = GatewayEndpoints(name, places(members), (), hosts, (port,), bridge)
+        return endpoints
+
+    def by_port(self, ctx: Context, service: FederatedService) -> dict[int, list[Member]]:
+        """Return the Pods with a sidecar that take calls. Behind a waypoint, `service.sidecars` has none."""
         key = f"{service.namespace}/{service.global_host}"
         members: dict[int, list[Member]] = {port.number: [] for port in service.ports}
         publishes = ctx.get(self._publishing, key) is not None
-        for workload in ctx.find(self.members, key):
+        for workload in ctx.find(self.members, key) if service.sidecars else ():
             if not publishes and workload.status is not WorkloadStatus.HEALTHY:
                 continue
             ports = next(entry.ports for entry in workload.services if entry.service == key)
@@ -71,13 +88,7 @@ class SidecarEndpoints:
                     members[port.service_port].append(
                         Member.of(workload, service.ip_family, port.target_port)
                     )
-        hosts = self._hosts(ctx, service)
-        return {
-            _name(service, port): GatewayEndpoints(
-                _name(service, port), places(endpoints), hosts=hosts, ports=(port,)
-            )
-            for port, endpoints in members.items()
-        }
+        return members
 
 
 def _services_of(_uid: str, workload: Workload) -> Iterable[str]:
@@ -87,4 +98,5 @@ def _services_of(_uid: str, workload: Workload) -> Iterable[str]:
 
 
 def _name(service: FederatedService, port: int) -> str:
-    return f"{service.resource_name}:{port}/sidecars"
+    """A bridge adds Envoy clusters, which wait for their endpoints. So it renames the endpoints."""
+    return f"{service.resource_name}:{port}/{'bridged' if service.bridge else 'sidecars'}"

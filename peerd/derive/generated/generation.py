@@ -82,6 +82,7 @@ class Generation:
                 weights=weights,
             )
             endpoints: list[Collection[str, Workload]] = [weighted.workloads, remote, flat]
+            sidecars = None
             if generate is Generate.SPLIT:  # in other modes, ztunnels would get these endpoints too
                 sidecars = RemoteSidecars(
                     engine, mesh=mesh, global_services=global_services, gateways=gateways, routing=routing
@@ -93,6 +94,7 @@ class Generation:
                 services=services,
                 imports=global_services.imports,
                 workloads=engine.union("all remote workloads", *endpoints),
+                sidecars=sidecars,
             )
             self.tables.append(workloads.table)
             self.diagnostics += [

@@ -15,6 +15,7 @@ from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.derive.problems import keyed, name_of, warning
 from peerd.model.address import Workload
+from peerd.model.bridge import BRIDGE
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
 from peerd.model.generated import Generate, IstiodFlags
@@ -157,7 +158,7 @@ class MisreadPolicies:
 
 
 class SidecarCallers:
-    """If there are imports, reports namespaces with sidecars. Sidecars cannot call remote ambient Pods."""
+    """Reports namespaces with sidecars, while a peer has endpoints that sidecars do not reach."""
 
     def __init__(
         self,
@@ -165,31 +166,31 @@ class SidecarCallers:
         *,
         workloads: tuple[Collection[str, Workload], ...],
         imports: Collection[tuple[str, str], Import],
+        generate: Generate,
     ) -> None:
-        count = engine.aggregate("number of imports", (imports,), lambda _key, _imported: ((ONLY, 1),))
-        self._has_imports = engine.derive("whether there are imports", count, lambda _c, _k, _total: True)
-        offered = engine.aggregate("number of imports with sidecars", (imports,), _with_sidecars)
-        self._has_sidecars = engine.derive(
-            "whether sidecars are offered", offered, lambda _c, _k, _total: True
-        )
+        self._is_split = generate is Generate.SPLIT
+        count = engine.aggregate("imports that sidecars do not reach", (imports,), self._unreached)
+        self._has_any = engine.derive("whether sidecars miss imports", count, lambda _c, _k, _total: True)
         self.by_namespace = sidecars = engine.aggregate(
             "sidecars by namespace", workloads, _namespace_of_sidecar
         )
         self.diagnostics = engine.derive_many("namespaces with sidecars", sidecars, self._check)
 
+    def _unreached(self, _key: tuple[str, str], imported: Import) -> Iterable[tuple[str, int]]:
+        service = imported.service
+        has_way = imported.bridged is not None or bool(imported.origin.sidecar_port and service.sidecars)
+        is_reached = imported.is_direct or (self._is_split and has_way)
+        return () if is_reached or is_narrow(service.name) else ((ONLY, 1),)
+
     def _check(self, ctx: Context, namespace: str, _total: Total) -> dict[str, Diagnostic]:
-        if not ctx.get(self._has_imports, ONLY):
+        if not ctx.get(self._has_any, ONLY):
             return {}
-        text = "its Pods with a sidecar reach global names in this cluster only"
-        if ctx.get(self._has_sidecars, ONLY):
-            text += "; as an exception, they reach Pods with a sidecar in other clusters"
-        fix = "move Pods that call other clusters to ambient, or let them use an ingress gateway"
+        text = "its Pods with a sidecar do not reach all global services of other clusters"
+        fix = f"move the callers to ambient, or annotate the called Services with {BRIDGE}"
+        if not self._is_split:
+            text = "its Pods with a sidecar reach global names in this network only"
+            fix = "move Pods that call other clusters to ambient, or run peerd with --mode=split"
         return keyed((warning(f"Namespace/{namespace}", "metadata.labels[istio-injection]", text, fix),))
-
-
-def _with_sidecars(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, int]]:
-    if imported.origin.sidecar_port and imported.service.sidecars:
-        yield ONLY, 1
 
 
 def _namespace_of_sidecar(_uid: str, workload: Workload) -> Iterable[tuple[str, int]]:

@@ -25,6 +25,7 @@ from peerd.derive.routing.remote_endpoints import (
 )
 from peerd.limits import PLACES
 from peerd.model.address import NetworkAddress, Port, ServicePorts, Workload, ip_text
+from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 
 
@@ -53,6 +54,7 @@ class RemoteSidecars:
             lambda imported: imported.origin.admission.envoy_to_envoy,
         )
         self.table = engine.derive_many("remote sidecars", imports, self._workloads)
+        self._bridged = engine.index("imports with a bridge in use", imports, _of_bridged)
         peers = engine.aggregate("peers with sidecars", (imports,), _peer_of)
         self.diagnostics = engine.derive_many("remote sidecars without an address", peers, self._check)
 
@@ -102,6 +104,18 @@ class RemoteSidecars:
                 )
         return workloads
 
+    def way(self, ctx: Context, workload: Workload) -> Way | None:
+        """Return the way over the peer's bridge that a remote Workload would give istiod's Envoys.
+
+        There is none if only this cluster has a waypoint for the name. The Workload is then for that
+        waypoint, and sidecars must not go past it.
+        """
+        for entry in workload.services:
+            for imported in ctx.find(self._bridged, (workload.cluster_id, entry.service)):
+                guarded = any(self._routing.has_waypoint(ctx, each.service) for each in workload.services)
+                return None if guarded and not imported.service.waypoint else imported.bridged
+        return None
+
     def _check(self, ctx: Context, peer: tuple[str, str, str], _total: Total) -> dict[str, Diagnostic]:
         gateway, cluster, network = peer
         if self._addresses(ctx, gateway, network) or not self._gateways.for_calls(ctx, gateway, network):
@@ -111,6 +125,10 @@ class RemoteSidecars:
         )
         fix = "write the IP addresses of its gateway"
         return keyed((warning(f"Gateway/{gateway}", "spec.addresses", text, fix),), "sidecars")
+
+
+def _of_bridged(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, str]]:
+    return () if imported.bridged is None else ((imported.origin.cluster, imported.key),)
 
 
 def _peer_of(_key: tuple[str, str], imported: Import) -> Iterable[tuple[tuple[str, str, str], int]]:

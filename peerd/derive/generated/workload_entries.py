@@ -7,10 +7,12 @@ capacity. An entry on our own network stands for one Pod.
 
 from peerd.derive import labels
 from peerd.derive.generated.names import workload_entry_name
+from peerd.derive.generated.remote_sidecars import RemoteSidecars
 from peerd.derive.generated.service_entries import GeneratedServices, Target
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.model.address import IPFamilies, Locality, NamespacedHostname, Workload, WorkloadStatus, ip_text
+from peerd.model.bridge import Way
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.record import Record
@@ -43,8 +45,10 @@ class GeneratedWorkloads:
         services: GeneratedServices,
         imports: Collection[tuple[str, str], Import],
         workloads: Collection[str, Workload],
+        sidecars: RemoteSidecars | None,
     ) -> None:
         self._services = services
+        self._sidecars = sidecars
         # By cluster and the global service's resource name.
         self._origins = engine.index(
             "origins of remote endpoints",
@@ -78,6 +82,9 @@ class GeneratedWorkloads:
         origin = self._origin(ctx, workload)
         if origin is not None and origin.refuses_envoys and not workload.sidecar:
             return {}  # only our ztunnels can call it, and they get it from peerd (D63)
+        way = None if self._sidecars is None or workload.sidecar else self._sidecars.way(ctx, workload)
+        if way is Way.TO_SIDECARS:
+            return {}  # Envoys reach these Pods with their own identity, through the entries of sidecars
         account = workload.service_account or ("" if origin is None else origin.account)
         entry = GeneratedWorkloadEntry(
             namespace=namespace,
@@ -92,6 +99,7 @@ class GeneratedWorkloads:
             # In another namespace, the account's name would mean another account.
             service_account=account if namespace == workload.namespace else "",
             sidecar=workload.sidecar,
+            bridged=way is Way.FROM_SIDECARS,
             ports=tuple(sorted(different_ports.items())),
         )
         return {f"WorkloadEntry/{namespace}/{entry.name}": entry}

@@ -20,6 +20,7 @@ from peerd.derive.names.global_names import Definition
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed, warning
 from peerd.model.address import IPFamilies, Locality, ServicePorts, Workload, WorkloadStatus
+from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, FederationScope, Freshness, PeerView, Segment
 from peerd.model.identity import parse_spiffe_id
@@ -121,6 +122,7 @@ class Import(Record, frozen=True):
     key: str  # `<namespace>/<global host>`; stored because many look-ups need it
     service: FederatedService
     aliases: tuple[str, ...] = ()  # the aliases that our own templates can make
+    bridged: Way | None = None  # the calls that take the peer's bridge now
 
     @property
     def is_direct(self) -> bool:
@@ -158,6 +160,7 @@ class Source(Record, frozen=True):
     same_segment: bool
     namespaces: frozenset[str]  # the allowed ones; empty: all
     origin: Origin
+    bridges: bool = False  # whether our callers can use the peer's bridges
 
 
 class Imports:
@@ -213,7 +216,11 @@ class Imports:
             pod_health=max(least, link.pods) if link is not None and source.origin.flat else least,
             admission=ctx.same(self._admissions) or source.origin.admission,
         )
-        return msgspec.structs.replace(source, origin=origin)
+        # A bridge admits only its own trust domain and roots. Within one network, istiod uses no gateway.
+        is_admitted = (
+            origin.trust_domain == self._mesh.of(ctx).identity_domain and not origin.admission.envoy_to_pod
+        )
+        return msgspec.structs.replace(source, origin=origin, bridges=is_admitted and not origin.flat)
 
     def _cost(self, _source: Source, key: tuple[str, str]) -> int:
         """On our own network, each endpoint of an import is a Workload that changes with the import."""
@@ -296,11 +303,28 @@ def accept(source: Source, service: FederatedService, system_namespace: str) -> 
         or not service.local_host.startswith(f"{prefix}.svc.")
         or (service.scope is FederationScope.SEGMENT and not source.same_segment)
         or not all(
-            _is_of_trust_domain(identity, source.origin.trust_domain) for identity in service.identities
+            _is_of_trust_domain(identity, source.origin.trust_domain)
+            for identity in (*service.identities, *service.bridge)
         )
     ):
         return None
-    return Import(source.origin, shared(f"{service.namespace}/{service.global_host}"), service)
+    imported = Import(source.origin, shared(f"{service.namespace}/{service.global_host}"), service)
+    return _with_bridge(imported) if service.bridge and source.bridges else imported
+
+
+def _with_bridge(imported: Import) -> Import:
+    """Let callers of each kind use the endpoints of the other kind, while there are none of their own."""
+    service, way = imported.service, None
+    if not service.sidecars:
+        way = Way.FROM_SIDECARS
+    elif not service.capacity:
+        way = Way.TO_SIDECARS
+    service = msgspec.structs.replace(
+        service,
+        identities=tuple(sorted({*service.identities, *service.bridge})),
+        capacity=service.capacity or service.sidecars,
+    )
+    return msgspec.structs.replace(imported, service=service, bridged=way)
 
 
 def _same_permissions(old: Source, new: Source) -> bool:

@@ -16,6 +16,7 @@ from peerd.derive.names.narrow_names import NO_LABEL, NOT_MADE, narrow_hosts, na
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, warning
 from peerd.model.address import Locality
+from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedService, NamedPod
 from peerd.model.routing import WHOLE
@@ -81,6 +82,8 @@ def _has_names(imported: Import) -> bool:
 
 def _services(imported: Import) -> Iterator[FederatedService]:
     whole = imported.service
+    if imported.bridged is Way.TO_SIDECARS:  # the bridge does not know narrow names
+        whole = msgspec.structs.replace(whole, capacity=())
     parts = [("", whole.capacity, whole.sidecars)] if whole.cluster_name else []
     parts += [(pod.hostname, _capacity(whole, pod), ()) for pod in whole.pods]
     for hostname, capacity, sidecars in parts:
@@ -95,6 +98,7 @@ def _services(imported: Import) -> Iterator[FederatedService]:
                 takeover=False,
                 capacity=capacity,
                 sidecars=sidecars,
+                bridge=(),
                 cluster_name=False,
                 pods=(),
             )

@@ -6,6 +6,7 @@ from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition
 from peerd.derive.routing.decision import Routing
 from peerd.limits import STATUS_NAMES
+from peerd.model.bridge import Bridge
 from peerd.model.federation import FederatedName
 from peerd.model.obstacles import Obstacle
 from peerd.model.routing import ClusterRoute, Effect, Reason, effect_of
@@ -22,7 +23,9 @@ class NameStatus:
         routing: Routing,
         unusual: Collection[str, tuple[ClusterRoute, ...]],
         obstacles: Collection[str, tuple[Obstacle, ...]],
+        bridges: Collection[str, Bridge],
     ) -> None:
+        self._bridges = bridges
         self._routing = routing
         self._unusual = unusual
         self._obstacles = obstacles
@@ -56,6 +59,7 @@ class NameStatus:
             clusters=tuple(clusters[: STATUS_NAMES.value]),
             others=len(clusters),
             obstacles=(ctx.get(self._obstacles, service) or ()) if own else (),
+            bridge=ctx.get(self._bridges, service) if own else None,
             idle_here=own and not is_serving,
             idle=tuple(idle[: STATUS_NAMES.value]),
             more_idle=max(0, len(idle) - STATUS_NAMES.value),

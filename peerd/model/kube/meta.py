@@ -31,6 +31,7 @@ class Annotations(Record, frozen=True):
     data_plane: str = msgspec.field(name="peering.solo.io/data-plane-service-type", default="")
     cluster_names: str = msgspec.field(name="peering.peerd.io/cluster-names", default="")
     may_differ: str = msgspec.field(name="peering.peerd.io/may-differ", default="")
+    bridge: str = msgspec.field(name="peering.peerd.io/bridge", default="")
     # On Services and Namespaces (docs/steering.md). The last one is also read on istio-remote Gateways.
     failover: str = msgspec.field(name="peering.peerd.io/failover", default="")
     weights: str = msgspec.field(name="peering.peerd.io/weights", default="")

@@ -85,6 +85,7 @@ def service_payload(service: FederatedService) -> bytes:
                 for p in service.ports
             ],
             identities=service.identities,
+            bridge=service.bridge,
             distribution=service.distribution,
             waypoint=service.waypoint,
             created=service.created,
@@ -127,6 +128,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         aliases=tuple(summary.aliases),
         ports=share(tuple(_port(port) for port in summary.ports)),
         identities=share(tuple(summary.identities)),
+        bridge=tuple(summary.bridge),
         capacity=_decode_capacity(message.capacity, "capacity", share),
         sidecars=_decode_capacity(message.sidecars, "sidecars", share),
         distribution=share(summary.distribution),

@@ -249,7 +249,7 @@ def _service_name_error(name: str, service: FederatedService, info: PeerInfo, lo
 
 
 def _identity_error(service: FederatedService, info: PeerInfo) -> str:
-    for uri in service.identities:
+    for uri in (*service.identities, *service.bridge):
         try:
             identity = parse_spiffe_id(uri)
         except ValueError:

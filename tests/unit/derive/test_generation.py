@@ -474,7 +474,7 @@ def test_a_namespace_with_sidecars_is_warned_that_they_reach_no_other_cluster():
     east = beside(sidecar("old-1", "old", "10.0.0.7"), sidecar("old-2", "old", "10.0.0.8"))
     assert east.problems("Namespace/shop") == []
     east.pull("west", exporting())
-    message = "its Pods with a sidecar reach global names in this cluster only"
+    message = "its Pods with a sidecar reach global names in this network only"
     assert east.problems("Namespace/shop") == [message]
     east.apply([gone("Pod", "shop", "old-1"), gone("Pod", "shop", "old-2")])
     assert east.problems("Namespace/shop") == []

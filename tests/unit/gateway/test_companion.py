@@ -13,7 +13,7 @@ from random import Random
 import pytest
 
 from peerd.gateway.companion import Companion
-from peerd.gateway.envoy_listeners import IDENTITY_FILE
+from peerd.gateway.envoy_tls import IDENTITY_FILE
 from peerd.identity.certificate_client import CertificateError, read_identity, request
 from peerd.identity.certificate_messages import decode_certificate_request, encode_certificate_response
 from peerd.identity.certificate_signer import sign_request

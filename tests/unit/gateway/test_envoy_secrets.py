@@ -5,8 +5,8 @@ import stat
 
 import pytest
 
-from peerd.gateway.envoy_listeners import IDENTITY_FILE
-from peerd.gateway.envoy_secrets import ROOTS_FILE, merged, read_secret, trust_secret, write, write_secrets
+from peerd.gateway.envoy_secrets import merged, read_secret, trust_secret, write, write_secrets
+from peerd.gateway.envoy_tls import IDENTITY_FILE, ROOTS_FILE
 from peerd.identity.certificate_client import CertificateError
 from peerd.model.gateway_config import TRUST_FILE
 from tests.support.rigs.envoys import identity_of, make_ca, settings

@@ -90,8 +90,11 @@ def test_each_gateway_is_given_its_own_listeners():
     groups = gateway_rules()[LISTENER].own_groups
     assert groups is not None
     listener = GatewayListener("istio-system/ew", ListenerKind.HBONE, "192.0.2.1", 15008)
-    assert groups(node(bind="192.0.2.1")) == (listener.group,)
-    assert groups(node()) == (GatewayListener("istio-system/ew", ListenerKind.HBONE, "0.0.0.0", 1).group,)
+    assert groups(node(bind="192.0.2.1")) == (listener.group, "bridges")
+    assert groups(node()) == (
+        GatewayListener("istio-system/ew", ListenerKind.HBONE, "0.0.0.0", 1).group,
+        "bridges",
+    )
 
 
 def test_clusters_are_sent_before_the_listeners_that_name_them():

@@ -38,10 +38,14 @@ class Istio:
         source: a checkout of Istio's repository.
         routes: the directory with the standard CustomResourceDefinitions of the Gateway API.
         mode: peerd's mode, which determines istiod's flags (docs/beside-istiod.md).
+        network: of all clusters; by default, each has its own.
     """
 
-    def __init__(self, source: Path, programs: Path, routes: Path, mode: str = "split") -> None:
+    def __init__(
+        self, source: Path, programs: Path, routes: Path, mode: str = "split", network: str = ""
+    ) -> None:
         self.mode = mode
+        self._network = network
         self._source = source
         self._routes = routes
         self._relays: list[subprocess.Popen[bytes]] = []
@@ -71,6 +75,8 @@ class Istio:
         """
         relay = f"{cluster.network.node_ip}:15010"
         values = _values(name, relay, self.mode, mesh)
+        if self._network:
+            values["global"] |= {"network": self._network}
         if ca:
             values["global"] |= {"caAddress": ca}
             values["env"] |= {"ENABLE_CA_SERVER": "false"}

@@ -16,6 +16,7 @@ from tests.support.rigs.installed.pods import Pod
 from tests.support.rigs.installed.shell import Shell
 
 _IMAGE = "example.com/application"
+_STATISTICS = {"inclusionSuffixes": ["no_filter_chain_match"]}
 _INJECT = {  # file -> ConfigMap, key and istioctl flag, as in istioctl's help
     "inject.yaml": ("istio-sidecar-injector", "config", "injectConfigFile"),
     "values.json": ("istio-sidecar-injector", "values", "valuesFile"),
@@ -47,7 +48,7 @@ def serve(
     images.OTHERS[_IMAGE] = images.Image((sys.executable, "-c", APPLICATION), {"PATH": images.PATH}, 1000, {})
     metadata = {"ISTIO_META_ENABLE_HBONE": str(hbone).lower(), "ISTIO_META_DNS_CAPTURE": "true"}
     annotations = {
-        "proxy.istio.io/config": json.dumps({"proxyMetadata": metadata}),
+        "proxy.istio.io/config": json.dumps({"proxyMetadata": metadata, "proxyStatsMatcher": _STATISTICS}),
         "sidecar.istio.io/nativeSidecar": "false",  # the kubelet of these clusters has no native sidecars
     }
     container = {"name": "application", "image": f"{_IMAGE}:1", "args": [f"{name} in {mesh.name}"]}

@@ -1,0 +1,49 @@
+"""Calls that reach Pods with a sidecar over the bridge of another cluster's gateway."""
+
+from fractions import Fraction
+
+from peerd.derive.exports.bridges import read_callers
+from peerd.explain.caller import Caller
+from peerd.explain.facts import dig
+from peerd.explain.hops import Hop, Result, Step
+from peerd.explain.records import own_port
+from peerd.explain.view import View
+from peerd.model.address import Service, Workload
+from peerd.model.bridge import BRIDGE, OPEN, Callers
+from peerd.model.diagnostic import annotation_field
+
+
+def behind_bridge(service: Service, port: int, view: View) -> list[Workload]:
+    """Return the Pods to which the bridge leads; none if it is closed."""
+    ready = view.records.ready(service) if _callers(service, view) else ()
+    return [each for each in ready if view.has_sidecar(each) and own_port(service, each, port) is not None]
+
+
+def bridge_hop(service: Service, caller: Caller, view: View, share: Fraction) -> Hop:
+    callers, who = _callers(service, view), caller.identity
+    if (
+        caller.workload.name
+        and who
+        and not any(e.include(who.namespace, who.service_account) for e in callers)
+    ):
+        name = f"{who.namespace}/{who.service_account}"
+        text, fix = (
+            f"the bridge to Pods with a sidecar refuses {name}",
+            f"add it to the annotation {BRIDGE} there",
+        )
+        return view.hop(Step.GATEWAY, Result.FAILED, text, fix, share)
+    text = "the call takes the bridge, so the Pods see the gateway's identity and not the caller's"
+    return view.hop(Step.GATEWAY, Result.OK, text, share=share)
+
+
+def _callers(service: Service, view: View) -> tuple[Callers, ...]:
+    tree = view.service_object(service)
+    if view.from_objects:  # its problems were found without the cluster's gateways
+        is_open = any(OPEN in each.get("message", "") for each in dig(tree, "status", "conditions") or ())
+    else:
+        problems = view.served.problems_of(f"Service/{service.namespace}/{service.name}")
+        is_open = all(each.field != annotation_field(BRIDGE) for each in problems)
+    try:
+        return read_callers(dig(tree, "metadata", "annotations", BRIDGE) or "") if is_open else ()
+    except ValueError:
+        return ()

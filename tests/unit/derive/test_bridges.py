@@ -1,0 +1,164 @@
+"""A Service can ask for a bridge between sidecars and ambient. Otherwise, and in doubt, there is none."""
+
+import msgspec
+import pytest
+
+from peerd import limits
+from peerd.model.audience import EXPORT_TO, IMPORTERS
+from peerd.model.bridge import BRIDGE
+from peerd.model.generated import Generate
+from tests.support.builders.kube_objects import kube_object
+from tests.support.oracles.beside import manifests
+from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, sidecar, system
+from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
+from tests.unit.derive.test_remote_sidecars import (
+    GATEWAY,
+    PASSTHROUGH,
+    USES_WAYPOINT,
+    east,
+    endpoints,
+    own_gateway,
+)
+
+HOST = "old.shop.mesh.internal"
+KEY, SNI = f"shop/{HOST}", f"outbound_.80_._.{HOST}"
+OF_GATEWAY = "spiffe://cluster.local/ns/istio-system/sa/eastwest"
+SIDECAR, AMBIENT = sidecar("old-1", "old", "10.9.0.1"), pod("old-2", "old", "10.9.0.2")
+WAYPOINT = (waypoint(), service("wp", ports=({"port": 15008},)), pod("wp-1", "wp", "10.9.0.3"))
+
+
+def west(*objects, callers="web/front", labels=GLOBAL, notes=(), network="west-net", **options):
+    annotations = dict(notes) | ({} if callers is None else {BRIDGE: callers})
+    own = (system(network), GATEWAY, service("old", labels, annotations=annotations))
+    return Cluster("west", [*own, *objects], generate=Generate.SPLIT, **options)
+
+
+def leads_to(cluster, name):
+    """Return the last bytes of the addresses behind an Envoy cluster, or the way over the bridge."""
+    found = cluster.gateway_endpoints[cluster.gateway_clusters[name].endpoints]
+    return found.bridge or [
+        (each.address[-1], each.port) for place in found.places for each in place.endpoints
+    ]
+
+
+def test_ztunnels_reach_sidecars_over_the_bridge_and_envoys_keep_their_own_way():
+    exporter = west(SIDECAR)
+    way = leads_to(exporter, f"{HOST}:80")
+    assert [str(each) for each in exporter.gateway_bridges[way].callers] == ["web/front"]
+    assert leads_to(exporter, way) == leads_to(exporter, f"sidecars/{SNI}") == [(1, 8080)]
+    assert exporter.gateway_clusters[way].callees == ("spiffe://cluster.local/ns/shop/sa/",)
+
+    importer = east(exporter)
+    assert [each.network for each in importer.workloads_of(KEY)] == ["west-net"]
+    assert OF_GATEWAY in importer.addresses[KEY].subject_alt_names
+    assert [(mode, spec["network"]) for mode, spec in endpoints(importer)] == [("istio", "east-net")]
+
+
+@pytest.mark.parametrize("generate", [Generate.SPLIT, Generate.BESIDE])
+def test_istiod_gets_the_bridge_to_sidecars_for_waypoints_and_its_own_ztunnels(generate):
+    ours = (*WAYPOINT, service("old", GLOBAL | USES_WAYPOINT)) if generate is Generate.SPLIT else ()
+    importer = east(west(SIDECAR), *ours, generate=generate)
+    assert [(mode, spec["network"]) for mode, spec in endpoints(importer)] == [("disabled", "west-net")]
+
+
+def test_sidecars_reach_ambient_pods_over_the_bridge_on_both_ports():
+    exporter = west(AMBIENT)
+    way = leads_to(exporter, f"sidecars/{SNI}")
+    assert leads_to(exporter, f"bridged/{SNI}") == way
+    assert leads_to(exporter, way) == leads_to(exporter, f"{HOST}:80") == [(2, 15008)]
+
+    importer = east(exporter)
+    assert [(mode, spec["network"]) for mode, spec in endpoints(importer)] == [("istio", "west-net")]
+    entry = manifests(importer.generated)["ServiceEntry/istio-system/autogen.shop.old"]
+    assert OF_GATEWAY in entry["spec"]["subjectAltNames"]
+
+
+def test_the_bridge_is_used_only_while_the_caller_has_no_pod_of_its_kind():
+    exporter = west(SIDECAR, AMBIENT)
+    assert leads_to(exporter, f"{HOST}:80") == [(2, 15008)]
+    assert leads_to(exporter, f"sidecars/{SNI}") == [(1, 8080)]
+    assert endpoints(east(exporter)) == endpoints(east(west(SIDECAR, AMBIENT, callers=None)))
+    exporter.apply([pod("old-2", "old", "10.9.0.2", ready=False)])
+    assert leads_to(exporter, f"{HOST}:80") in exporter.gateway_bridges
+
+
+def test_no_way_over_the_bridge_bypasses_a_waypoint():
+    exporter = west(SIDECAR, AMBIENT, *WAYPOINT, labels=GLOBAL | USES_WAYPOINT)
+    reached = [leads_to(exporter, name) for name in exporter.gateway_bridges]
+    assert sorted(reached) == [[], [(3, 15008)]]
+    assert leads_to(exporter, f"sidecars/{SNI}") in exporter.gateway_bridges
+
+    ours = (*WAYPOINT, service("old", GLOBAL | USES_WAYPOINT))
+    assert [mode for mode, _ in endpoints(east(exporter, *ours))] == ["istio"]
+    assert [mode for mode, _ in endpoints(east(west(AMBIENT), *ours))] == ["disabled"]
+
+
+@pytest.mark.parametrize("pods", [(SIDECAR,), (AMBIENT,), (SIDECAR, AMBIENT)])
+def test_a_peer_that_does_not_know_bridges_is_offered_the_same_as_without(pods):
+    with_bridge, without = (west(*pods, callers=each).exports["shop/old"] for each in ("*", None))
+    assert with_bridge.bridge == (OF_GATEWAY,)
+    assert msgspec.structs.replace(with_bridge, bridge=()) == without
+
+
+def test_a_cluster_that_the_bridge_would_refuse_or_that_needs_no_gateway_does_not_use_it():
+    for importer in (
+        east(west(SIDECAR, trust_domain="west.example.com")),
+        east(west(SIDECAR, network="east-net"), remote_gateway("peer-west", "east-net", "203.0.113.7")),
+    ):
+        assert not [
+            each for each in importer.workloads_of(KEY) if each.network_gateway and not each.addresses
+        ]
+        assert not [each for each in importer.addresses[KEY].subject_alt_names if "eastwest" in each]
+
+
+def test_the_name_of_a_cluster_has_no_bridge():
+    exporter = west(SIDECAR, notes={"peering.peerd.io/cluster-names": "true"})
+    assert east(exporter).workloads_of(f"shop/west.{HOST}") == []
+    assert {each.host for each in exporter.gateway_bridges.values()} == {HOST}
+
+
+ONLY_EAST = kube_object(
+    "Namespace",
+    "istio-system",
+    labels={"topology.istio.io/network": "west-net"},
+    annotations={IMPORTERS: "east"},
+)
+
+
+@pytest.mark.parametrize(
+    ("objects", "options", "why"),
+    [
+        ((), {"callers": ""}, "it lists no caller"),
+        ((), {"callers": "true"}, "'true' is not a namespace with a service account"),
+        ((), {"callers": "web/front,*"}, "'*' is not a namespace"),
+        ((), {"callers": "*/front"}, "'*/front' is not a namespace"),
+        ((), {"callers": "web/fr*"}, "'web/fr*' is not a namespace"),
+        ((), {"callers": "cluster.local/ns/web/sa/front"}, "is not a namespace"),
+        ((), {"callers": ",".join(f"n{n}/*" for n in range(limits.BRIDGE_CALLERS.value + 1))}, "more than"),
+        ((), {"labels": {}}, "the Service is not global"),
+        ((), {"notes": {EXPORT_TO: "east"}}, f"it cannot enforce {EXPORT_TO}"),
+        ((put("Namespace", ONLY_EAST),), {}, f"it cannot enforce this cluster's {IMPORTERS}"),
+        ((own_gateway(HBONE),), {}, "has no port for sidecars"),
+        (
+            (gateway("istio-east-west", "203.0.113.8", name="istios", listeners=(HBONE, PASSTHROUGH)),),
+            {},
+            "istiod",
+        ),
+    ],
+)
+def test_a_bridge_in_doubt_stays_closed_and_the_service_says_why(objects, options, why):
+    exporter = west(AMBIENT, *objects, **options)
+    assert not exporter.gateway_bridges
+    assert not any(each.bridge for each in exporter.exports.values())
+    assert not [name for name in exporter.gateway_clusters if "sidecars/" in name or "bridged/" in name]
+    (problem,) = (each for each in exporter.problems("Service/shop/old") if "the bridge is closed" in each)
+    assert why in problem
+
+
+def test_without_the_annotation_nothing_of_the_bridge_remains():
+    exporter, plain = west(SIDECAR), west(SIDECAR, callers=None)
+    exporter.apply([service("old", GLOBAL)])
+    assert not exporter.gateway_bridges
+    assert exporter.gateway_clusters == plain.gateway_clusters
+    assert exporter.gateway_endpoints == plain.gateway_endpoints
+    assert east(exporter).workloads_of(KEY) == []
