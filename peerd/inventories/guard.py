@@ -7,12 +7,16 @@ protect the namespaces that it is given.
 
 from collections.abc import Callable, Iterator
 
+import msgspec
+
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
+from peerd.derive.generated.names import ENTRY_LABEL, LOCAL_ENTRY_LABEL
 from peerd.derive.names.clusterset import DOMAIN as CLUSTERSET
 from peerd.derive.workloads.workload_entries import merged_labels
 from peerd.inventories.entries import INVENTORY_LABEL, SERVICE_LABEL, Entry, Key, inventory_of
 from peerd.inventories.settings import Namespaces
+from peerd.model import forms
 from peerd.model.changes import ObjectChange
 from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.generated import GENERATED_LABEL, GENERATED_PREFIX
@@ -23,6 +27,8 @@ from peerd.model.kube.meta import KubeObject, ObjectKey
 Refusal = tuple[str, str, str]
 """The field, what is wrong, and the fix."""
 
+# Next to an istiod, a workload with one of the last two labels would get the calls to a global name.
+_GENERATED_LABELS = {GENERATED_LABEL, ENTRY_LABEL, LOCAL_ENTRY_LABEL}
 _OTHER_NAME = "use another name in the inventory"
 
 
@@ -73,7 +79,7 @@ class Guard:
 
     def refusal(self, inventory: str, given: Namespaces, key: Key, entry: Entry) -> Refusal | None:
         """Return the first reason why the *inventory* may not have *entry*."""
-        return next(self._refusals(inventory, given, key, entry), None)
+        return _unwritable(entry) or next(self._refusals(inventory, given, key, entry), None)
 
     def _refusals(self, inventory: str, given: Namespaces, key: Key, entry: Entry) -> Iterator[Refusal]:
         meta = entry.metadata
@@ -84,10 +90,10 @@ class Guard:
         if (owner := self._owners.get(key, inventory)) != inventory:
             whose = f"inventory {owner}" if owner else "the cluster"
             yield "metadata.name", f"is the name of an object of {whose}", _OTHER_NAME
-        if meta.name.startswith(GENERATED_PREFIX) or GENERATED_LABEL in meta.labels:
+        own = merged_labels(entry) if isinstance(entry, WorkloadEntry) else meta.labels
+        if meta.name.startswith(GENERATED_PREFIX) or own.keys() & _GENERATED_LABELS:
             yield "metadata", "has a name or label of the objects that peerd generates", "remove it"
         if isinstance(entry, WorkloadEntry):
-            own = merged_labels(entry)
             yield from self._workload("spec", entry.spec, meta.namespace, given, in_mesh=_in_mesh(entry, own))
             yield from self._selected(meta.namespace, own)
             return
@@ -99,7 +105,7 @@ class Guard:
             if problem := self._host(key, host.lower().rstrip(".")):
                 fix = f"use a free name, such as {meta.name}.{meta.namespace}.{self._services_domain}"
                 yield f"spec.hosts[{at}]", f"{host!r} {problem}", fix
-        in_mesh = _in_mesh(entry, meta.labels)
+        in_mesh = _in_mesh(entry, own)
         for at, endpoint in enumerate(entry.spec.endpoints):
             yield from self._workload(
                 f"spec.endpoints[{at}]", endpoint, meta.namespace, given, in_mesh=in_mesh
@@ -148,6 +154,17 @@ class Guard:
         parts = host.split(".")
         is_short = len(parts) == 1 or parts[-1] == "svc" or (len(parts) == 2 and parts[1] in self._namespaces)
         return "may be the short name of a Service" if is_short else ""
+
+
+def _unwritable(entry: Entry) -> Refusal | None:
+    """The API server checks the rest. But the name is part of a request's path, and the body is JSON."""
+    if not forms.fits(forms.OBJECT, entry.metadata.name):
+        return "metadata.name", forms.OBJECT.problem, "use lower-case letters, digits, hyphens and dots"
+    try:
+        msgspec.json.encode(entry)
+    except UnicodeEncodeError:
+        return "(whole object)", "has text that is not valid Unicode", "correct the inventory's encoding"
+    return None
 
 
 def _in_mesh(entry: Entry, own: dict[str, str]) -> bool:
