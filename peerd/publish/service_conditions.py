@@ -214,7 +214,7 @@ def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Cond
 def _bridged(bridge: Bridge) -> str:
     callers = some([*map(str, bridge.callers)])
     return (
-        f"{OPEN} for the callers {callers} of our trust domain in other networks;"
+        f"{OPEN} for the callers {callers} of our trust domain;"
         f" on the bridge, policies see {some(bridge.identities)} and not the caller"
     )
 

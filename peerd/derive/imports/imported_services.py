@@ -126,8 +126,8 @@ class Import(Record, frozen=True):
 
     @property
     def is_direct(self) -> bool:
-        """Whether calls go straight to the peer's Pods. Calls to a waypoint need the gateway (D31)."""
-        return self.origin.flat and not self.service.waypoint
+        """Whether calls go straight to the peer's Pods. A waypoint or a bridge needs the gateway (D31)."""
+        return self.origin.flat and not self.service.waypoint and self.bridged is None
 
     @property
     def ip_family(self) -> IPFamilies:
@@ -216,11 +216,11 @@ class Imports:
             pod_health=max(least, link.pods) if link is not None and source.origin.flat else least,
             admission=ctx.same(self._admissions) or source.origin.admission,
         )
-        # A bridge admits only its own trust domain and roots. Within one network, istiod uses no gateway.
+        # A bridge admits only its own trust domain and roots.
         is_admitted = (
             origin.trust_domain == self._mesh.of(ctx).identity_domain and not origin.admission.envoy_to_pod
         )
-        return msgspec.structs.replace(source, origin=origin, bridges=is_admitted and not origin.flat)
+        return msgspec.structs.replace(source, origin=origin, bridges=is_admitted)
 
     def _cost(self, _source: Source, key: tuple[str, str]) -> int:
         """On our own network, each endpoint of an import is a Workload that changes with the import."""
@@ -237,7 +237,10 @@ class Imports:
             other = ctx.get(self._received, (gateway, key[1]))
             if other is not None and self._accept(ctx, ctx.get(self._sources, gateway), other) is not None:
                 return None
-        return imported
+        if not service.bridge or not source.bridges:
+            return imported
+        direct = ctx.get(self.endpoints, key)
+        return _with_bridge(imported, has_direct_pods=direct is not None and direct.amount > 0)
 
     def _accept(self, ctx: Context, source: Source | None, service: FederatedService) -> Import | None:
         imported = None if source is None else accept(source, service, self._settings.system_namespace)
@@ -308,22 +311,25 @@ def accept(source: Source, service: FederatedService, system_namespace: str) -> 
         )
     ):
         return None
-    imported = Import(source.origin, shared(f"{service.namespace}/{service.global_host}"), service)
-    return _with_bridge(imported) if service.bridge and source.bridges else imported
+    return Import(source.origin, shared(f"{service.namespace}/{service.global_host}"), service)
 
 
-def _with_bridge(imported: Import) -> Import:
-    """Let callers of each kind use the endpoints of the other kind, while there are none of their own."""
+def _with_bridge(imported: Import, *, has_direct_pods: bool) -> Import:
+    """Let callers of each kind use the endpoints of the other kind, while there are none of their own.
+
+    *has_direct_pods* says whether the peer has ready Pods on our network that accept HBONE.
+    """
     service, way = imported.service, None
-    if not service.sidecars:
+    capacity, sidecars = service.capacity, service.sidecars
+    if sidecars and not capacity and not has_direct_pods:
+        capacity, way = sidecars, Way.TO_SIDECARS
+    elif not sidecars and not imported.origin.flat:
         way = Way.FROM_SIDECARS
-    elif not service.capacity:
-        way = Way.TO_SIDECARS
-    service = msgspec.structs.replace(
-        service,
-        identities=tuple(sorted({*service.identities, *service.bridge})),
-        capacity=service.capacity or service.sidecars,
-    )
+    elif service.waypoint:
+        # istiod uses no gateway within one network. So it gets the gateway's address, as that of sidecars.
+        sidecars = capacity
+    identities = tuple(sorted({*service.identities, *service.bridge}))
+    service = msgspec.structs.replace(service, identities=identities, capacity=capacity, sidecars=sidecars)
     return msgspec.structs.replace(imported, service=service, bridged=way)
 
 

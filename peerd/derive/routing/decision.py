@@ -101,6 +101,8 @@ class Routing:
         route = self._by_rank(ctx, imported, key, ranks)
         if count_healthy(ranks.offered(imported.service)):
             return route
+        if ranks is self.ranks and imported.is_direct and self._ready(ctx, imported):
+            return route  # sidecars with HBONE, which are no capacity because other networks cannot call them
         # The share stays, because a Service may let ztunnel use Pods that are not ready.
         return Route(Reason.NO_ENDPOINTS, route.share, route.scale)
 

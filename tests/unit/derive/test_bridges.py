@@ -7,7 +7,7 @@ from peerd import limits
 from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.bridge import BRIDGE
 from peerd.model.generated import Generate
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders import kube_objects
 from tests.support.oracles.beside import manifests
 from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, sidecar, system
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
@@ -100,15 +100,34 @@ def test_a_peer_that_does_not_know_bridges_is_offered_the_same_as_without(pods):
     assert msgspec.structs.replace(with_bridge, bridge=()) == without
 
 
-def test_a_cluster_that_the_bridge_would_refuse_or_that_needs_no_gateway_does_not_use_it():
-    for importer in (
-        east(west(SIDECAR, trust_domain="west.example.com")),
-        east(west(SIDECAR, network="east-net"), remote_gateway("peer-west", "east-net", "203.0.113.7")),
-    ):
-        assert not [
-            each for each in importer.workloads_of(KEY) if each.network_gateway and not each.addresses
-        ]
-        assert not [each for each in importer.addresses[KEY].subject_alt_names if "eastwest" in each]
+def test_a_cluster_of_another_trust_domain_does_not_use_the_bridge():
+    importer = east(west(SIDECAR, trust_domain="west.example.com"))
+    assert importer.workloads_of(KEY) == []
+    assert not [each for each in importer.addresses[KEY].subject_alt_names if "eastwest" in each]
+
+
+def on_our_network(*objects, **options):
+    link = remote_gateway("peer-west", "east-net", "203.0.113.7")
+    return east(west(*objects, network="east-net", **options), link, service("old", GLOBAL))
+
+
+@pytest.mark.parametrize("callers", ["*", None])
+def test_within_one_network_a_sidecar_with_hbone_is_called_directly(callers):
+    importer = on_our_network(SIDECAR, callers=callers)
+    assert [each.addresses for each in importer.workloads_of(KEY)] == [(bytes((10, 9, 0, 1)),)]
+    assert importer.federation[KEY].called == ("west",)
+    assert importer.federation[KEY].idle == ()
+
+
+def test_within_one_network_the_bridge_takes_the_calls_that_have_no_other_way():
+    tree = kube_objects.pod("old-1", "old", "10.9.0.1", ambient=False)
+    tree["metadata"]["labels"]["security.istio.io/tlsMode"] = "istio"
+    (remote,) = on_our_network(put("Pod", tree)).workloads_of(KEY)
+    assert (remote.addresses, remote.network) == ((), "east-net/west")
+
+    importer = on_our_network(AMBIENT, *WAYPOINT, labels=GLOBAL | USES_WAYPOINT)
+    assert [spec["address"] for mode, spec in endpoints(importer) if mode == "istio"] == ["203.0.113.7"]
+    assert [mode for mode, _ in endpoints(on_our_network(AMBIENT))] == ["disabled"]
 
 
 def test_the_name_of_a_cluster_has_no_bridge():
@@ -117,7 +136,7 @@ def test_the_name_of_a_cluster_has_no_bridge():
     assert {each.host for each in exporter.gateway_bridges.values()} == {HOST}
 
 
-ONLY_EAST = kube_object(
+ONLY_EAST = kube_objects.kube_object(
     "Namespace",
     "istio-system",
     labels={"topology.istio.io/network": "west-net"},
