@@ -39,7 +39,7 @@ class OwnCertificate:
 
 
 def server_names(system_namespace: str, revision: str = "", extra: tuple[str, ...] = ()) -> tuple[str, ...]:
-    names = (*_SERVICE_NAMES, f"istiod-{revision}") if revision else _SERVICE_NAMES
+    names = (*_SERVICE_NAMES, f"istiod-{revision}", f"peerd-{revision}") if revision else _SERVICE_NAMES
     in_cluster = tuple(f"{name}.{system_namespace}.svc" for name in names)
     return tuple(dict.fromkeys((*extra, *in_cluster, *_LOCAL_NAMES)))
 

@@ -13,6 +13,7 @@ import yaml
 
 from peerd.gateway import parameters
 from peerd.gateway.manifests import Installation, workloads
+from peerd.identity.own_certificate import server_names
 from peerd.model.documents import write_yaml
 from peerd.model.kube.gateway import Gateway
 from peerd.operate.install.description import read_description
@@ -31,7 +32,7 @@ FOLDERS = {
 DESCRIPTION: dict[str, Any] = {"cluster": "east", "network": "east-net", "version": "1.30.2"}
 SETUPS = [
     ("standalone", {"revision": "canary", "installNamespace": "mesh"}),
-    ("split", {"platform": "openshift"}),
+    ("split", {"platform": "openshift", "revision": "canary"}),
     ("beside", {}),
 ]
 
@@ -65,6 +66,7 @@ def test_ztunnels_find_peerd(mode, fields):
     assert rest == "svc:15012"
     assert namespace == plan["peerd"].namespace
     assert (("Service", service) in peerd) == (mode != "beside")
+    assert f"{service}.{namespace}.svc" in server_names(namespace, fields.get("revision", ""))
     if plan["ztunnel"].namespace != namespace:
         (deployment,) = (each for (kind, _), each in peerd.items() if kind == "Deployment")
         assert "--trusted-ztunnel-accounts=kube-system/ztunnel" in container(deployment)["args"]

@@ -139,6 +139,7 @@ def test_the_server_answers_to_the_names_tools_look_for():
         "istio-pilot.istio-system.svc",
         "peerd.istio-system.svc",
         "istiod-canary.istio-system.svc",
+        "peerd-canary.istio-system.svc",
         "localhost",
         "127.0.0.1",
         "::1",
