@@ -76,9 +76,16 @@ class Cluster:
 
     @cached_property
     def id(self):
+        return self._flag("--cluster-id=")
+
+    @cached_property
+    def mode(self):
+        return self._flag("--mode=")
+
+    def _flag(self, start):
         arguments = self.peerd()["spec"]["template"]["spec"]["containers"][0]["args"]
-        (name,) = (each.partition("=")[2] for each in arguments if each.startswith("--cluster-id="))
-        return name
+        (value,) = (each.removeprefix(start) for each in arguments if each.startswith(start))
+        return value
 
     def ztunnel(self):
         return self._only("daemonset", "app.kubernetes.io/name=ztunnel")
