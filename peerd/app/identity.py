@@ -80,7 +80,7 @@ class Identity:
         self.root_config_maps = (
             None
             if parts.kube is None or self.ca is None
-            else parts.kube.roots(parts.clock, parts.random, permit, config.ztunnels)
+            else parts.kube.roots(config, parts.clock, parts.random, permit)
         )
         self.machines = Machines()
         self.authorisation = Authorisation(config.ztunnels, config.system_namespace, self.machines.has)

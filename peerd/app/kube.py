@@ -72,7 +72,7 @@ class Kube:
         ).run()
 
     def roots(
-        self, clock: Clock, random: Random, permit: Permit | None, ztunnels: tuple[str, ...]
+        self, config: ServeConfig, clock: Clock, random: Random, permit: Permit | None
     ) -> RootConfigMaps:
         return RootConfigMaps(
             self.transport,
@@ -80,7 +80,8 @@ class Kube:
             clock=clock,
             random=random,
             permit=permit or AlwaysAllowed(),
-            ztunnels=ztunnels,
+            ztunnels=config.ztunnels,
+            with_istiod=config.mode != "standalone",
         )
 
 

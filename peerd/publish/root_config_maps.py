@@ -1,22 +1,25 @@
 """Writes the roots that every workload trusts into ConfigMap `istio-ca-root-cert` in every namespace.
 
-Only a standalone peerd writes these ConfigMaps. In mode beside, istiod writes them (decision D33). If the CA
-has a revocation list, ConfigMap `istio-ca-crl` holds it. That ConfigMap stays when the list is removed,
-because an old list is better than none.
+If the CA has a revocation list, ConfigMap `istio-ca-crl` holds it. That ConfigMap stays when the list is
+removed, because an old list is better than none.
 
-Peerd also overwrites ConfigMaps that an istiod left behind, because ConfigMaps with these names belong to the
-mesh, no matter who created them.
+A standalone peerd also overwrites ConfigMaps that an istiod left behind. Next to a running istiod, peerd
+leaves alone every ConfigMap that istiod has written, because istiod would revert each change at once. The two
+differ even with the same Secret: istiod copies the file byte by byte, and sees a change a minute later.
 """
 
 import asyncio
 from collections.abc import Iterable
+from functools import lru_cache
 from itertools import chain
 from random import Random
 
 import msgspec
 import structlog
+from cryptography import x509
 
 from peerd.identity.ca_bundle import CRL, CaBundle
+from peerd.identity.pem import PemError, read_certificates
 from peerd.kube.base import NOT_FOUND, ApiError, ApiTransport, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.cluster_uid import ClusterUid
@@ -30,7 +33,6 @@ from peerd.limits import KUBE_WRITE_S, KUBE_WRITES, OBJECT_WRITES, hit
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.clock import Clock
 from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE
-from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 from peerd.model.retry import TokenBucket, retry_wait
@@ -41,12 +43,30 @@ _IGNORED_NAMESPACES = frozenset({"kube-system", "kube-public", "kube-node-lease"
 _LABELS = {GENERATED_LABEL: GENERATED_VALUE, "istio.io/config": "true"}
 _PARALLEL_WRITES = {False: 32, True: 8}  # key False: first attempts; key True: retries
 _PERMIT_SECONDS = 1.0  # the pause between two checks of the permit
+_ISTIOD = "pilot-discovery"  # its name in managedFields
+_ISTIOD_DIFFERS = (
+    "istiod writes this ConfigMap, and has other roots than peerd. It sees a change of the Secret cacerts"
+    " within two minutes if ISTIO_MULTIROOT_MESH is true; otherwise restart it"
+)
 
 _Data = dict[str, str]
 
 
+class _Writer(Record, frozen=True):
+    manager: str = ""
+
+
+class _Metadata(Record, frozen=True, rename="camel"):
+    managed_fields: tuple[_Writer, ...] = ()
+
+
+class _ConfigMap(Record, frozen=True):
+    metadata: _Metadata = _Metadata()
+    data: _Data = {}
+
+
 class _Event(Record, frozen=True):
-    object: ConfigMap
+    object: _ConfigMap
 
 
 class RootConfigMaps:
@@ -61,10 +81,12 @@ class RootConfigMaps:
         random: Random,
         permit: Permit,
         ztunnels: Iterable[str] = (),
+        with_istiod: bool = False,
     ) -> None:
         """*ztunnels* are accounts, as `namespace/account`. They need the roots even in kube-system."""
         needed = {cluster_uid.namespace, *(each.partition("/")[0] for each in ztunnels)}
         self._ignored = _IGNORED_NAMESPACES - needed
+        self._with_istiod = with_istiod
         self._transport = transport
         self._client = KubeClient(transport)
         self._cluster_uid = cluster_uid
@@ -74,6 +96,8 @@ class RootConfigMaps:
         self._namespaces: set[str] = set()
         self._wanted: dict[str, _Data] = {}  # by name of the ConfigMap
         self._live: dict[ObjectKey, _Data] = {}
+        self._of_istiod: set[ObjectKey] = set()
+        self._other_roots: set[ObjectKey] = set()  # those of istiod whose roots are not ours
         self._listed: set[str] = set()  # ConfigMap names whose initial list is complete
         self._due: dict[ObjectKey, None] = {}
         self._busy: set[ObjectKey] = set()  # ConfigMaps that are being written or wait for a retry
@@ -104,6 +128,7 @@ class RootConfigMaps:
             gone = change.object is None or bool(change.object.metadata.deletion_timestamp)
             if gone or name in self._ignored:
                 self._namespaces.discard(name)
+                self._other_roots.discard(ObjectKey(name, ROOTS_CONFIG_MAP))
             else:
                 self._namespaces.add(name)
                 for config_map in self._wanted:
@@ -119,15 +144,19 @@ class RootConfigMaps:
     def behind(self) -> bool:
         """Whether any ConfigMap still has outdated roots. ConfigMaps that do not exist yet are ignored."""
         wanted = self._wanted.get(ROOTS_CONFIG_MAP)
-        return any(
+        return bool(self._other_roots) or any(
             key.name == ROOTS_CONFIG_MAP and self._live.get(key, wanted) != wanted
             for key in chain(self._due, self._busy)
         )
 
     # -- what exists -------------------------------------------------------------------------------------
 
-    def observe(self, key: ObjectKey, data: _Data | None) -> None:
+    def observe(self, key: ObjectKey, data: _Data | None, *, by_istiod: bool = False) -> None:
         """*data* is None if the ConfigMap was deleted."""
+        if by_istiod and self._with_istiod:
+            self._of_istiod.add(key)
+        else:
+            self._of_istiod.discard(key)
         if data is None:
             self._live.pop(key, None)
         else:
@@ -150,12 +179,24 @@ class RootConfigMaps:
     def _compare(self, key: ObjectKey) -> None:
         wanted = self._wanted.get(key.name)
         known = key.name in self._listed and key.namespace in self._namespaces
-        if wanted is None or not known or self._live.get(key) == wanted:
+        is_right = wanted is None or not known or self._live.get(key) == wanted
+        if is_right or key not in self._of_istiod or self._has_our_roots(key):
+            self._other_roots.discard(key)
+        else:
+            if not self._other_roots:
+                log.warning("root_not_written", config_map=str(key), reason=_ISTIOD_DIFFERS)
+            self._other_roots.add(key)
+        if is_right or key in self._of_istiod:
             self._due.pop(key, None)
             self._failures.pop(key, None)
         elif key not in self._busy:
             self._due[key] = None
             self._wake.set()
+
+    def _has_our_roots(self, key: ObjectKey) -> bool:
+        """Comments, line ends and the order do not count."""
+        live, wanted = self._live[key].get(ROOTS_KEY, ""), self._wanted[key.name].get(ROOTS_KEY)
+        return wanted is None or _certificates(live) == _certificates(wanted)
 
     # -- writing -----------------------------------------------------------------------------------------
 
@@ -225,7 +266,16 @@ class RootConfigMaps:
         }
         await self._client.apply(CONFIG_MAP, manifest, manager=FIELD_MANAGER)
         self.written += 1
-        self._live[key] = wanted
+        if key not in self._of_istiod:  # its change may have come before our answer
+            self._live[key] = wanted
+
+
+@lru_cache(maxsize=4)
+def _certificates(text: str) -> frozenset[x509.Certificate]:
+    try:
+        return frozenset(read_certificates(text.encode()))
+    except PemError:
+        return frozenset()
 
 
 def _namespace_ends(error: Exception) -> bool:
@@ -244,12 +294,13 @@ class _ConfigMapHandler:
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
         try:
             if event:
-                data = msgspec.json.decode(raw, type=_Event).object.data
+                found = msgspec.json.decode(raw, type=_Event).object
             else:
-                data = msgspec.json.decode(raw, type=ConfigMap).data
+                found = msgspec.json.decode(raw, type=_ConfigMap)
         except msgspec.ValidationError:
-            data = {}  # overwrite it
-        self._config_maps.observe(head.key, data)
+            found = _ConfigMap()  # overwrite it
+        by_istiod = _Writer(_ISTIOD) in found.metadata.managed_fields
+        self._config_maps.observe(head.key, found.data, by_istiod=by_istiod)
 
     def delete(self, key: ObjectKey) -> None:
         self._config_maps.observe(key, None)

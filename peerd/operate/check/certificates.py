@@ -214,10 +214,15 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
                     f"data.{ROOTS_KEY}",
                     reason=f"SHA-256 of its key: {key}",
                     works="connections that are open",
-                    fix=f"peerd certs rotate {here.name} --add-root DIR, before {cluster} signs with it"
-                    if _holder(here)
-                    else _add_to_external(here),
+                    fix=_add_root(here, cluster) if _holder(here) else _add_to_external(here),
                 )
+
+
+def _add_root(here: ClusterFacts, signer: str) -> str:
+    fix = f"peerd certs rotate {here.name} --add-root DIR, before {signer} signs with it"
+    if here.overview("mode") == "standalone":
+        return fix
+    return f"{fix}; if {_holder(here)} has that root already, restart istiod, which writes this ConfigMap"
 
 
 def _add_to_external(here: ClusterFacts) -> str:

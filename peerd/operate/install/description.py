@@ -290,6 +290,9 @@ class _Reader:
             yield "trustedDomains: in mode beside istiod signs, so this cluster cannot call their Pods"
         elif others and wanted.ca_address:
             yield "trustedDomains: the CA at caAddress signs, so this cluster cannot call their Pods"
+        own = wanted.values.get("peerd")
+        if wanted.mode != "standalone" and isinstance(own, dict) and own.get("meshConfig"):
+            yield "values.peerd.meshConfig: has no effect with an istiod; move it to values.istiod.meshConfig"
         if "repository.secrets" in given:
             yield "repository.secrets: has no meaning for peerd; use `helm registry login`"
         if given.get("trafficCaptureMode") == "InitContainer":

@@ -122,7 +122,9 @@ class _Plan:
             shared["caAddress"] = wanted.ca_address
             env["ENABLE_CA_SERVER"] = "false"
         purpose = "The control plane of waypoints, ingress gateways and sidecars"
-        return self._upstream("istiod", "istiod", purpose, values, {**self._scale.istiod, "global": _HUB})
+        # Without this flag, istiod ignores a new root in the Secret cacerts until it restarts.
+        defaults = {**self._scale.istiod, "global": _HUB, "env": {"ISTIO_MULTIROOT_MESH": "true"}}
+        return self._upstream("istiod", "istiod", purpose, values, defaults)
 
     def istio_cni(self) -> Release:
         values = {

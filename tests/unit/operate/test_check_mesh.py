@@ -91,6 +91,11 @@ def test_data_planes_need_a_root_before_it_is_used():
     assert problem.text == "ztunnels and gateways of east lack the root of west"
     east = cluster("east", "west", roots=(roots_config_map(ROOT, OTHER),))
     assert problems(certificates.roots(mesh(east, west))) == []
+    split = cluster(
+        "east", "west", replicas=(replica("east", "west", overview=overview("east", mode="split")),)
+    )
+    assert "restart istiod" in one(certificates.roots(mesh(split, west)))[1].fix
+    assert "istiod" not in problem.fix
 
 
 def test_a_missing_network_label_has_its_command():

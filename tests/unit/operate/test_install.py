@@ -196,6 +196,20 @@ def test_istios_charts_have_all_values(mode):
             assert used <= known, release.name
 
 
+@pytest.mark.parametrize(("own", "flag"), [({}, "true"), ({"ISTIO_MULTIROOT_MESH": "false"}, "false")])
+def test_istiod_follows_a_root_rotation_unless_told_otherwise(own, flag):
+    wanted = described("split", values={"istiod": {"env": own}})
+    values = {each.name: each.values for each in releases(wanted)}
+    assert values["istiod"]["env"]["ISTIO_MULTIROOT_MESH"] == flag
+
+
+@pytest.mark.parametrize(("mode", "count"), [("standalone", 0), ("split", 1), ("beside", 1)])
+def test_a_mesh_configuration_that_nobody_would_write_gets_a_warning(mode, count):
+    values = {"values": {"peerd": {"meshConfig": {"rootNamespace": "policies"}}}}
+    _, warnings = read_description(yaml.safe_dump(EAST | values).encode(), mode)
+    assert ["move it to values.istiod.meshConfig" in each for each in warnings] == [True] * count
+
+
 def test_one_field_gives_every_program_the_external_ca():
     address = "istio-csr.cert-manager.svc:443"
     wanted = described("split", caAddress=address)

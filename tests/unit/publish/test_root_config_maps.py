@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager
 from random import Random
 
 import pytest
+from structlog.testing import capture_logs
 
 from peerd import limits
 from peerd.identity.ca_bundle import CaBundle
@@ -23,6 +24,7 @@ from tests.support.fakes.fake_apiserver import Faults, Scripted, kinds
 from tests.support.rigs.virtual import virtual
 
 FIRST, SECOND = bundle_of(self_signed_files()), bundle_of(self_signed_files())
+ISTIOD = "pilot-discovery"
 
 
 class Permission:
@@ -33,7 +35,7 @@ class Permission:
 
 
 @asynccontextmanager
-async def running(*namespaces, server=None, faults=None, permit=None, ztunnels=()):
+async def running(*namespaces, server=None, faults=None, permit=None, **options):
     server = server or kinds.cluster()
     transport = server.transport(faults)
     maps = RootConfigMaps(
@@ -42,7 +44,7 @@ async def running(*namespaces, server=None, faults=None, permit=None, ztunnels=(
         clock=SimClock(asyncio.get_running_loop()),
         random=Random(1),
         permit=permit or Permission(),
-        ztunnels=ztunnels,
+        **options,
     )
     maps.set_ca(FIRST)
     maps.apply(named(*namespaces))
@@ -129,9 +131,50 @@ async def test_manual_edits_and_deletions_are_reverted():
 async def test_config_maps_of_an_earlier_istiod_are_taken_over():
     """peerd cannot use a ConfigMap with another name, because ztunnels read only this one."""
     server = kinds.cluster()
-    edit(server, "istiod's", manager="istiod")
+    edit(server, "istiod's", manager=ISTIOD)
     async with running("shop", server=server):
         assert roots(server) == {"shop": pem(FIRST)}
+
+
+@pytest.mark.parametrize(
+    ("text", "behind"),
+    [
+        (FIRST.roots_text.rstrip(), False),
+        ("# our root\n" + FIRST.roots_text.replace("\n", "\r\n"), False),
+        (FIRST.roots_text * 2, False),
+        (FIRST.roots_text + SECOND.roots_text, True),
+        (SECOND.roots_text, True),
+        ("no certificate", True),
+    ],
+    ids=["no last line end", "comment and CRLF", "twice", "one more", "another", "damaged"],
+)
+def test_a_running_istiod_keeps_its_config_maps(text, behind):
+    """istiod copies the file of the roots as it is. It may also skip a namespace."""
+
+    @virtual
+    async def test():
+        server = kinds.cluster()
+        edit(server, text, manager=ISTIOD)
+        async with running("shop", "skipped", server=server, with_istiod=True) as (_, maps):
+            assert roots(server) == {"shop": {"root-cert.pem": text}, "skipped": pem(FIRST)}
+            assert maps.behind == behind
+
+    test()
+
+
+@virtual
+async def test_peerd_gives_way_to_an_istiod_that_sees_new_roots_later():
+    async with running("shop", with_istiod=True) as (server, maps):
+        maps.set_ca(SECOND)
+        await asyncio.sleep(1)
+        with capture_logs() as logged:
+            edit(server, FIRST.roots_text, manager=ISTIOD)
+            await asyncio.sleep(60)
+        assert (roots(server), maps.behind) == ({"shop": pem(FIRST)}, True)
+        assert ["ISTIO_MULTIROOT_MESH" in each["reason"] for each in logged] == [True]
+        edit(server, SECOND.roots_text, manager=ISTIOD)
+        await asyncio.sleep(1)
+        assert (maps.written, maps.behind) == (2, False)
 
 
 @virtual
