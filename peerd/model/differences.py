@@ -105,7 +105,7 @@ class Gap(StrEnum):
 
 
 _GAPS = {
-    Gap.SILENT: "sends no digests of its policies",
+    Gap.SILENT: "has sent no digests of its policies",
     Gap.STALE: "does not answer, so its digests may be outdated",
     Gap.TOO_MANY: "has too many policies whose selectors use other labels than the Service's",
     Gap.NO_PODS: "has no Pod that shows whether policies with other labels than the Service's apply",

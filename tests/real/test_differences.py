@@ -71,28 +71,28 @@ def test_differences_are_reported_until_they_are_mended(mesh):
     east, west, north = mesh
     callers = [f"{domain}/ns/{NAMESPACE}/sa/client" for domain in at_once(lambda c: c.trust_domain(), mesh)]
 
-    def all_equal():
-        until(lambda: not _findings(*mesh), "all three clusters are compared, and equal", seconds=60)
+    def all_equal(*asked):
+        until(lambda: not _findings(*asked), "all three clusters are compared, and equal", seconds=60)
 
     try:
         for cluster in (east, west):
             cluster.apply(_policy("callers", *callers))
         north.apply(_policy("callers", *reversed(callers)))
-        all_equal()
+        all_equal(*mesh)
 
         north.apply(_policy("callers", *callers, "*/sa/intruder"))
         others = ", ".join(sorted((east.id, west.id)))
         text = f"{SERVICE} has other authorization policies in {north.id} than in {others}"
         _reported(text, east)
-        finding = _reported(text, *mesh)
+        finding = _reported(text, east, north)
         assert f"{north.id} has AuthorizationPolicy/{NAMESPACE}/callers" in finding["error"]
         assert "intruder" in _difference(finding)
         north.apply(_policy("callers", *callers))
-        all_equal()
+        all_equal(east)
 
         with _waypoint(north):
-            finding = _reported(f"{SERVICE} has a waypoint in {north.id}, but none in {others}", *mesh)
+            finding = _reported(f"{SERVICE} has a waypoint in {north.id}, but none in {others}", east, north)
             assert "only-here" in _difference(finding)
-        all_equal()
+        all_equal(east)
     finally:
         at_once(lambda c: c.kubectl("delete", "authorizationpolicy", "callers", "--ignore-not-found"), mesh)

@@ -75,7 +75,7 @@ def _problems(view: View, call: Call, served: ServedName) -> list[Diagnostic]:
 def _settings(served: ServedName) -> Content:
     settings = {
         "Clusters disagree": served.conflict,
-        "Policies and waypoint differ": "; ".join(map(str, served.differences)),
+        "Differences": "; ".join(map(str, served.differences)),
         "Policies not compared": some([str(each) for each in served.not_compared]),
         "Steered by": served.steered_by and f"the annotations in cluster {served.steered_by}",
         "Exported only to": "" if served.exported_to is None else ", ".join(served.exported_to) or "nobody",

@@ -12,7 +12,7 @@ from peerd.operate.check.facts import Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Level, Line, summary
 
 _GAPS = {
-    Gap.SILENT: (Level.UNKNOWN, "upgrade peerd in {cluster}, or remove its setting share-view: off"),
+    Gap.SILENT: (Level.UNKNOWN, "if {cluster} is connected, upgrade its peerd or remove share-view: off"),
     Gap.STALE: (Level.UNKNOWN, "the check `control` says which step of a connection fails"),
     Gap.TOO_MANY: (Level.UNKNOWN, "select Pods by the same labels in policies and Services"),
     Gap.NO_PODS: (Level.INFO, "run this check in a cluster that has Pods of the service"),
@@ -21,6 +21,8 @@ _GAPS = {
 }
 _IN_PART = frozenset({Gap.TOO_MANY, Gap.NO_PODS, Gap.MEANT})
 _NAMED = 5  # the maximum number of policies in a finding's command; its details have all
+_WAYPOINTS = r"--output=custom-columns=KIND:.kind,WAYPOINT:.metadata.labels.istio\.io/use-waypoint"
+_SPECS = r'--output=jsonpath={range .items[*]}{.metadata.namespace}/{.metadata.name} {.spec}{"\n"}{end}'
 
 
 class _Service(Record, frozen=True):
@@ -95,23 +97,16 @@ def _differing(mesh: Mesh, views: Mapping[str, _Service]) -> Finding:
     commands: list[str] = []
     for each in found:
         # One cluster of each group is enough. A cluster that we can read is better than any other.
-        sides = [next((name for name in group if name in policies), group[0]) for group in each.groups]
-        known = [side for side in sides if side in policies]
-        if each.aspect is Aspect.WAYPOINT:
-            commands.append(_waypoint_command(mesh, sides, service))
-        elif len(known) > 1:
-            odd = _odd_policies(each.aspect, {side: policies[side] for side in known})
-            notes += [f"{side} has {some(names)}" for side, names in odd.items() if names]
-            commands += _policy_commands(
-                mesh, known[:2], sorted({name for names in odd.values() for name in names})
-            )
-        if each.aspect is not Aspect.WAYPOINT and len(known) < len(sides):
-            contexts = ",".join(_context(mesh, side) for side in sides)
-            commands.append(
-                shlex.join(
-                    ("peerd", "multicluster", "check", "--only", "differences", "--contexts", contexts)
-                )
-            )
+        sides = [
+            min(group, key=lambda name: (name not in policies, not mesh.find(name))) for group in each.groups
+        ]
+        known = {side: policies[side] for side in sides if side in policies}
+        odd = _odd_policies(each.aspect, known) if len(known) > 1 else {}
+        notes += [f"{side} has {some(names)}" for side, names in odd.items() if names]
+        if named := sorted({name for names in odd.values() for name in names}):
+            commands += _policy_commands(mesh, list(known)[:2], named)
+        else:
+            commands.append(_command(mesh, sides, each.aspect, service))
     return Finding(
         Level.WARNING,
         f"{service} has {'; '.join(map(str, found))}",
@@ -164,11 +159,17 @@ def _policy_commands(mesh: Mesh, sides: Sequence[str], objects: Sequence[str]) -
         yield _diff(mesh, sides, *names, "--namespace", namespace, "--ignore-not-found", "--output=yaml")
 
 
-def _waypoint_command(mesh: Mesh, sides: Sequence[str], service: str) -> str:
+def _command(mesh: Mesh, sides: Sequence[str], aspect: Aspect, service: str) -> str:
+    """Return the command for a difference whose policies are not known."""
     namespace, _, name = service.partition("/")
-    objects = f"namespace/{namespace}", f"service/{name}", f"serviceentry/{name}"
-    columns = r"--output=custom-columns=KIND:.kind,WAYPOINT:.metadata.labels.istio\.io/use-waypoint"
-    return _diff(mesh, sides, *objects, "--namespace", namespace, "--ignore-not-found", columns)
+    if aspect is Aspect.WAYPOINT:
+        objects = f"namespace/{namespace}", f"service/{name}", f"serviceentry/{name}"
+        return _diff(mesh, sides, *objects, "--namespace", namespace, "--ignore-not-found", _WAYPOINTS)
+    if not all(map(mesh.find, sides)):
+        contexts = ",".join(_context(mesh, side) for side in sides)
+        return f"peerd multicluster check --only differences --contexts {shlex.quote(contexts)}"
+    kind = "peerauthentications" if aspect is Aspect.AUTHENTICATION else "authorizationpolicies"
+    return _diff(mesh, sides[:2], f"{kind}.security.istio.io", "--all-namespaces", _SPECS)
 
 
 def _diff(mesh: Mesh, sides: Sequence[str], *words: str) -> str:

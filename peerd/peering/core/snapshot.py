@@ -203,7 +203,9 @@ def _pack(peer: HeldPeer) -> Generator[None, None, bytes]:
         for name in sorted(by_name):
             record = by_name[name].record
             if isinstance(record, FederatedService):
-                resources.append((_TYPES.index(FEDERATED_SERVICE), name, service_payload(record)))
+                # No call needs the digests. They cannot be compressed, and each policy would cause a write.
+                payload = service_payload(msgspec.structs.replace(record, policies=None))
+                resources.append((_TYPES.index(FEDERATED_SERVICE), name, payload))
             elif isinstance(record, Workload):
                 resources.append((_TYPES.index(ADDRESS), name, address_payload(record)))
             if len(resources) % _RESOURCES_PER_STEP == 0:

@@ -9,7 +9,17 @@ from peerd.operate.check.differences import differences
 from peerd.operate.check.findings import Level
 from tests.support.builders import checked_facts
 from tests.support.builders.checked_facts import mesh, one, problems, replica
-from tests.support.rigs.compared import REVIEWS, callers, cluster, hear, mtls, policy, reviews, serving
+from tests.support.rigs.compared import (
+    REVIEWS,
+    callers,
+    cluster,
+    hear,
+    labelled_pod,
+    mtls,
+    policy,
+    reviews,
+    serving,
+)
 from tests.unit.derive.builders import waypoint
 
 A, B = callers("x.example/ns/shop/sa/a"), callers("x.example/ns/shop/sa/b")
@@ -62,6 +72,12 @@ def test_several_contexts_name_the_policies_that_differ_and_no_others():
     assert finding.fix.endswith(f"diff <(kubectl --context to-west {get}) <(kubectl --context to-east {get})")
 
 
+def test_a_difference_that_only_one_cluster_sees_has_a_command_too():
+    west = serving("west", labelled_pod(2, version="v2"), policy("v2", A, labels={"version": "v2"}))
+    _, finding = one(differences(checked([serving("east"), west], 2)))
+    assert "diff <(kubectl --context to-east get authorizationpolicies.security.istio.io " in finding.fix
+
+
 def test_a_waypoint_in_one_cluster_is_reported():
     _, finding = one(differences(checked(three(waypoint(), reviews("wp")), 1)))
     assert finding.text == "shop/reviews has a waypoint in west, but none in east, north"
@@ -71,7 +87,7 @@ def test_a_waypoint_in_one_cluster_is_reported():
 def test_a_silent_peer_is_unknown():
     line, finding = one(differences(checked(three(sends_digests=False), 3)))
     assert (line.level, line.text) == (Level.UNKNOWN, "not compared: shop/reviews in west")
-    assert "upgrade peerd in west" in finding.fix
+    assert "upgrade its peerd" in finding.fix
 
 
 def test_a_context_with_an_old_peerd_is_unknown():

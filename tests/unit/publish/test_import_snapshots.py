@@ -14,6 +14,7 @@ from peerd.kube.base import ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.limits import PEER_RESOURCE_BYTES, SNAPSHOT_BYTES, SNAPSHOT_FILE_BYTES, SNAPSHOT_PAUSE_S, hits
 from peerd.model.changes import ImportChange, ImportedWorkloadChange
+from peerd.model.differences import Digest, PolicyDigests
 from peerd.model.federation import Freshness
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, PEER_INFO
@@ -282,6 +283,19 @@ async def test_the_expiry_counts_from_the_last_heartbeat_through_any_number_of_p
     assert not (await new_pod(api, link)).imports
     assert decode_snapshot(stored(api)) == {}
     pod.kill()
+
+
+@virtual
+async def test_a_peers_policy_causes_no_write():
+    api = FakeObjects()
+    pod = await Pod(api).start()
+    pod.sync(replace(service("reviews"), policies=PolicyDigests()))
+    await asyncio.sleep(10)
+    before = stored(api)
+    pod.put(replace(service("reviews"), policies=PolicyDigests(Digest(1, 2))))
+    await asyncio.sleep(40)
+    assert pod.imports["shop/reviews"].policies.authorization == (1, 2)
+    assert stored(api) == before
 
 
 @virtual
