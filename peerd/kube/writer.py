@@ -329,6 +329,8 @@ class Writer:
 
     def _enqueue(self, item: ManagedObject, wait: float = 0.0) -> None:
         """Queue a write that is due in *wait* seconds, or later if the object's rate limit requires that."""
+        if self._items.get(item.ref) is not item:
+            return  # it was forgotten during its write, and a newer request may have taken its place
         now = self._clock.monotonic()
         pause = self._object_limits.wait(item.ref, now)
         if pause > wait:

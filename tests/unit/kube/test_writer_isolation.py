@@ -191,3 +191,20 @@ async def test_an_api_server_that_cannot_be_reached_is_not_asked_for_each_object
         api.failure = None
         await asyncio.sleep(150)
         assert len(api.objects) == 500
+
+
+def test_a_write_that_was_given_up_midway_leaves_a_later_request_alone():
+    """The entries of a peer that flaps are wanted, unwanted and wanted again within one write."""
+
+    @virtual
+    async def test():
+        api = Api(seconds=2)
+        async with Running(api) as rig:
+            rig.want("bad-link")
+            await asyncio.sleep(1)
+            rig.writer.ensure(Ref(ENTRIES, "shop", "bad-link"), None)
+            rig.want("bad-link")
+            await asyncio.sleep(60)
+        assert api.get("serviceentries", "shop", "bad-link") is not None
+
+    test()
