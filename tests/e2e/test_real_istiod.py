@@ -18,7 +18,6 @@ from pathlib import Path
 
 import pytest
 
-from peerd.model.bridge import BRIDGE
 from tests.e2e.test_installed import clusters, install_with_helm, section
 from tests.support.builders.kube_objects import kube_object
 from tests.support.go_build import module_directory
@@ -111,56 +110,6 @@ metadata:
 spec: {clusterIP: None, selector: {app: db}, ports: [{name: http, port: 80, targetPort: 8080}]}
 """
 
-# West's Services for the columns of the tables in docs/sidecars.md.
-MIXED = {
-    "plain": "ambient",
-    "reviews": "behind a waypoint",
-    "side": "sidecar with HBONE",
-    "old": "sidecar without",
-}
-
-STRICT = """
-apiVersion: security.istio.io/v1
-kind: PeerAuthentication
-metadata: {name: strict, namespace: shop}
-spec: {mtls: {mode: STRICT}}
----
-apiVersion: security.istio.io/v1
-kind: AuthorizationPolicy
-metadata: {name: private, namespace: shop}
-spec:
-  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: waypoint}]
-  action: DENY
-  rules: [{to: [{operation: {paths: [/private]}}]}]
-"""
-
-NOT_THE_GATEWAY = """
-apiVersion: security.istio.io/v1
-kind: AuthorizationPolicy
-metadata: {name: at-pods, namespace: shop, labels: {deny: gateway}}
-spec:
-  action: DENY
-  rules: [{from: [{source: {principals: [cluster.local/ns/istio-system/sa/istio-eastwest]}}]}]
----
-apiVersion: security.istio.io/v1
-kind: AuthorizationPolicy
-metadata: {name: at-waypoint, namespace: shop, labels: {deny: gateway}}
-spec:
-  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: waypoint}]
-  action: DENY
-  rules: [{from: [{source: {principals: [cluster.local/ns/istio-system/sa/istio-eastwest]}}]}]
-"""
-
-# The gateway hands the inner tunnel to the Pods of a Service with port 15008, as it does to a waypoint.
-LIKE_A_WAYPOINT = """
-apiVersion: v1
-kind: Service
-metadata: {name: direct, namespace: shop, labels: {solo.io/service-scope: global}}
-spec:
-  selector: {app: side}
-  ports: [{name: http, port: 80, targetPort: 8080}, {name: mesh, port: 15008}]
-"""
-
 Call = Callable[[str], str]  # takes the name of a Service, calls it, and returns the answer
 
 
@@ -207,7 +156,7 @@ def _answer(caller, call, works, name):
     if works:
         return wait_until(partial(call, name), f"{name} in west", 90)
     if caller != "ztunnel":  # an Envoy refuses calls with 503, once it knows the name
-        _until(lambda: "503" in call(name), f"{caller} refuses calls to {name}")
+        eventually(lambda: "503" in call(name), f"{caller} refuses calls to {name}")
     return call(name)
 
 
@@ -218,20 +167,15 @@ def condition(shell, service):
 
 @pytest.mark.parametrize("mode", ["split", "beside"])
 async def test_calls_between_clusters_match_the_documented_table(two_api_servers, clusters, mode):
-    await _with_istiod(two_api_servers, clusters, mode, _call)
+    await with_istiod(two_api_servers, clusters, mode, _call)
 
 
 @pytest.mark.parametrize("mode", ["split", "beside"])
 async def test_weights_hold_for_the_callers_of_istiod(two_api_servers, clusters, mode):
-    await _with_istiod(two_api_servers, clusters, mode, _weigh)
+    await with_istiod(two_api_servers, clusters, mode, _weigh)
 
 
-@pytest.mark.parametrize(("mode", "network"), [("split", ""), ("split", "flat"), ("beside", "")])
-async def test_sidecars_and_ambient_pods_call_each_other(two_api_servers, clusters, mode, network):
-    await _with_istiod(two_api_servers, clusters, mode, partial(_mix, network), network)
-
-
-async def _with_istiod(two_api_servers, clusters, mode, act, network=""):
+async def with_istiod(two_api_servers, clusters, mode, act, network=""):
     istio = Istio(ISTIO, ISTIO / "out", definitions(), mode, network)
     meshes: list[Ambient] = []
     try:
@@ -297,8 +241,8 @@ def _call(mode, meshes, installed):
     apply(in_east, waypoint(), *(WITHOUT_PODS.replace("NAME", name) for name in NAMES))
     east.until(partial(east.ready, "waypoint", "shop"), "the waypoint is ready")
     for name in NAMES:
-        _until(
-            partial(_goes_through_waypoint, in_the_east, by_name, name), f"{name} has the caller's waypoint"
+        eventually(
+            partial(goes_through_waypoint, in_the_east, by_name, name), f"{name} has the caller's waypoint"
         )
     check("waypoint", by_name, documented["waypoint"])
     if mode == "split":
@@ -308,113 +252,6 @@ def _call(mode, meshes, installed):
             check(f"{caller}, with a waypoint before every Service,", call, dict.fromkeys(CALLEES, "works"))
         _check_policies(there, west, front)
         _check_tools(in_the_east, in_east)
-
-
-def _mix(network, mode, meshes, installed):
-    """Check a table of docs/sidecars.md, with mutual TLS required and a bridge asked for on every Service."""
-    (east, in_east), (west, there) = installed["east"], installed["west"]
-    in_the_east, in_the_west = meshes
-    documented = mixed_table(f"`{mode}`, {'one network' if network else 'two networks'}")
-    there.run(
-        "helm upgrade peering manifests/charts/peering --namespace istio-system --reuse-values"
-        " --set eastwest.sidecars=true"
-    )
-    in_the_west.serve("plain", **GLOBAL)
-    in_the_west.serve("reviews", **BEHIND_WAYPOINT)
-    apply(there, waypoint(), STRICT)
-    side = outside.serve(in_the_west, there, "side", ISTIOCTL, **GLOBAL)
-    outside.serve(in_the_west, there, "old", ISTIOCTL, hbone=False, **GLOBAL)
-    annotate = f"kubectl annotate --overwrite --namespace shop service {' '.join(MIXED)} {BRIDGE}="
-    there.run(annotate + "web/other")
-
-    front = in_the_east.pod("web", "front")
-    in_east.run("kubectl create namespace shop")
-    apply(in_east, INGRESS, *(ROUTE.replace("NAME", name) for name in MIXED))
-    sidecars = [
-        outside.serve(in_the_east, in_east, name, ISTIOCTL, hbone=hbone)
-        for name, hbone in (("caller", True), ("elder", False))
-    ]
-    west.until(partial(west.ready, "waypoint", "shop"), "the waypoint is ready")
-    east.until(partial(east.ready, "ingress-istio", "shop"), "the ingress gateway is ready")
-    ingress = next(pod for pod in east.pods.values() if pod.name.startswith("ingress-istio"))
-
-    def by_name(pod, name):
-        return pod.get(f"http://{name}.shop.mesh.internal/")
-
-    def by_ingress(name):
-        return front.get(f"http://{ingress.address}:8000/", "--header", f"Host: {name}.example.com")
-
-    by_ztunnel = partial(by_name, front)
-    callers = [("ztunnel", by_ztunnel), ("ingress", by_ingress)]
-    callers += [("sidecar", partial(by_name, each)) for each in sidecars]
-    _expect(callers, documented, {"own"}, "the bridge is for another caller")
-    there.run(annotate + "'web/front,shop/*'")
-    _expect(callers, documented, {"own", "bridge"}, "the bridge is for these callers")
-    assert {condition(there, name) for name in ("plain", "side", "old")} == {"Bridged"}
-    if documented["sidecar"]["reviews"] == "bridge":
-        for each in sidecars:
-            assert "403" in each.get("http://reviews.shop.mesh.internal/private"), "it passes the waypoint"
-
-    apply(there, NOT_THE_GATEWAY)
-    _expect(callers, documented, {"own"}, "policies deny the gateway")
-    apply(in_east, waypoint(), *(WITHOUT_PODS.replace("NAME", name) for name in MIXED))
-    east.until(partial(east.ready, "waypoint", "shop"), "the waypoint is ready")
-    for name in MIXED:
-        _until(partial(_goes_through_waypoint, in_the_east, by_ztunnel, name), f"{name} has our waypoint")
-    _expect([("waypoint", by_ztunnel)], documented, {"own"}, "policies deny the gateway")
-    there.run("kubectl delete authorizationpolicy --namespace shop --selector deny=gateway")
-    _expect([("waypoint", by_ztunnel)], documented, {"own", "bridge"}, "the bridge is for the waypoint")
-    if (mode, network) == ("split", ""):
-        _check_that_sidecars_need_the_bridge(there, front, side, in_the_east.enter(ingress))
-
-
-def mixed_table(title):
-    """Return the identity that each Service sees of each caller, from docs/sidecars.md."""
-    text = section("docs/sidecars.md", "Who reaches whom")
-    lines = text.partition(f"\n| {title} |")[2].partition("\n\n")[0].splitlines()
-    head, _, *rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
-    assert head == list(MIXED.values())
-    return {
-        caller: dict(zip(MIXED, cells, strict=True))
-        for callers, *cells in rows
-        for caller in callers.split(", ")
-    }
-
-
-def _expect(callers, documented, working, when):
-    """Wait until exactly those calls work whose cells are in *working*, three times in a row."""
-    cells = [(caller, call, name) for caller, call in callers for name in MIXED]
-
-    def surprise(cell):
-        caller, call, name = cell
-        answer = call(name)
-        is_right = (answer == f"{name} in west") is (documented[caller][name] in working)
-        return None if is_right else f"{caller} calls {name}: {answer}"
-
-    end, right = time.monotonic() + 120, 0
-    with ThreadPoolExecutor(len(MIXED)) as pool:
-        while right < 3:
-            wrong = list(filter(None, pool.map(surprise, cells)))
-            assert not wrong or time.monotonic() < end, f"{when}: {wrong}"
-            right = 0 if wrong else right + 1
-            time.sleep(1)
-
-
-def _check_that_sidecars_need_the_bridge(there, front, side, ingress):
-    """A sidecar neither accepts nor makes the inner tunnel. If this fails, Istio has learnt that."""
-
-    def refused():
-        stats = side.get("http://127.0.0.1:15000/stats?filter=main_internal.*no_filter_chain_match")
-        return sum(int(count) for count in re.findall(r": (\d+)", stats))
-
-    assert refused() == 0
-    apply(there, LIKE_A_WAYPOINT)
-    call = partial(front.get, "http://direct.shop.mesh.internal/")
-    _until(lambda: call().startswith("failed") and refused(), "the sidecar finds no listener for the name")
-    listeners = "http://127.0.0.1:15000/listeners"
-    assert "inner_connect_originate" in ingress.get(listeners)
-    assert "connect_originate" in side.get(listeners)
-    assert "inner_connect_originate" not in side.get(listeners)
 
 
 def _check_narrow_names(mode, meshes, installed):
@@ -427,7 +264,7 @@ def _check_narrow_names(mode, meshes, installed):
 
     def check_answers(caller, name, expected):
         call = partial(caller.get, f"http://{name}.db.data.mesh.internal/")
-        _until(lambda: call() in expected, f"{caller.name} reaches {name}")
+        eventually(lambda: call() in expected, f"{caller.name} reaches {name}")
         assert {call() for _ in range(8)} <= expected, name
 
     for says, pod in members.items():
@@ -462,19 +299,21 @@ def _weigh(mode, meshes, installed):
         in_east.run(f"kubectl annotate --overwrite service plain -n shop peering.peerd.io/weights={weights}")
         front.expect_shares(by_istiod, expected, *options)
     status = "kubectl get service plain --namespace shop --output json"
-    _until(lambda: "more than 3 points off" in in_east.run(status), "the Service says that shares are off")
+    eventually(
+        lambda: "more than 3 points off" in in_east.run(status), "the Service says that shares are off"
+    )
     if mode == "split":
         front.expect_shares(url, {"plain in east": 90, "plain in west": 10})
 
 
-def _until(look, what):
+def eventually(look, what):
     end = time.monotonic() + 90
     while not look():
         assert time.monotonic() < end, f"timed out waiting for: {what}"
         time.sleep(0.3)
 
 
-def _goes_through_waypoint(mesh, call, name):
+def goes_through_waypoint(mesh, call, name):
     call(name)
     line = rf'dst\.service="{name}\.shop\.mesh\.internal" dst\.workload="waypoint'
     return re.search(line, mesh.log.read_text("utf-8", "replace")) is not None
@@ -483,7 +322,7 @@ def _goes_through_waypoint(mesh, call, name):
 def _check_policies(there, west, front):
     """Check that a waypoint's policy and a canary waypoint's weight apply to calls from another cluster."""
     url = "http://reviews.shop.mesh.internal"
-    _until(lambda: "403" in front.get(f"{url}/admin"), "the waypoint denies what its policy says")
+    eventually(lambda: "403" in front.get(f"{url}/admin"), "the waypoint denies what its policy says")
     apply(there, waypoint("canary", "/new"))
     west.until(partial(west.ready, "canary", "shop"), "the new waypoint is ready")
     there.run("kubectl label service reviews --namespace shop istio.io/use-waypoint-canary=canary")
@@ -499,7 +338,7 @@ def _check_policies(there, west, front):
     for weight, expected in ((50, range(11, 50)), (100, range(60, 61)), (0, range(1))):
         name = f"istio.io/use-waypoint-canary-weight={weight}"
         there.run(f"kubectl annotate service reviews --overwrite --namespace shop {name}")
-        _until(lambda expected=expected: denied() in expected, f"the canary gets {weight} % of the calls")
+        eventually(lambda expected=expected: denied() in expected, f"the canary gets {weight} % of the calls")
 
 
 def _check_tools(mesh, shell):
@@ -507,7 +346,7 @@ def _check_tools(mesh, shell):
     service = mesh.cluster.api.admin.get(kube_object("Service", "peerd", "istio-system"))
     port = mesh.cluster.forward(service["spec"]["clusterIP"], 15012)
     where = f"--xds-address 127.0.0.1:{port} --authority peerd.istio-system.svc"
-    _until(  # each replica reports only its own clients
+    eventually(  # each replica reports only its own clients
         lambda: "ztunnel-1.istio-system" in shell.run(f"{ISTIOCTL} proxy-status {where}"),
         "istioctl proxy-status names ztunnel",
     )
