@@ -80,7 +80,8 @@ class ZtunnelCounters:
         ztunnels, now = self._ztunnels(), self._clock.monotonic()
         if (ztunnels or self._last is not None) and now >= self._rest_until:
             try:
-                self._last = self._add(ztunnels, await self._read_all(ztunnels), now)
+                answers = await self._read_all(ztunnels)
+                self._last = await asyncio.to_thread(self._add, ztunnels, answers, now)
             except* _TooLargeError:
                 hit(ZTUNNEL_METRICS_BYTES)
                 self._rest_until = now + _REST

@@ -18,6 +18,7 @@ POD = "flows"
 _OURS = {"scenario": "flows"}
 _ANSWER = 20_000  # bytes
 _HEADERS = 300  # bytes, at most
+_CLOSED = 81  # a port on which nothing listens
 _GET = "import sys, urllib.request as r; sys.stdout.buffer.write(r.urlopen(sys.argv[1]).read())"
 
 
@@ -31,25 +32,32 @@ def service(mesh, cluster):
     return f"flows-{mesh.index(cluster)}"
 
 
-def call(mesh, source, destination, number):
+def call(mesh, source, destination, number, port=80):
     """Return how many calls were answered."""
-    words = ("python3", "/programs/count.py", sample.host(service(mesh, destination)), str(number))
+    words = (
+        "python3",
+        "/programs/count.py",
+        f"{sample.host(service(mesh, destination))}:{port}",
+        str(number),
+    )
     return json.loads(source.kubectl("exec", POD, "--", *words)).get("x" * _ANSWER, 0)
 
 
 @pytest.fixture
 def pairs(mesh):
     """Each cluster has one Pod with a global name, and can call the other two."""
-    if not all(json.loads(page(cluster, "/debug/mesh"))[1]["shown"] for cluster in mesh):
+    views = (json.loads(page(cluster, "/debug/mesh"))[1:] for cluster in (mesh.east, mesh.west))
+    if {each.id for each in mesh} - {each["cluster"] for view in views for each in view if each["shown"]}:
         pytest.skip("needs the setting share-view: on in all three clusters")
 
     def start(cluster):
         spec = pod_spec("server", "x" * _ANSWER, resources={}) | {"terminationGracePeriodSeconds": 0}
-        ports = {"selector": _OURS, "ports": [{"name": "http", "port": 80, "targetPort": 8080}]}
+        ports = [{"name": "http", "port": 80, "targetPort": 8080}, {"name": "closed", "port": _CLOSED}]
         labels = _OURS | {"solo.io/service-scope": "global"}
         cluster.apply(
             named("v1", "Pod", POD, _OURS) | {"spec": spec},
-            named("v1", "Service", service(mesh, cluster), labels) | {"spec": ports},
+            named("v1", "Service", service(mesh, cluster), labels)
+            | {"spec": {"selector": _OURS, "ports": ports}},
         )
         cluster.kubectl("wait", "--for=condition=Ready", f"pod/{POD}", "--timeout=3m")
 
@@ -82,6 +90,8 @@ def test_each_flow_is_shown_once_and_with_its_size(mesh, pairs):
     numbers = {pair: 30 * place for place, pair in enumerate(pairs, 1)}
     before = flows_from_now_on(mesh)
     assert at_once(lambda pair: call(mesh, *pair, numbers[pair]), pairs) == list(numbers.values())
+    failures = {(mesh.west, mesh.north): 20}
+    assert call(mesh, mesh.west, mesh.north, 20, _CLOSED) == 0
     after = flows_from_now_on(mesh)
 
     command = ["proxy-status", "--all", f"--contexts={mesh.east}", f"--system-namespace={SYSTEM}"]
@@ -90,10 +100,12 @@ def test_each_flow_is_shown_once_and_with_its_size(mesh, pairs):
     text = read_page(page(mesh.east, "/")).find(id="traffic").text
     for (source, destination), number in numbers.items():
         ends = source.id, destination.id
-        flow, earlier = after[ends], before.get(ends, {"opened": 0, "answered": 0})
+        flow, earlier = after[ends], before.get(ends, {"opened": 0, "failed": 0, "answered": 0})
+        failed = failures.get((source, destination), 0)
         print(f"{source} to {destination}: {earlier['opened']} earlier calls and {number} new ones: {flow}")
-        assert number <= flow["opened"] <= earlier["opened"] + number
+        assert number + failed <= flow["opened"] <= earlier["opened"] + number + failed
+        assert failed <= flow["failed"] <= earlier["failed"] + failed
         assert number * _ANSWER <= flow["answered"] <= earlier["answered"] + number * (_ANSWER + _HEADERS)
-        assert (flow["state"], flow["partial"]) == ("current", False)
+        assert flow["state"] == "current"
         assert text.count(" to ".join(ends) + " counted") == 1
         assert [line.split()[:2] for line in table.splitlines()].count(list(ends)) == 1

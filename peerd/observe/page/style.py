@@ -75,8 +75,6 @@ tbody th,td{overflow:clip}
 tbody th{font-weight:600;width:25%}
 td{min-width:5.2rem}td[data-label=Address]{min-width:9.7rem}
 td:last-child{width:32%}
-#traffic thead th{white-space:normal;overflow-wrap:normal;vertical-align:bottom}
-#traffic td{min-width:0;overflow-wrap:break-word}
 time,.badge,td[data-label^=Bytes]{white-space:nowrap}
 details{margin-top:.15rem}summary{color:var(--accent);cursor:pointer}
 details p{border-left:3px solid var(--line);padding-left:.7rem;margin:.4rem 0}
@@ -85,6 +83,11 @@ details p{border-left:3px solid var(--line);padding-left:.7rem;margin:.4rem 0}
 .note,footer{color:var(--soft)}.note+table{margin-top:.9rem}
 .pager{display:flex;flex-wrap:wrap;gap:.5rem 1.2rem;padding-top:.8rem;border-top:1px solid var(--line)}
 footer{padding-bottom:2rem;font-size:.9rem}
+@media (min-width:52.01rem) and (max-width:76rem){
+#traffic table{font-size:.85rem}#traffic th,#traffic td{padding-inline:.3rem}
+#traffic thead th{white-space:normal;overflow-wrap:normal;vertical-align:bottom}
+#traffic tbody th{min-width:9rem}#traffic td:not(:last-child){min-width:0;overflow-wrap:normal}
+}
 @media (max-width:52rem){
 table,tbody,tr,th,td{display:block;width:auto}
 thead{position:absolute;width:1px;height:1px;overflow:hidden;clip-path:inset(50%)}
