@@ -10,6 +10,7 @@ from ipaddress import ip_address
 from typing import NamedTuple
 
 import aiohttp
+from aiohttp.http import HttpProcessingError
 
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.limits import ZTUNNEL_METRICS_BYTES, ZTUNNEL_METRICS_SECONDS, hit
@@ -138,7 +139,7 @@ class ZtunnelCounters:
         """The counters of a new Pod begin at zero, so its first reading counts in full."""
         try:
             created = datetime.fromisoformat(pod.created).timestamp()
-        except ValueError:
+        except (ValueError, OverflowError):
             created = 0.0
         return _Reading(self._clock.monotonic() - (self._clock.time() - created), {})
 
@@ -170,7 +171,7 @@ class ZtunnelCounters:
                         answers[pod.name] = await self._read(session, pod, work)
                 except TimeoutError:
                     answers[pod.name] = f"no answer within {_PATIENCE:g} s"
-                except (aiohttp.ClientError, OSError, ValueError) as error:
+                except (aiohttp.ClientError, HttpProcessingError, OSError, ValueError) as error:
                     answers[pod.name] = printable(str(error)[:200]) or type(error).__name__
 
         with suppress(TimeoutError):

@@ -231,6 +231,7 @@ With shared views a peer sees:
 The same peers see our traffic:
   - tests/unit/peering/test_shared_traffic.py::test_only_totals_by_pair_leave_the_cluster
   - tests/integration/test_shared_traffic.py::test_east_sees_the_calls_from_west_to_north_while_west_shares_its_view
+  - tests/unit/observe/test_own_traffic.py::test_totals_are_shared_only_if_the_view_is_and_they_are_counted
 A peer can report only flows:
   - tests/unit/peering/test_shared_traffic.py::test_a_peer_is_one_end_of_each_flow_that_it_reports
   - tests/unit/observe/test_flows.py::test_a_peer_can_neither_hide_nor_invent_failures_that_we_count
