@@ -257,7 +257,7 @@ async def test_every_debug_view_answers_an_operator(cluster, ztunnel, certificat
     assert await cluster.debug("") == sorted(
         [
             *("peers", "mesh", "syncz", "connections", "diagnostics", "overview"),
-            *("config_dump", "names", "call", "probe", "traffic"),
+            *("config_dump", "names", "call", "probe", "traffic", "differences"),
         ]
     )
     overview = await cluster.debug("overview")
