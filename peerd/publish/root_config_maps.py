@@ -3,7 +3,7 @@
 If the CA has a revocation list, ConfigMap `istio-ca-crl` holds it. That ConfigMap stays when the list is
 removed, because an old list is better than none.
 
-A standalone peerd also overwrites ConfigMaps that an istiod left behind. Next to a running istiod, peerd
+A standalone peerd overwrites other roots that an istiod left behind. In the modes split and both, peerd
 leaves alone every ConfigMap that istiod has written, because istiod would revert each change at once. The two
 differ even with the same Secret: istiod copies the file byte by byte, and sees a change a minute later.
 """
@@ -153,7 +153,7 @@ class RootConfigMaps:
 
     def observe(self, key: ObjectKey, data: _Data | None, *, by_istiod: bool = False) -> None:
         """*data* is None if the ConfigMap was deleted."""
-        if by_istiod and self._with_istiod:
+        if by_istiod:
             self._of_istiod.add(key)
         else:
             self._of_istiod.discard(key)
@@ -179,24 +179,28 @@ class RootConfigMaps:
     def _compare(self, key: ObjectKey) -> None:
         wanted = self._wanted.get(key.name)
         known = key.name in self._listed and key.namespace in self._namespaces
-        is_right = wanted is None or not known or self._live.get(key) == wanted
-        if is_right or key not in self._of_istiod or self._has_our_roots(key):
-            self._other_roots.discard(key)
-        else:
+        is_right = wanted is None or not known or self._holds(key, wanted)
+        if not is_right and self._leaves(key) and key.name == ROOTS_CONFIG_MAP:
             if not self._other_roots:
                 log.warning("root_not_written", config_map=str(key), reason=_ISTIOD_DIFFERS)
             self._other_roots.add(key)
-        if is_right or key in self._of_istiod:
+        else:
+            self._other_roots.discard(key)
+        if is_right or self._leaves(key):
             self._due.pop(key, None)
             self._failures.pop(key, None)
         elif key not in self._busy:
             self._due[key] = None
             self._wake.set()
 
-    def _has_our_roots(self, key: ObjectKey) -> bool:
-        """Comments, line ends and the order do not count."""
-        live, wanted = self._live[key].get(ROOTS_KEY, ""), self._wanted[key.name].get(ROOTS_KEY)
-        return wanted is None or _certificates(live) == _certificates(wanted)
+    def _holds(self, key: ObjectKey, wanted: _Data) -> bool:
+        """In istiod's copy of the roots, comments, line ends and the order do not count."""
+        if key.name == ROOTS_CONFIG_MAP and key in self._of_istiod:
+            return _certificates(self._live[key].get(ROOTS_KEY, "")) == _certificates(wanted[ROOTS_KEY])
+        return self._live.get(key) == wanted
+
+    def _leaves(self, key: ObjectKey) -> bool:
+        return self._with_istiod and key in self._of_istiod
 
     # -- writing -----------------------------------------------------------------------------------------
 
@@ -266,7 +270,7 @@ class RootConfigMaps:
         }
         await self._client.apply(CONFIG_MAP, manifest, manager=FIELD_MANAGER)
         self.written += 1
-        if key not in self._of_istiod:  # its change may have come before our answer
+        if not self._leaves(key):  # istiod's change may have come before our answer
             self._live[key] = wanted
 
 

@@ -163,6 +163,18 @@ def test_a_running_istiod_keeps_its_config_maps(text, behind):
 
 
 @virtual
+async def test_a_standalone_peerd_accepts_istiods_spelling_of_its_roots():
+    """During a move from istiod to peerd, both run."""
+    server = kinds.cluster()
+    edit(server, "# our root\n" + FIRST.roots_text, manager=ISTIOD)
+    async with running("shop", server=server) as (_, maps):
+        assert maps.written == 0
+        maps.set_ca(SECOND)
+        await asyncio.sleep(1)
+        assert (roots(server), maps.written) == ({"shop": pem(SECOND)}, 1)
+
+
+@virtual
 async def test_peerd_gives_way_to_an_istiod_that_sees_new_roots_later():
     async with running("shop", with_istiod=True) as (server, maps):
         maps.set_ca(SECOND)
