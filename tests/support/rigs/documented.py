@@ -35,6 +35,7 @@ RUN_BY = {
     ("docs/install.md", "Install with helm alone"): "tests/e2e/test_installed.py",
     ("docs/install.md", "Install"): "tests/e2e/test_installed.py",
     ("docs/install.md", "Upgrade and roll back"): "tests/e2e/test_installed.py",
+    ("docs/install.md", "Add an istiod later"): "tests/integration/test_add_istiod.py",
     ("docs/install.md", "Rotate certificates"): "tests/integration/test_root_rotation.py",
     ("docs/install.md", "Uninstall"): "tests/e2e/test_installed.py",
     ("docs/migration.md", "Uninstall istiod"): "tests/e2e/test_installed.py",
