@@ -57,17 +57,24 @@ async def add_pods(api: aiohttp.ClientSession, numbers: range, services: int) ->
     await _each(api, _pods(numbers, services, services), _create)
 
 
+async def start_pod(api: aiohttp.ClientSession, number: int, services: int) -> None:
+    """Create a Pod that runs, but is not ready yet. The cluster must have as many Nodes as Services."""
+    (pod,) = _pods(range(number, number + 1), services, services)
+    pod["status"]["conditions"] = _conditions(ready=False)
+    await _create(api, pod)
+
+
+async def delete_pod(api: aiohttp.ClientSession, number: int, services: int) -> float:
+    """Delete a Pod at once. Return the monotonic time of the response."""
+    await _send(api, "DELETE", _pod_path(number, services), {"gracePeriodSeconds": 0})
+    return time.monotonic()
+
+
 async def set_ready(api: aiohttp.ClientSession, number: int, services: int, *, ready: bool) -> float:
     """Write one Pod's readiness. Return the monotonic time of the response."""
-    path = f"/api/v1/namespaces/{namespace_of(number, services)}/pods/{pod_name(number)}/status"
-    status = {"conditions": _conditions(ready=ready)}
-    headers = {"Content-Type": "application/strategic-merge-patch+json"}
-    async with api.patch(path, json={"status": status}, headers=headers) as answer:
-        await answer.read()
-        moment = time.monotonic()
-        if answer.status != 200:
-            raise RuntimeError(f"PATCH {path}: {answer.status} {await answer.text()}")
-    return moment
+    path, status = f"{_pod_path(number, services)}/status", {"conditions": _conditions(ready=ready)}
+    await _send(api, "PATCH", path, {"status": status})
+    return time.monotonic()
 
 
 def workload(number: int, services: int) -> str:
@@ -81,6 +88,10 @@ def pod_name(number: int) -> str:
 
 def namespace_of(number: int, services: int) -> str:
     return f"team-{number % services % NAMESPACES}"
+
+
+def _pod_path(number: int, services: int) -> str:
+    return f"/api/v1/namespaces/{namespace_of(number, services)}/pods/{pod_name(number)}"
 
 
 async def _each(
@@ -163,7 +174,7 @@ def _services(count: int) -> Iterator[dict[str, Any]]:
     for number in range(count):
         labels = {"app": f"app-{number}"}
         if number % GLOBAL_SHARE == 0:
-            labels["solo.io/service-scope"] = "global"
+            labels |= {"solo.io/service-scope": "global", "istio.io/global": "true"}
         yield {
             "apiVersion": "v1",
             "kind": "Service",

@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from urllib.request import urlopen
 
@@ -15,14 +16,14 @@ import peerd
 PEERD = Path(sys.executable).parent / "peerd"
 
 
-def make_cas(root: Path) -> None:
-    """Create a root and one cluster's CA with `peerd certs`. Benchmarks call this first."""
+def make_cas(root: Path, clusters: Sequence[str] = ("bench",)) -> None:
+    """Create a root and the CAs of *clusters* with `peerd certs`. Benchmarks call this first."""
     # Compile bytecode, as `pip install` of a wheel does. An editable install may have no bytecode.
     compileall.compile_dir(Path(peerd.__file__).parent, quiet=1)
     run = [str(PEERD), "certs"]
     subprocess.run([*run, "root", "--dir", str(root / "certs")], check=True, stdout=subprocess.DEVNULL)
     subprocess.run(
-        [*run, "cluster", "bench", "--root", str(root / "certs"), "--dir", str(root / "certs")],
+        [*run, "cluster", *clusters, "--root", str(root / "certs"), "--dir", str(root / "certs")],
         check=True,
         stdout=subprocess.DEVNULL,
     )

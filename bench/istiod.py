@@ -3,27 +3,25 @@
 The results are ratios: 0.5 means that peerd needs half as much time or memory as istiod.
 
 Set ISTIOD to the path of `pilot-discovery`. The benchmark runs peerd and istiod one after the other, with the
-same clients. Everything runs in an isolated network namespace, because istiod may look for a cloud's metadata
-server. Creating that namespace needs root. `python -m bench.istiod 1000 200` uses 1,000 Pods. Its round with
-many ztunnels uses 200 ztunnels.
+same clients. It needs root, to run in a network namespace of its own. `python -m bench.istiod 1000 200` uses
+1,000 Pods. Its round with many ztunnels uses 200 ztunnels.
 """
 
 import asyncio
 import contextlib
-import os
 import sys
 import tempfile
 import time
-from itertools import count
 from pathlib import Path
 
 import aiohttp
 
 from bench import _kube_cluster as cluster
-from bench._peerd import cpu_seconds, free_ports, make_cas
+from bench._control_planes import Running, prepare_for_istiod, run_istiod, run_peerd
+from bench._peerd import cpu_seconds, make_cas
 from bench._processes import Helper
 from bench.figures import Figures, quantile
-from bench.kubernetes import Arrivals, Running, changes, following, run_peerd
+from bench.kubernetes import Arrivals, changes, following
 from tests.support.apiserver import ApiServer
 from tests.support.oracles import rbac
 
@@ -36,8 +34,6 @@ RATES = {
     "change-faster": (200, 20.0),
 }  # each value is (number of changes, changes per second)
 FAST_MS = 28.0  # the bar for peerd at 10 changes/s
-MESH = "rootNamespace: istio-system\ntrustDomain: cluster.local\n"
-_ALONE = "PEERD_BENCH_ALONE"
 
 Samples = dict[str, list[float]]
 ROWS = {
@@ -56,13 +52,11 @@ ROWS = {
 
 
 class Comparison:
-    def __init__(self, server: ApiServer, api: aiohttp.ClientSession, root: Path, program: str) -> None:
+    def __init__(self, server: ApiServer, api: aiohttp.ClientSession, root: Path) -> None:
         self._api = api
         self._root = root
-        self._program = program
         self._peerd, self._admin = rbac.install(server), server.kubeconfig()
         self._token = server.token("istio-system", "ztunnel", audiences=["istio-ca"])
-        self._states = count()
         self._changed = 0
         self.samples: dict[str, Samples] = {name: {row: [] for row in ROWS} for name in ("peerd", "istiod")}
 
@@ -89,8 +83,8 @@ class Comparison:
 
     def _start(self, name: str) -> Running:
         if name == "peerd":
-            return run_peerd(self._root, self._peerd, next(self._states))
-        return run_istiod(self._program, self._root, self._admin)
+            return run_peerd(self._root, self._peerd)
+        return run_istiod(self._root, self._admin)
 
     async def _few(self, running: Running, rows: Samples, pods: int) -> None:
         with contextlib.ExitStack() as stack:
@@ -133,33 +127,13 @@ class Comparison:
         return range(self._changed - number, self._changed)
 
 
-def run_istiod(program: str, root: Path, kubeconfig: Path) -> Running:
-    """Start an istiod that serves only ztunnels, and wait until it is ready."""
-    web, plain, tls, monitoring = free_ports(4)
-    (root / "mesh.yaml").write_text(MESH)
-    command = [
-        program, "discovery", f"--kubeconfig={kubeconfig}", "--clusterID=bench", "--namespace=istio-system",
-        f"--meshConfig={root / 'mesh.yaml'}", f"--httpAddr=127.0.0.1:{web}", "--httpsAddr=",
-        f"--grpcAddr=127.0.0.1:{plain}", f"--secureGRPCAddr=127.0.0.1:{tls}",
-        f"--monitoringAddr=127.0.0.1:{monitoring}", "--ctrlz_port=0", "--log_output_level=all:error",
-    ]  # fmt: skip
-    environment = {
-        "PILOT_ENABLE_AMBIENT": "true",
-        "POD_NAMESPACE": "istio-system",
-        "POD_NAME": "istiod",
-        "ROOT_CA_DIR": str(root / "certs" / "bench"),
-        "CLOUD_PLATFORM": "none",  # istiod must not look for a cloud's metadata server
-    }
-    return Running(command, web, plain, tls, {**os.environ, **environment})
-
-
-async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, int]) -> dict[str, Samples]:
+async def compare(server: ApiServer, root: Path, size: tuple[int, int]) -> dict[str, Samples]:
     """*size* is (Pods, ztunnels). The second number applies only to the round with many ztunnels."""
     pods, ztunnels = size
     few = min(cluster.SERVICES, pods)
     async with cluster.session(server) as api:
         await cluster.fill(api, few, few, few)
-        comparison = Comparison(server, api, root, program)
+        comparison = Comparison(server, api, root)
         # Each ztunnel first receives all Pods. With many ztunnels and 50,000 Pods that takes most of an hour.
         for name in comparison.samples:
             await comparison.turn(name, few, ztunnels)
@@ -173,20 +147,12 @@ async def compare(server: ApiServer, root: Path, program: str, size: tuple[int, 
 
 
 def main(pods: int = cluster.PODS, ztunnels: int = MANY) -> int:
-    program = os.environ.get("ISTIOD", "")
-    if not os.access(program, os.X_OK):
-        print("set ISTIOD to the path of Istio's program pilot-discovery", file=sys.stderr)
-        return 1
-    if _ALONE not in os.environ:
-        command = [sys.executable, "-m", "bench.istiod", str(pods), str(ztunnels)]
-        setup = 'ip link set lo up && exec "$@"'
-        os.environ[_ALONE] = "1"
-        os.execvp("unshare", ["unshare", "--net", "sh", "-c", setup, "sh", *command])
+    prepare_for_istiod("bench.istiod", (pods, ztunnels))
     figures = Figures("istiod")
     figures.begin()
     with cluster.api_server() as server, tempfile.TemporaryDirectory(prefix="bench-") as folder:
         make_cas(Path(folder))
-        samples = asyncio.run(compare(server, Path(folder), program, (pods, ztunnels)))
+        samples = asyncio.run(compare(server, Path(folder), (pods, ztunnels)))
     print(f"{pods} Pods; the large round has {ztunnels} ztunnels and {min(cluster.SERVICES, pods)} Pods")
     for row, (share, unit, bar) in ROWS.items():
         ours, theirs = (quantile(samples[name][row], share) for name in ("peerd", "istiod"))

@@ -7,18 +7,18 @@ for example `python -m bench.kubernetes 1000`.
 
 import asyncio
 import contextlib
-import subprocess
 import sys
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import aiohttp
 
 from bench import _kube_cluster as cluster
-from bench._peerd import PEERD, cpu_seconds, free_ports, make_cas, wait_ready
+from bench._control_planes import Running, run_peerd
+from bench._peerd import cpu_seconds, make_cas
 from bench._ztunnel import Ztunnel
 from bench.figures import Figures
 from peerd.xds.core.messages import DeltaResponse
@@ -54,54 +54,6 @@ class Arrivals(Ztunnel):
         return self.seen[name]
 
 
-class Running:
-    """One control plane. It serves `/ready` on port *http*, and xDS on the ports *plain* and *tls*."""
-
-    def __init__(
-        self,
-        command: list[str],
-        http: int,
-        plain: int,
-        tls: int,
-        environment: Mapping[str, str] | None = None,
-    ) -> None:
-        self.http, self.plain, self.tls = http, plain, tls
-        started = time.perf_counter()
-        self.process = subprocess.Popen(command, env=environment)
-        try:
-            wait_ready(self.process, self.http, 120.0)
-        except BaseException:
-            self.stop()
-            raise
-        self.ready_seconds = time.perf_counter() - started
-        self.ready_cpu = cpu_seconds(self.process.pid)
-
-    def mib(self, what: str) -> float:
-        """Return `VmRSS` (current memory) or `VmHWM` (peak memory)."""
-        lines = Path(f"/proc/{self.process.pid}/status").read_text().splitlines()
-        return int(next(line.split()[1] for line in lines if line.startswith(f"{what}:"))) / 1024
-
-    def stop(self) -> None:
-        self.process.terminate()
-        try:
-            self.process.wait(20)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
-
-
-def run_peerd(root: Path, kubeconfig: Path, number: int) -> Running:
-    xds, peer, web, plain = free_ports(4)
-    command = [
-        str(PEERD), "serve", "--source", f"kube:{kubeconfig}", "--cluster-id", "bench",
-        "--ca-dir", str(root / "certs" / "bench"), "--state-dir", str(root / f"state-{number}"),
-        "--xds-addr", f"127.0.0.1:{xds}", "--peer-addr", f"127.0.0.1:{peer}",
-        "--http-addr", f"127.0.0.1:{web}", "--insecure-plaintext-addr", f"127.0.0.1:{plain}",
-        "--log-level", "warning",
-    ]  # fmt: skip
-    return Running(command, web, plain, xds)
-
-
 def main(pods: int = cluster.PODS) -> int:
     figures = Figures("kubernetes")
     with cluster.api_server() as server, tempfile.TemporaryDirectory(prefix="bench-") as folder:
@@ -121,7 +73,7 @@ async def measure(server: ApiServer, root: Path, figures: Figures, pods: int) ->
         figures.begin()
         for number in range(STARTS):
             mark = server.audit.mark()
-            peerd = await asyncio.to_thread(run_peerd, root, kubeconfig, number)
+            peerd = await asyncio.to_thread(run_peerd, root, kubeconfig)
             starts.append(peerd)
             if number < STARTS - 1:
                 await asyncio.to_thread(peerd.stop)

@@ -33,6 +33,7 @@ class FaultProxy:
         self.faults = Faults()
         self.address = ""
         self.accepted = 0
+        self.carried = 0  # bytes, in both directions
         self._knock = asyncio.Condition()
         self._server: asyncio.Server | None = None
         self._writers: set[asyncio.StreamWriter] = set()
@@ -115,6 +116,7 @@ class FaultProxy:
                     if not chunk:
                         break
                 passed += len(chunk)
+                self.carried += len(chunk)
                 sink.write(chunk)
                 await sink.drain()
         if not (self.faults.half_open and from_server):

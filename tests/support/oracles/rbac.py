@@ -101,7 +101,9 @@ def allow_listing_secrets(server: ApiServer) -> None:
 def bind(server: ApiServer, role: str, account: str) -> None:
     subject = {"kind": "ServiceAccount", "namespace": NAMESPACE, "name": account}
     reference = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role}
-    server.admin.create(kube_object("ClusterRoleBinding", role, roleRef=reference, subjects=[subject]))
+    server.admin.create(
+        kube_object("ClusterRoleBinding", f"{account}-{role}", roleRef=reference, subjects=[subject])
+    )
 
 
 def _allowed(server: ApiServer, grant: Grant) -> bool:
