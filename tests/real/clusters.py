@@ -6,6 +6,7 @@ import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
 
@@ -68,6 +69,15 @@ class Cluster:
         command = ["kubectl", "--context", self.context, "apply", "--server-side", "--filename=-"]
         done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=60, check=False)
         assert done.returncode == 0, f"{self}: {done.stderr}"
+
+    @contextmanager
+    def applied(self, *objects):
+        self.apply(*objects)
+        try:
+            yield
+        finally:
+            text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+            self.kubectl("delete", "--filename=-", "--wait=false", text=text)
 
     # -- what is installed -------------------------------------------------------------------------------
 

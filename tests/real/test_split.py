@@ -4,7 +4,6 @@ import json
 import subprocess
 import sys
 import time
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -25,20 +24,10 @@ def pair(mesh):
     if split is None:
         pytest.skip("needs a cluster that was installed with `mode: split`")
     other = next(each for each in mesh if each is not split)
-    with _applied(split, *_client(split, "in-split")), _applied(other, *_client(other, "in-other")):
+    with split.applied(*_client(split, "in-split")), other.applied(*_client(other, "in-other")):
         for cluster in (split, other):
             cluster.kubectl("wait", "pod", CLIENT, "--for=condition=Ready", "--timeout=3m")
         yield split, other
-
-
-@contextmanager
-def _applied(cluster, *objects):
-    cluster.apply(*objects)
-    try:
-        yield
-    finally:
-        text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        cluster.kubectl("delete", "--filename=-", "--wait=false", text=text)
 
 
 def _service(name, labels):
@@ -119,9 +108,9 @@ def test_a_waypoint_of_istiod_applies_its_policy_to_another_cluster(pair):
     onward["spec"]["selector"] = {"app": "nobody"}
     calls = [(other, "behind", split), (split, "behind", split), (split, "onward", other)]
     with (
-        _applied(split, waypoint, _service("behind", behind), onward),
-        _applied(other, _service("onward", GLOBAL)),
+        split.applied(waypoint, _service("behind", behind), onward),
+        other.applied(_service("onward", GLOBAL)),
     ):
         at_once(lambda call: _wait_for(call[2].context, *call[:2]), calls)
-        with _applied(split, policy):
+        with split.applied(policy):
             at_once(lambda call: _wait_for("RBAC: access denied", *call[:2]), calls)

@@ -4,7 +4,6 @@ import json
 import subprocess
 import sys
 import time
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -34,21 +33,10 @@ def domains(mesh):
     return names
 
 
-@contextmanager
-def _applied(cluster, *objects):
-    cluster.apply(*objects)
-    try:
-        yield
-    finally:
-        text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        cluster.kubectl("delete", "--filename=-", "--wait=false", text=text)
-
-
 def _client(cluster, role):
     """A Pod of the account `client`, which calls and also answers as the Service `in-<role>`."""
     app, ports = {"app": "client"}, [{"name": "http", "port": 80, "targetPort": 8080}]
-    return _applied(
-        cluster,
+    return cluster.applied(
         named("v1", "ServiceAccount", "client"),
         named("v1", "Pod", "client", app)
         | {"spec": pod_spec("server", cluster.context) | {"serviceAccountName": "client"}},
@@ -76,9 +64,7 @@ def test_all_clusters_call_each_other_and_a_policy_tells_them_apart(mesh, domain
 
     with _client(east, "east"), _client(west, "west"), _client(north, "north"):
         at_once(call_the_others, mesh)
-        with _applied(
-            west, named("security.istio.io/v1", "AuthorizationPolicy", "only-east") | {"spec": spec}
-        ):
+        with west.applied(named("security.istio.io/v1", "AuthorizationPolicy", "only-east") | {"spec": spec}):
             until(lambda: _get(north, "west") != west.context, "west refuses the account of north", pause=2)
             answers = {caller: [_get(caller, "west") for _ in range(3)] for caller in (east, north)}
     print(f"\n{answers}")
@@ -120,7 +106,7 @@ def test_a_trust_domain_is_added_under_traffic(mesh, domains):
         _put_back(east, domains[north], {})
         until(lambda: _reason(east, north) != "Reached", "east no longer calls north")
         with (
-            _applied(east, named("v1", "ServiceAccount", "early")),
+            east.applied(named("v1", "ServiceAccount", "early")),
             calling(east, sample.SHARED, [west], serviceAccountName="early") as caller,
         ):
             words = subprocess.check_output([*link, "--add-trust-domains", "--wait=4m"], text=True)
