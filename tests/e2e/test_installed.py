@@ -38,9 +38,9 @@ class Clusters:
         stack.callback(self._internet.close)
         self._count = 0
 
-    def add(self, name, api):
+    def add(self, name, api, address=""):
         self._count += 1
-        cluster = InstalledCluster(api, self._internet, self._count, ADDRESSES[name], NAMES)
+        cluster = InstalledCluster(api, self._internet, self._count, address or ADDRESSES[name], NAMES)
         self._stack.callback(cluster.close)
         return cluster, Shell(cluster, self._root / name)
 

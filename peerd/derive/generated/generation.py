@@ -7,6 +7,7 @@ from peerd.derive.generated.istiod_limits import check_flags, check_takeover
 from peerd.derive.generated.istiod_weights import IstiodWeights
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
+from peerd.derive.generated.reserves import Reserves
 from peerd.derive.generated.service_entries import GeneratedServices
 from peerd.derive.generated.service_imports import ServiceImports
 from peerd.derive.generated.workload_entries import GeneratedWorkloads
@@ -79,6 +80,7 @@ class Generation:
                 global_services=global_services,
                 placement=placement,
                 wishes=wishes,
+                plans=routing.plans,
                 weights=weights,
             )
             endpoints: list[Collection[str, Workload]] = [weighted.workloads, remote, flat]
@@ -87,7 +89,10 @@ class Generation:
                 sidecars = RemoteSidecars(
                     engine, mesh=mesh, global_services=global_services, gateways=gateways, routing=routing
                 )
-                endpoints.append(sidecars.table)
+                reserves = Reserves(
+                    engine, mesh=mesh, global_services=global_services, gateways=gateways, routing=routing
+                )
+                endpoints += [sidecars.table, reserves.table]
                 self.diagnostics.append(sidecars.diagnostics)
             workloads = GeneratedWorkloads(
                 engine,

@@ -24,7 +24,7 @@ _TOLERANCE = 0.03
 
 
 class IstiodWeights:
-    """`workloads` replace the remote Workloads of weighted names, by uid."""
+    """`workloads` replace the remote Workloads of names that are weighted or have reserves, by uid."""
 
     def __init__(
         self,
@@ -35,6 +35,7 @@ class IstiodWeights:
         global_services: GlobalServices,
         placement: Placement,
         wishes: Collection[str, Wish],
+        plans: Collection[str, Plan],
         weights: Weights,
     ) -> None:
         self._cluster = cluster
@@ -43,7 +44,7 @@ class IstiodWeights:
         self._placement = placement
         self._wishes = wishes
         self._weights = weights
-        self.workloads = engine.derive_many("workloads with istiod's weights", weights.plans, self._workloads)
+        self.workloads = engine.derive_many("workloads with istiod's weights", plans, self._workloads)
         self.diagnostics = engine.derive_many(
             "steering that istiod cannot do", wishes, self._check, joined=(weights.plans,)
         )
@@ -57,15 +58,27 @@ class IstiodWeights:
         return totals | {self._cluster: ours} if self._cluster in totals else totals
 
     def _workloads(self, ctx: Context, key: str, plan: Plan) -> dict[str, Workload]:
+        if not plan.weighted and not (plan.reserves and self._generate is Generate.SPLIT):
+            return {}
         endpoints = self._weights.endpoints(ctx, key)
         return {
-            workload.uid: msgspec.structs.replace(workload, capacity=weight)
+            workload.uid: self._with_weight(workload, weight)
             if weight
             else self._without(ctx, workload, plan.service)
             for cluster, total in self._totals(plan, endpoints).items()
             if cluster != self._cluster
             for workload, weight in spread(total, endpoints.get(cluster, ()))
         }
+
+    def _with_weight(self, workload: Workload, weight: int) -> Workload:
+        """Endpoints behind a gateway lose their locality, because it would spoil the weights in an Envoy.
+
+        istiod lists a gateway once for each locality, and Envoy keeps only the first with its weight. With
+        outlier detection, Envoy would also prefer a near locality to a heavy one.
+        """
+        keeps_locality = workload.addresses or self._generate is not Generate.SPLIT
+        locality = workload.locality if keeps_locality else None
+        return msgspec.structs.replace(workload, capacity=weight, locality=locality)
 
     def _without(self, ctx: Context, workload: Workload, service: str) -> Workload:
         """Take a Workload out of all names of *service*, because they may share one ServiceEntry."""

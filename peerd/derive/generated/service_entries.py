@@ -86,6 +86,7 @@ class _Group(Record, frozen=True):
     place: Place
     source: str  # the kind of the local object that defines the service, or empty
     separate: tuple[str, ...] = ()  # host names that this cluster has, but some other clusters lack
+    ingress_uses_waypoint: bool = False
 
 
 class GeneratedServices:
@@ -162,7 +163,8 @@ class GeneratedServices:
         info = None if main is None else self._global_services.own_service(ctx, main.name)
         place = self._placement.of(ctx, service, own=info is not None)
         source = "" if info is None or is_narrow(service) else info.source
-        return _Group(tuple(entries), tuple(targets), place, source, tuple(separate))
+        by_waypoint = info is not None and info.service.ingress_use_waypoint
+        return _Group(tuple(entries), tuple(targets), place, source, tuple(separate), by_waypoint)
 
     def _are_equal(self, ctx: Context, main: _Host, other: _Host) -> bool:
         names = main.name, other.name
@@ -252,6 +254,12 @@ class GeneratedServices:
             text = f"{hosts} has no endpoints of this cluster: some clusters with this service lack that name"
             fix = "use the same aliases in all clusters, or use the global name"
             problems.append(warning(where, "metadata.labels", text, fix))
+        if group.ingress_uses_waypoint:
+            # istiod asks the waypoint for 0.0.0.0 if an entry has its address only in its status. With
+            # `spec.addresses`, istiod would erase the status, which is our record of the address (D28).
+            text = f"ingress gateways cannot call {entry.hosts[0]}: istiod gives them no address to ask for"
+            fix = 'route them to the Service itself, or write "false" if they may skip the waypoint'
+            problems.append(warning(where, f"metadata.labels[{labels.INGRESS_USE_WAYPOINT}]", text, fix))
         original = ctx.get(self._objects, service)
         if original is None:
             return keyed(problems, "generated")

@@ -207,6 +207,7 @@ class Routing:
                     ready=ready,
                     ports=ports.intersection(port.number for port in imported.service.ports),
                     near=imported.is_direct or not prefers_network,
+                    behind_gateway=not imported.is_direct,
                     undrained=imported.origin.share or WHOLE,  # a last way is used although it is drained
                     usual=usual,
                 )

@@ -22,6 +22,7 @@ class Candidate(Record, frozen=True):
     ready: int
     ports: frozenset[int]  # those ports of the name that it has
     near: bool = True  # false if the traffic distribution prefers our network, and this is another one
+    behind_gateway: bool = False
     undrained: int = WHOLE
     usual: Route = Route()  # its route without annotations
 
@@ -34,6 +35,8 @@ class Plan(Record, frozen=True):
     routes: dict[str, ClusterRoute]  # of the candidates, by peer
     # It is not enough to leave clusters out. The endpoints need weights, and no preference may come first.
     weighted: bool
+    # The peers that are next in line, if all candidates are behind gateways (generated/reserves.py).
+    reserves: frozenset[str] = frozenset()
 
 
 class _Group(Record, frozen=True):
@@ -65,7 +68,10 @@ def plan(service: str, author: str, steering: Steering, candidates: Sequence[Can
     for each in waiting:
         reason = Reason.NO_WEIGHT if groups[0].weights else Reason.STANDBY
         routes[each.peer] = _route(each, reason, WHOLE if each.peer in staying else 0, 0)
-    return Plan(service, author, routes, weighted)
+    reserves = frozenset[str]()
+    if all(each.behind_gateway for each in candidates):
+        reserves = frozenset(_share_out(_groups(steering, waiting), steering.min_ready)[0])
+    return Plan(service, author, routes, weighted, reserves)
 
 
 def _groups(steering: Steering, candidates: Sequence[Candidate]) -> list[_Group]:

@@ -49,9 +49,13 @@ APPLICATION = """
 import http.server, sys
 class Answer(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    status = 200
     def do_GET(self):
+        if self.path.startswith("/status/"):
+            Answer.status = int(self.path[-3:])
         text = sys.argv[1].encode()
-        self.send_response(200)
+        self.send_response(self.status)
         self.send_header("Content-Length", str(len(text)))
         self.end_headers()
         self.wfile.write(text)
@@ -123,6 +127,12 @@ class AmbientPod:
         """Send a GET request with curl. Return the answer, or the reason for the failure."""
         done = self.run("curl", "--silent", "--show-error", "--max-time", "10", "--fail", *options, url)
         return done.stdout if done.returncode == 0 else f"failed: {done.stderr.strip()}"
+
+    def answer_with(self, status: int) -> None:
+        """Make the application answer with *status* from now on. The Pod stays ready."""
+        curl = ("curl", "--silent", "--write-out", "%{http_code}", f"http://127.0.0.1:8080/status/{status}")
+        answer = wait_until(lambda: self.run(*curl).stdout[-3:], str(status))
+        assert answer == str(status), f"the application of {self.name} does not listen"
 
     def expect_shares(self, url: str, expected: dict[str, int], *options: str) -> None:
         """Wait until new connections get the *expected* answers, each within 6 points of its percentage."""
