@@ -25,6 +25,7 @@ from peerd.derive.differences.differences import Differences
 from peerd.derive.differences.digests import Digests
 from peerd.derive.differences.groups import Groups
 from peerd.derive.exports.audiences import Audiences
+from peerd.derive.exports.bridge_refusals import BridgeRefusals
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.flat_exports import FlatExports
@@ -425,6 +426,14 @@ class World:
             policies=self._policies.wire,
             peers=self._peers.table,
         )
+        on_bridges = BridgeRefusals(
+            engine,
+            scoped=scoped,
+            bridges=self._bridges.table,
+            endpoints=kinds,
+            refusals=refusals,
+            inexact=self._policies.inexact,
+        )
         self._obstacles = Obstacles(
             engine,
             mesh=self.mesh,
@@ -433,6 +442,7 @@ class World:
             summaries=self._exports,
             endpoints=kinds,
             refusals=refusals,
+            bridge_refusals=on_bridges.table,
             sidecar_port=self._info.sidecar_port,
             is_imported=self._calls.routing.ranks.has,
             waypoints_know_names=self._settings.generate.waypoints_know_names,

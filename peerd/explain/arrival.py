@@ -7,8 +7,8 @@ from fractions import Fraction
 import msgspec
 
 from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.policy.admission import Admission, Connection, admission
 from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STRICT
-from peerd.explain.admission import Admission, Connection, admission
 from peerd.explain.caller import NO_ZTUNNEL_FIX, Caller
 from peerd.explain.facts import Door, Tree, condition, dig
 from peerd.explain.hops import Finding, Hop, Result, Step, listed

@@ -17,6 +17,7 @@ class Cause(StrEnum):
     SIDECARS = "Sidecars"
     OTHER_NETWORK = "OtherNetwork"
     POLICY = "Policy"
+    BRIDGE_POLICY = "BridgePolicy"
 
 
 NO_READY_POD = frozenset({Cause.NOT_READY, Cause.NO_ENDPOINTS, Cause.ONLY_ELSEWHERE})

@@ -131,6 +131,7 @@ def _mix(network, mode, meshes, installed):
 
     apply(there, NOT_THE_GATEWAY)
     _expect(callers, documented, {"own"}, "policies deny the gateway")
+    assert {condition(there, name) for name in ("plain", "side", "old")} == {"BridgePolicy"}
     apply(in_east, waypoint(), *(WITHOUT_PODS.replace("NAME", name) for name in MIXED))
     east.until(partial(east.ready, "waypoint", "shop"), "the waypoint is ready")
     for name in MIXED:

@@ -25,6 +25,7 @@ class Kind(Record, frozen=True, order=True):
     namespace: str
     policies: tuple[str, ...]
     has_ztunnel: bool
+    has_sidecar: bool
 
 
 class Outsider(IntEnum):
@@ -101,7 +102,9 @@ def _by_service(
 
 def _kinds(workload: Workload) -> Iterable[Kind]:
     policies, ztunnel = workload.authorization_policies, has_ztunnel(workload)
-    return [Kind(entry, workload.namespace, policies, ztunnel) for entry in workload.services]
+    return [
+        Kind(entry, workload.namespace, policies, ztunnel, workload.sidecar) for entry in workload.services
+    ]
 
 
 def _shapes(pod: PodFacts) -> Iterable[PodShape]:

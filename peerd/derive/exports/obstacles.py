@@ -44,6 +44,7 @@ class Obstacles:
         summaries: Summaries,
         endpoints: EndpointKinds,
         refusals: Refusals,
+        bridge_refusals: Collection[str, Obstacle],
         sidecar_port: Collection[str, int],
         is_imported: Callable[[Context, str], bool],
         waypoints_know_names: bool,
@@ -54,11 +55,14 @@ class Obstacles:
         self._summaries = summaries
         self._endpoints = endpoints
         self._refusals = refusals
+        self._bridge_refusals = bridge_refusals
         self._sidecar_port = sidecar_port
         self._is_imported = is_imported
         self._waypoints_know_names = waypoints_know_names
         # Only the rules in `_all` read numbers of endpoints, and so run whenever a Pod changes.
-        self._lasting = engine.derive("lasting obstacles", scoped, self._of_kinds, joined=(refusals.table,))
+        self._lasting = engine.derive(
+            "lasting obstacles", scoped, self._of_kinds, joined=(refusals.table, bridge_refusals)
+        )
         self.table = engine.derive("obstacles", scoped, self._all, joined=(self._lasting,))
         self.diagnostics = (
             engine.derive_many("diagnostics of obstacles", self.table, self._diagnostics, joined=(scoped,)),
@@ -80,7 +84,7 @@ class Obstacles:
         # A waypoint reaches endpoints without a ztunnel too.
         outsiders = () if waypoints_of(scoped.info) else self._outsiders(ctx, key, scoped)
         refusal = ctx.same(self._refusals.table)
-        refused = () if refusal is None or refusal.obstacle is None else (refusal.obstacle,)
+        refused = filter(None, (refusal and refusal.obstacle, ctx.same(self._bridge_refusals)))
         return (*self._missing_ports(ctx, scoped), *outsiders, *refused) or None
 
     def _diagnostics(self, ctx: Context, key: str, obstacles: Sequence[Obstacle]) -> dict[str, Diagnostic]:

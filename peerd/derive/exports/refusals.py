@@ -70,7 +70,7 @@ class Refusals:
         kinds = [kind for kind in ctx.find(self._endpoints.kinds, scoped.info.key) if kind.has_ztunnel]
         targets = [
             (policies, port.target_port)
-            for kind, policies in ((kind, self._policies_of(ctx, kind)) for kind in kinds)
+            for kind, policies in ((kind, self.policies_of(ctx, kind)) for kind in kinds)
             for port in kind.entry.ports
         ]
         if not any(policies for policies, _ in targets):
@@ -86,7 +86,7 @@ class Refusals:
         uses_gateway = ctx.get(self._uses_gateway, ONLY) is not None
         return Refusal(where, _names(readers)) if readers and uses_gateway else None
 
-    def _policies_of(self, ctx: Context, kind: Kind) -> list[Authorization]:
+    def policies_of(self, ctx: Context, kind: Kind) -> list[Authorization]:
         listed = (ctx.get(self._policies, name) for name in kind.policies)
         general = (*ctx.find(self._unselective, kind.namespace), *ctx.find(self._unselective, ""))
         return [*filter(None, listed), *general]

@@ -62,6 +62,7 @@ class Policies:
         )
         self._domains = engine.derive("trust domains", mesh.facts, self._trust_domains)
         converted = engine.derive("authorization policies", authorizations, self._authorization)
+        self.inexact = engine.derive_many("inexact authorization policies", converted, _inexact)
         doubtful = engine.derive_many("doubtful peer authentications", authentications, self._doubtful)
         self._selecting = SelectorIndex(engine, "policies by selector", (converted, doubtful), _selection)
         self._admitted = engine.derive("peer authentications", authentications, self._admit)
@@ -196,6 +197,11 @@ def _not_for_the_mesh(where: str, mesh: MeshFacts) -> tuple[Diagnostic, ...]:
 
 def _sent(_ctx: Context, _key: str, info: PolicyInfo) -> dict[str, Authorization]:
     return {} if info.policy is None else {info.policy.resource_name: info.policy}
+
+
+def _inexact(_ctx: Context, _key: str, info: PolicyInfo) -> dict[str, bool]:
+    """A policy with a problem may differ from what its author wrote."""
+    return {info.policy.resource_name: True} if info.policy is not None and info.diagnostics else {}
 
 
 def _selection(info: PolicyInfo) -> Selection | None:

@@ -36,9 +36,12 @@ _OBSTACLES = {
     Cause.NO_ENDPOINTS: (Level.WARNING, "no cluster serves {}"),  # it may be scaled to zero
     Cause.ONLY_ELSEWHERE: (Level.INFO, "only other clusters serve {}"),
     Cause.POLICY: (Level.WARNING, "{} admits no caller from another cluster"),
+    Cause.BRIDGE_POLICY: (Level.WARNING, "{} admits no call over its bridge"),
     WAITING: (Level.UNKNOWN, "{} is new, and has no ready Pod yet"),
 }
 """The level and the text for those reasons that differ from their condition's."""
+
+_FIXED_ELSEWHERE = frozenset({Cause.NOT_READY, Cause.POLICY, Cause.BRIDGE_POLICY, WAITING})
 
 
 def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -72,7 +75,7 @@ def _service(here: ClusterFacts, tree: Tree) -> Iterator[Finding]:
         fix = here.kubectl("edit", "service", metadata["name"], "--namespace", metadata["namespace"])
         if "dataplane-mode=ambient" in condition["message"]:
             fix = here.kubectl("label", "namespace", metadata["namespace"], "istio.io/dataplane-mode=ambient")
-        elif condition["reason"] in {Cause.NOT_READY, Cause.POLICY, WAITING} or kind == ROUTED:
+        elif condition["reason"] in _FIXED_ELSEWHERE or kind == ROUTED:
             fix = ""  # the reason has it, or the Service is not at fault
         yield Finding(
             level,

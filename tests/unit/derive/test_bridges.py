@@ -7,10 +7,12 @@ from peerd import limits
 from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.bridge import BRIDGE
 from peerd.model.generated import Generate
+from peerd.model.obstacles import Cause
 from tests.support.builders import kube_objects
 from tests.support.oracles.beside import manifests
-from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, sidecar, system
+from tests.support.rigs.clusters import Cluster, gone, pod, put, remote_gateway, service, sidecar, system
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
+from tests.unit.derive.test_obstacles import allow, deny, make, rule
 from tests.unit.derive.test_remote_sidecars import (
     GATEWAY,
     PASSTHROUGH,
@@ -172,6 +174,55 @@ def test_a_bridge_in_doubt_stays_closed_and_the_service_says_why(objects, option
     assert not [name for name in exporter.gateway_clusters if "sidecars/" in name or "bridged/" in name]
     (problem,) = (each for each in exporter.problems("Service/shop/old") if "the bridge is closed" in each)
     assert why in problem
+
+
+PRINCIPAL, FRONT = OF_GATEWAY.removeprefix("spiffe://"), "cluster.local/ns/web/sa/front"
+ONLY_GET = rule(principals=[PRINCIPAL]) | {"to": [{"operation": {"methods": ["GET"]}}]}
+
+
+def refusals(cluster):
+    return [each for each in cluster.federation[KEY].obstacles if each.cause is Cause.BRIDGE_POLICY]
+
+
+@pytest.mark.parametrize("callee", [SIDECAR, AMBIENT])
+@pytest.mark.parametrize(
+    ("spec", "fix"),
+    [
+        (allow(rule(principals=[FRONT])), f"allow the principal {PRINCIPAL}"),
+        (allow(rule(namespaces=["web", "shop"])), f"allow the principal {PRINCIPAL}"),
+        (allow(rule(["80"], principals=[PRINCIPAL])), f"allow the principal {PRINCIPAL}"),
+        (deny(rule(notNamespaces=["web"])), f"narrow the DENY rule: it matches {PRINCIPAL}"),
+    ],
+)
+def test_a_service_says_if_its_policies_refuse_the_gateway(callee, spec, fix):
+    exporter = west(callee, make("AuthorizationPolicy", "p", spec))
+    (obstacle,) = refusals(exporter)
+    assert ("AuthorizationPolicy shop/p " in obstacle.message, obstacle.fix) == (True, fix)
+    exporter.apply([gone("AuthorizationPolicy", "shop", "p")])
+    assert refusals(exporter) == []
+    assert refusals(west(callee, make("AuthorizationPolicy", "p", spec), callers=None)) == []
+
+
+@pytest.mark.parametrize("callee", [SIDECAR, AMBIENT])
+@pytest.mark.parametrize(
+    "spec",
+    [
+        allow(rule(principals=[FRONT, PRINCIPAL])),
+        allow(rule(["8080"], namespaces=["istio-system"])),
+        allow(rule(ipBlocks=["10.0.0.0/8"])),
+        allow(rule(principals=[FRONT]), selector={"matchLabels": {"app": "other"}}),
+        deny(rule(principals=[FRONT])),
+    ],
+)
+def test_a_policy_that_may_admit_the_gateway_is_left_alone(callee, spec):
+    assert refusals(west(callee, make("AuthorizationPolicy", "p", spec))) == []
+
+
+def test_rules_on_http_admit_the_gateway_at_a_sidecar_or_waypoint_but_not_at_a_ztunnel():
+    policy = make("AuthorizationPolicy", "p", allow(ONLY_GET))
+    assert refusals(west(SIDECAR, policy)) == []
+    assert refusals(west(AMBIENT, *WAYPOINT, policy, labels=GLOBAL | USES_WAYPOINT)) == []
+    assert len(refusals(west(AMBIENT, policy))) == 1
 
 
 def test_without_the_annotation_nothing_of_the_bridge_remains():

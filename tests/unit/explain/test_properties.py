@@ -7,8 +7,8 @@ from itertools import product
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from peerd.derive.policy.admission import Connection, admission
 from peerd.derive.world import World
-from peerd.explain.admission import Connection, admission
 from peerd.explain.facts import Call, Served
 from peerd.explain.hops import Result, Step
 from peerd.explain.trace import explain

@@ -48,6 +48,11 @@ class Admission(Record, frozen=True):
 
 
 def admission(workload: Workload, policies: Iterable[Authorization], connection: Connection) -> Admission:
+    return verdict((policy for policy in policies if _applies(policy, workload)), connection)
+
+
+def verdict(policies: Iterable[Authorization], connection: Connection) -> Admission:
+    """*policies* are those that apply to the called workload."""
     matches = {
         policy: _any(
             _all(
@@ -57,7 +62,7 @@ def admission(workload: Workload, policies: Iterable[Authorization], connection:
             for rule in policy.rules
         )
         for policy in policies
-        if not policy.dry_run and _applies(policy, workload)
+        if not policy.dry_run
     }
 
     def those(action: Action, *answers: bool | None) -> tuple[Authorization, ...]:
