@@ -124,14 +124,16 @@ def _mix(network, mode, meshes, installed):
     _expect(callers, documented, {"own"}, "the bridge is for another caller")
     there.run(annotate + "'web/front,shop/*'")
     _expect(callers, documented, {"own", "bridge"}, "the bridge is for these callers")
-    assert {condition(there, name) for name in ("plain", "side", "old")} == {"Bridged"}
+    eventually(partial(_have_reason, there, "Bridged"), "the Services say that they have a bridge")
     if documented["sidecar"]["reviews"] == "bridge":
         for each in sidecars:
             assert "403" in each.get("http://reviews.shop.mesh.internal/private"), "it passes the waypoint"
 
     apply(there, NOT_THE_GATEWAY)
     _expect(callers, documented, {"own"}, "policies deny the gateway")
-    assert {condition(there, name) for name in ("plain", "side", "old")} == {"BridgePolicy"}
+    eventually(
+        partial(_have_reason, there, "BridgePolicy"), "the Services say that policies deny the gateway"
+    )
     apply(in_east, waypoint(), *(WITHOUT_PODS.replace("NAME", name) for name in MIXED))
     east.until(partial(east.ready, "waypoint", "shop"), "the waypoint is ready")
     for name in MIXED:
@@ -141,6 +143,10 @@ def _mix(network, mode, meshes, installed):
     _expect([("waypoint", by_ztunnel)], documented, {"own", "bridge"}, "the bridge is for the waypoint")
     if (mode, network) == ("split", ""):
         _check_that_sidecars_need_the_bridge(there, front, side, in_the_east.enter(ingress))
+
+
+def _have_reason(shell, reason):
+    return all(condition(shell, name) == reason for name in ("plain", "side", "old"))
 
 
 def mixed_table(title):
