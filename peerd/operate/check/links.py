@@ -259,7 +259,7 @@ def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         if name != here.name and mesh.find(name) is None and (row["shown"] or row["knownBy"])
     ]
     if not findings:
-        yield only(Level.INFO, "no other cluster shares its view")
+        yield only(Level.INFO, "no cluster outside this report shares its view")
         return
     yield Line(summary(findings, "all other clusters are linked"), tuple(findings), listed=True)
 
