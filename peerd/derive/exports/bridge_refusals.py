@@ -49,7 +49,8 @@ class BridgeRefusals:
                 continue
             policies = self._refusals.policies_of(ctx, kind)
             # A sidecar also sees HTTP, so it may admit what a ztunnel would refuse.
-            if kind.has_sidecar and any(ctx.get(self._inexact, each.resource_name) for each in policies):
+            inexact = (ctx.get(self._inexact, each.resource_name) for each in policies)
+            if kind.has_sidecar and any(inexact):
                 return None
             for who, port in product(gateways, kind.entry.ports):
                 call = Connection(who, None, None, port.target_port)
