@@ -1,9 +1,9 @@
-"""Policies because of which all calls over a Service's bridge fail: they do not admit the gateway."""
+"""Finds policies that do not admit the gateway. All calls over the Service's bridge then fail."""
 
 from itertools import product
 
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
-from peerd.derive.exports.refusals import Refusals
+from peerd.derive.exports.refusals import Refusals, policy_names
 from peerd.derive.exports.summaries import waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.scoped_services import ScopedService
@@ -63,7 +63,7 @@ class BridgeRefusals:
 
 
 def _obstacle(policies: list[Authorization], gateway: str) -> Obstacle:
-    names = some(sorted({policy.resource_name for policy in policies}))
+    names = some(policy_names(policies))
     text = f"AuthorizationPolicy {names} does not admit the gateway, so calls over the bridge fail"
     fix = f"allow the principal {gateway}"
     if any(policy.action is Action.DENY for policy in policies):

@@ -78,13 +78,13 @@ class Refusals:
         where, domains = f"{scoped.info.source}/{key}", ctx.find(self._domains, ONLY)
         if refusers := _refusers(targets, domains, in_blocks=True):
             return Refusal(
-                where, _names(refusers), _obstacle(refusers, domains, [port for _, port in targets])
+                where, policy_names(refusers), _obstacle(refusers, domains, [port for _, port in targets])
             )
         # Do not report an ALLOW policy that also admits callers by their identity.
         denying = (each for policies, _ in targets for each in policies if each.action is Action.DENY)
         readers = [*filter(reads_addresses, (*denying, *_refusers(targets, domains, in_blocks=False)))]
         uses_gateway = ctx.get(self._uses_gateway, ONLY) is not None
-        return Refusal(where, _names(readers)) if readers and uses_gateway else None
+        return Refusal(where, policy_names(readers)) if readers and uses_gateway else None
 
     def policies_of(self, ctx: Context, kind: Kind) -> list[Authorization]:
         listed = (ctx.get(self._policies, name) for name in kind.policies)
@@ -108,7 +108,7 @@ def _refusers(
 
 
 def _obstacle(policies: Sequence[Authorization], domains: Sequence[str], ports: Iterable[int]) -> Obstacle:
-    text = f"AuthorizationPolicy {some(_names(policies))} admits no caller from another cluster"
+    text = f"AuthorizationPolicy {some(policy_names(policies))} admits no caller from another cluster"
     numbers = some([str(port) for port in sorted(set(ports))])
     fix = f"allow a principal such as {domains[0]}/ns/NAMESPACE/sa/ACCOUNT on the Pods' port {numbers}"
     if any(policy.action is Action.DENY for policy in policies):
@@ -135,7 +135,7 @@ def _of_service(_ctx: Context, _key: str, refusal: Refusal) -> dict[str, Diagnos
     return keyed((warning(refusal.service, "spec.selector", text, _USE_IDENTITIES),), "addresses")
 
 
-def _names(policies: Iterable[Authorization]) -> tuple[str, ...]:
+def policy_names(policies: Iterable[Authorization]) -> tuple[str, ...]:
     return tuple(sorted({policy.resource_name for policy in policies}))
 
 
