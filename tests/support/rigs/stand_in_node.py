@@ -15,7 +15,7 @@ from tests.support.builders.kube_objects import condition, kube_object
 from tests.support.fakes.http_server import serving
 from tests.support.fakes.kubelet import Kubelet
 
-READY = {"phase": "Running", "podIP": "10.244.9.9", "conditions": [condition("Ready")]}
+READY = {"phase": "Running", "conditions": [condition("Ready")]}
 _CONTENT = [
     *(("v1", kind) for kind in ("Pod", "Service", "ServiceAccount", "Secret")),
     ("security.istio.io/v1", "AuthorizationPolicy"),
@@ -30,6 +30,8 @@ class StandInNode:
         self.removed = {}
         self.has_pods = asyncio.Event()
         self._api, self._namespace, self._node = api, namespace, node
+        # Each Pod needs its own address. Otherwise peerd serves only the newest Pods.
+        self._addresses = (f"10.244.9.{number}" for number in range(1, 255))
 
     async def run(self):
         seen = 0
@@ -56,7 +58,7 @@ class StandInNode:
             binding = pod | {"kind": "Binding", "target": {"kind": "Node", "name": self._node}}
             with suppress(ApiFailure):  # the namespace is being deleted
                 admin.request("POST", admin.path(pod, subresource="binding"), binding)
-                admin.set_status(pod, self.status)
+                admin.set_status(pod, self.status | {"podIP": next(self._addresses)})
         return pods
 
 
