@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import time
 
 import pytest
@@ -123,37 +124,33 @@ async def cluster(tmp_path):
     await peerd.stop(0.1)
 
 
-async def _healthy(cluster, changes):
-    """Keep changing the small peer's service, each time as soon as the previous change has been derived."""
-    while True:
-        changes.append(len(changes) + 4)
-        changed = service("only", changes[-1], network="small-net")
+async def _keep_changing(cluster, waits):
+    """Change the small peer's service again and again. Note for how many other batches each change waits."""
+    for endpoints in itertools.count(4):
+        before = len(cluster.batches)
+        changed = service("only", endpoints, network="small-net")
         cluster.importer.put(SMALL, FEDERATED_SERVICE, [_put(encode_federated_service(changed))])
         await cluster.peerd.pipeline.derived()
-        await asyncio.sleep(0)
+        waits.append(
+            [any(".small." in name for name in each) for each in cluster.batches[before:]].index(True)
+        )
 
 
 @contextlib.asynccontextmanager
 async def _beside(cluster):
     """Change the small peer's service while the large peer is removed, and check that batches stay small."""
-    changes: list[int] = []
-    healthy = asyncio.ensure_future(_healthy(cluster, changes))
+    waits: list[int] = []
+    changing = asyncio.ensure_future(_keep_changing(cluster, waits))
     yield
     await cluster.gone(LARGE)
-    healthy.cancel()
-    await asyncio.gather(healthy, return_exceptions=True)
+    assert changing.cancel(), changing.exception()
+    await asyncio.gather(changing, return_exceptions=True)
     await cluster.quiet()
     gone = [sum(1 for record in batch.values() if record is None) for batch in cluster.batches]
     assert sum(gone) >= MANY * PER_SERVICE
     assert max(gone) <= (IMPORT_BATCH + 1) * PER_SERVICE
-    withdrawn = [position for position, count in enumerate(gone) if count]
-    others = [
-        position
-        for position, batch in enumerate(cluster.batches)
-        if any(".small." in name for name in batch) and position < withdrawn[-1]
-    ]
-    assert len(others) >= MANY / IMPORT_BATCH - 1, "the other peer's changes wait for one batch at most"
-    assert changes
+    assert max(waits) <= 1, "the other peer's changes wait for one batch at most"
+    assert len(waits) >= MANY / IMPORT_BATCH / 2 - 1, "so at least every second batch has one"
     assert cluster.served(SMALL) == 1
 
 
