@@ -5,11 +5,13 @@ import io
 import os
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
+from weakref import WeakKeyDictionary
 
 import aiohttp
+from aiohttp.connector import Connection
 
 from peerd import __version__
 from peerd.kube.access import Access, from_kubeconfig, from_service_account
@@ -144,6 +146,29 @@ class Credentials:
         return f"kubeconfig {self._kubeconfig}" if self._kubeconfig else "service account of this Pod"
 
 
+class _Connector(aiohttp.TCPConnector):
+    """Leaves no socket open when it is closed.
+
+    aiohttp forgets a connection as soon as its TLS shutdown begins. A command may end before that does.
+    """
+
+    def __init__(self, tls: ssl.SSLContext) -> None:
+        super().__init__(limit=0, ssl=tls)
+        self._opened: WeakKeyDictionary[asyncio.Protocol, asyncio.Transport] = WeakKeyDictionary()
+
+    async def connect(self, *arguments: Any, **options: Any) -> Connection:
+        connection = await super().connect(*arguments, **options)
+        if connection.protocol is not None and connection.transport is not None:
+            self._opened[connection.protocol] = connection.transport
+        return connection
+
+    async def close(self, *, abort_ssl: bool = False) -> None:
+        for transport in list(self._opened.values()):
+            with suppress(AttributeError):  # asyncio raises it if the transport was closed twice
+                transport.abort()
+        await super().close(abort_ssl=abort_ssl)
+
+
 def _open_session(access: Access) -> aiohttp.ClientSession:
     """The session ignores the environment: aiohttp would send the passwords of `.netrc`."""
     tls = ssl.create_default_context(cafile=access.ca_file)
@@ -153,7 +178,7 @@ def _open_session(access: Access) -> aiohttp.ClientSession:
         tls.load_cert_chain(access.cert_file, access.key_file)
     if not access.verify_ssl:
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
-    return aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=0, ssl=tls), read_bufsize=2 << 20)
+    return aiohttp.ClientSession(connector=_Connector(tls), read_bufsize=2 << 20)
 
 
 def _session_inputs(access: Access) -> tuple[object, ...]:

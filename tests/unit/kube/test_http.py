@@ -4,7 +4,7 @@ import asyncio
 import json
 import ssl
 import tempfile
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, closing
 from pathlib import Path
 
 import pytest
@@ -17,6 +17,7 @@ from peerd.kube.http import Credentials, HttpTransport
 from peerd.kube.kubeconfig import CredentialsError
 from peerd.kube.messages import read_event, read_page
 from tests.support.apiserver import keys, kubeconfig
+from tests.support.fakes.balancer import copy
 from tests.support.fakes.http_server import serving
 
 
@@ -212,6 +213,33 @@ async def test_a_stream_that_nobody_reads_any_more_leaves_no_connection(rig, can
             task.cancel()
         await asyncio.gather(task, return_exceptions=True)
         await asyncio.wait_for(ended.wait(), 30)
+
+
+async def test_no_connection_outlives_the_transport_if_the_server_ignores_the_tls_shutdown(rig):
+    """aiohttp starts a shutdown after a cancelled request, and at the end of each port-forward."""
+    asked, ended = asyncio.Event(), asyncio.Event()
+
+    async def handler(_request):
+        asked.set()
+        await asyncio.Event().wait()
+
+    async def relay(reader, writer):
+        """Forward nothing to the server after the request."""
+        far_reader, far_writer = await asyncio.open_connection("127.0.0.1", int(url.rpartition(":")[2]))
+        with closing(writer), closing(far_writer):
+            answers = asyncio.ensure_future(copy(far_reader, writer))
+            while data := await reader.read(65536):
+                far_writer.write(b"" if asked.is_set() else data)
+            answers.cancel()
+        ended.set()
+
+    async with rig.server(handler) as url, await asyncio.start_server(relay, "127.0.0.1") as server:
+        async with rig.transport(f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}") as transport:
+            request = asyncio.ensure_future(transport.request("GET", "/slow"))
+            await asyncio.wait_for(asked.wait(), 30)
+            request.cancel()
+            await asyncio.gather(request, return_exceptions=True)
+        await asyncio.wait_for(ended.wait(), 20)  # asyncio itself gives up after 30 s
 
 
 async def test_servers_that_do_not_answer_or_have_another_ca_are_unreachable(rig, tmp_path):
