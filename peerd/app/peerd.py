@@ -515,7 +515,7 @@ class Peerd:
     def _update_trust(self) -> None:
         """Tell derivation and peers what this cluster trusts."""
         identity = self.identity
-        change = TrustChange(identity.trust(), identity.issuer())
+        change = TrustChange(identity.trust(), identity.issuer(), bool(self.gateways.revocations.serials))
         if change != self._trust:
             self._trust = change
             self.pipeline.submit([change])

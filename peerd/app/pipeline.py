@@ -54,6 +54,7 @@ def derivation_settings(config: ServeConfig) -> Settings:
         peer_service_account=config.peer_service_account,
         generate=Generate(config.mode) if config.source.startswith("kube") else Generate.NOTHING,
         gateway_namespaces=config.gateway_namespaces,
+        envoy_image=config.envoy_image if config.gateway_image else "",
         trusted_gateway_namespaces=config.trusted_gateway_namespaces,
         service_exports=config.service_exports,
         has_namespaces=config.source.startswith("kube"),

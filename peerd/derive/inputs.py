@@ -109,6 +109,7 @@ class Inputs:
         self.istiod.common = True
         self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
         self.own_issuer: Input[str, str] = engine.input("issuer of this cluster")
+        self.has_revocations: Input[str, bool] = engine.input("whether any certificate is revoked")
         # Kinds that enter unchanged.
         self._by_kind: dict[str, Input[str, Any]] = {
             "Gateway": self.gateways,
@@ -144,6 +145,7 @@ class Inputs:
             elif isinstance(change, TrustChange):
                 yield self.trust, ONLY, change.trust
                 yield self.own_issuer, ONLY, change.issuer
+                yield self.has_revocations, ONLY, change.has_revocations or None
             elif isinstance(change, AllocationChange):
                 yield from self._allocation(change.host, change.allocation)
             else:

@@ -433,6 +433,8 @@ class World:
             endpoints=kinds,
             refusals=refusals,
             inexact=self._policies.inexact,
+            has_revocations=self.inputs.has_revocations,
+            envoy_image=self._settings.envoy_image,
         )
         self._obstacles = Obstacles(
             engine,

@@ -91,6 +91,7 @@ class TrustChange(Record, frozen=True):
 
     trust: Trust
     issuer: str = ""  # SHA-256 (hex) of the public key of our own CA
+    has_revocations: bool = False
 
 
 Change = (

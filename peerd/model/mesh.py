@@ -20,6 +20,7 @@ class Settings(Record, frozen=True):
     peer_service_account: str = "peerd"
     generate: Generate = Generate.NOTHING
     gateway_namespaces: tuple[str, ...] = ()  # where peerd runs east-west gateways
+    envoy_image: str = ""  # of these gateways; empty if peerd runs none
     # Gateways that link clusters are trusted in these namespaces and in the system namespace. Our own
     # east-west gateways are trusted in the same namespaces, and also in `gateway_namespaces`.
     trusted_gateway_namespaces: tuple[str, ...] = ("istio-eastwest",)

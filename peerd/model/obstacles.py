@@ -18,6 +18,7 @@ class Cause(StrEnum):
     OTHER_NETWORK = "OtherNetwork"
     POLICY = "Policy"
     BRIDGE_POLICY = "BridgePolicy"
+    BRIDGE_ENVOY = "BridgeEnvoy"
 
 
 NO_READY_POD = frozenset({Cause.NOT_READY, Cause.NO_ENDPOINTS, Cause.ONLY_ELSEWHERE})

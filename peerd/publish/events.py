@@ -267,6 +267,7 @@ TRANSITION_REASONS: dict[tuple[str, str], EventReason] = {
     ("peering.peerd.io/Reachable", "OnlyElsewhere"): EventReason(NORMAL, "OnlyElsewhere"),
     ("peering.peerd.io/Reachable", "Policy"): EventReason(WARNING, "CallersRefused"),
     ("peering.peerd.io/Reachable", "BridgePolicy"): EventReason(WARNING, "CallersRefused"),
+    ("peering.peerd.io/Reachable", "BridgeEnvoy"): EventReason(WARNING, "CallersRefused"),
     ("peering.peerd.io/Reachable", "Bridged"): EventReason(NORMAL, "Bridged"),
     ("peering.peerd.io/Reachable", "InMesh"): EventReason(NORMAL, "PodsInMesh", "False"),
     ("peering.peerd.io/Routed", "Moved"): EventReason(WARNING, "CallsMoved"),

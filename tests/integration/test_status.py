@@ -8,8 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.support.builders.cas import revocations
 from tests.support.builders.kube_objects import kube_object, pod, service
 from tests.support.oracles import rbac
+from tests.support.rigs.gateway_objects import a_gateway
 
 GLOBAL = {"solo.io/service-scope": "global"}
 PROBLEM = "peering.peerd.io/Problem"
@@ -94,6 +96,20 @@ async def test_a_developers_mistakes_are_told_by_a_condition_and_an_event(east):
     for reason, (type_, manifest) in mistakes.items():
         await east.until(lambda r=reason, m=manifest: r in events(east, m), 45, f"the Event {reason}")
         assert conditions(east, manifest)[type_][1] == reason
+
+
+async def test_a_bridge_says_that_a_revocation_shuts_out_sidecars_with_the_default_envoy(api_server, mesh):
+    files = {"ca-crl.pem": revocations(mesh.issuer, 7)}
+    east = await mesh.add("east", api_server, flags=("--gateway-image=peerd:test",), ca_files=files)
+    gateway = a_gateway("istio-eastwest")
+    for_sidecars = {"name": "tls", "port": 15443, "protocol": "TLS", "tls": {"mode": "Passthrough"}}
+    gateway["spec"]["listeners"].append(for_sidecars)
+    east.api.admin.create(gateway)
+    reviews = east.service("reviews", "20.1", 1, labels=GLOBAL)
+    east.api.admin.patch(reviews, {"metadata": {"annotations": {"peering.peerd.io/bridge": "*"}}})
+    await east.start("east-0")
+    await east.until(lambda: "CallersRefused" in events(east, reviews), 45, "the Event")
+    assert conditions(east, reviews)[REACHABLE] == ("False", "BridgeEnvoy")
 
 
 async def test_pods_come_and_go_without_a_write(east):

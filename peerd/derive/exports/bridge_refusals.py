@@ -1,22 +1,35 @@
-"""Finds policies that do not admit the gateway. All calls over the Service's bridge then fail."""
+"""Finds why calls over an open bridge fail: policies refuse the gateway, or its Envoy is too old."""
 
+import re
 from itertools import product
 
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.refusals import Refusals, policy_names
 from peerd.derive.exports.summaries import waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.admission import Connection, verdict
 from peerd.model.authorization import Action, Authorization
-from peerd.model.bridge import Bridge
+from peerd.model.bridge import BRIDGE, Bridge
+from peerd.model.diagnostic import annotation_field
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.obstacles import Cause, Obstacle
 from peerd.model.printable import some
 
+_ENVOY_VERSION = re.compile(r":(?:[a-z]+-)*v?1\.(\d+)[^/]*$")  # in the tag of an image
+_READS_SERIALS = 37  # the first minor version that can read the serial number of a sidecar's certificate
+_OLD_ENVOY = Obstacle(
+    Cause.BRIDGE_ENVOY,
+    annotation_field(BRIDGE),
+    "the bridge refuses all callers with a sidecar: a certificate is revoked, and the gateway's Envoy is too"
+    " old to tell whether it is theirs",
+    f"let an operator set peerd's --envoy-image to Envoy 1.{_READS_SERIALS} or later",
+)
+
 
 class BridgeRefusals:
-    """`table` has an Obstacle under the `<namespace>/<name>` of each such Service without a waypoint.
+    """`table` has the obstacles of each such Service, under its `<namespace>/<name>`.
 
     *inexact* has the policies that ztunnels do not get as written.
     """
@@ -30,16 +43,34 @@ class BridgeRefusals:
         endpoints: EndpointKinds,
         refusals: Refusals,
         inexact: Collection[str, bool],
+        has_revocations: Collection[str, bool],
+        envoy_image: str,
     ) -> None:
         self._scoped = scoped
         self._endpoints = endpoints
         self._refusals = refusals
         self._inexact = inexact
-        self.table = engine.derive("refusals of bridges", bridges, self._refusal)
+        self._has_revocations = has_revocations
+        version = _ENVOY_VERSION.search(envoy_image)
+        self._is_envoy_old = version is not None and int(version[1]) < _READS_SERIALS
+        self.table = engine.derive("refusals of bridges", bridges, self._obstacles)
 
-    def _refusal(self, ctx: Context, key: str, bridge: Bridge) -> Obstacle | None:
+    def _obstacles(self, ctx: Context, key: str, bridge: Bridge) -> tuple[Obstacle, ...] | None:
         scoped = ctx.get(self._scoped, key)
-        if scoped is None or waypoints_of(scoped.info):
+        if scoped is None:
+            return None
+        found = self._by_policies(ctx, scoped, bridge), self._by_envoy(ctx, scoped)
+        return tuple(filter(None, found)) or None
+
+    def _by_envoy(self, ctx: Context, scoped: ScopedService) -> Obstacle | None:
+        if not self._is_envoy_old or not ctx.get(self._has_revocations, ONLY):
+            return None
+        # Sidecars need the bridge only on their way to a waypoint or a ztunnel.
+        kinds = ctx.find(self._endpoints.kinds, scoped.info.key)
+        return _OLD_ENVOY if waypoints_of(scoped.info) or any(each.has_ztunnel for each in kinds) else None
+
+    def _by_policies(self, ctx: Context, scoped: ScopedService, bridge: Bridge) -> Obstacle | None:
+        if waypoints_of(scoped.info):
             return None
         gateways = [parse_spiffe_id(each) for each in bridge.identities]
         refusing: list[Authorization] = []

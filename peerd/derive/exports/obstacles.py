@@ -44,7 +44,7 @@ class Obstacles:
         summaries: Summaries,
         endpoints: EndpointKinds,
         refusals: Refusals,
-        bridge_refusals: Collection[str, Obstacle],
+        bridge_refusals: Collection[str, tuple[Obstacle, ...]],
         sidecar_port: Collection[str, int],
         is_imported: Callable[[Context, str], bool],
         waypoints_know_names: bool,
@@ -84,7 +84,7 @@ class Obstacles:
         # A waypoint reaches endpoints without a ztunnel too.
         outsiders = () if waypoints_of(scoped.info) else self._outsiders(ctx, key, scoped)
         refusal = ctx.same(self._refusals.table)
-        refused = filter(None, (refusal and refusal.obstacle, ctx.same(self._bridge_refusals)))
+        refused = filter(None, (refusal and refusal.obstacle, *(ctx.same(self._bridge_refusals) or ())))
         return (*self._missing_ports(ctx, scoped), *outsiders, *refused) or None
 
     def _diagnostics(self, ctx: Context, key: str, obstacles: Sequence[Obstacle]) -> dict[str, Diagnostic]:

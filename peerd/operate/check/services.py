@@ -37,11 +37,14 @@ _OBSTACLES = {
     Cause.ONLY_ELSEWHERE: (Level.INFO, "only other clusters serve {}"),
     Cause.POLICY: (Level.WARNING, "{} admits no caller from another cluster"),
     Cause.BRIDGE_POLICY: (Level.WARNING, "{} admits no call over its bridge"),
+    Cause.BRIDGE_ENVOY: (Level.ERROR, "the bridge of {} refuses all sidecars"),
     WAITING: (Level.UNKNOWN, "{} is new, and has no ready Pod yet"),
 }
 """The level and the text for those reasons that differ from their condition's."""
 
-_FIXED_ELSEWHERE = frozenset({Cause.NOT_READY, Cause.POLICY, Cause.BRIDGE_POLICY, WAITING})
+_FIXED_ELSEWHERE = frozenset(
+    {Cause.NOT_READY, Cause.POLICY, Cause.BRIDGE_POLICY, Cause.BRIDGE_ENVOY, WAITING}
+)
 
 
 def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:

@@ -1,11 +1,16 @@
 """A Service can ask for a bridge between sidecars and ambient. Otherwise, and in doubt, there is none."""
 
+from functools import partial
+
 import msgspec
 import pytest
 
 from peerd import limits
 from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.bridge import BRIDGE
+from peerd.model.changes import TrustChange
+from peerd.model.config import ServeConfig
+from peerd.model.federation import Trust
 from peerd.model.generated import Generate
 from peerd.model.obstacles import Cause
 from tests.support.builders import kube_objects
@@ -223,6 +228,43 @@ def test_rules_on_http_admit_the_gateway_at_a_sidecar_or_waypoint_but_not_at_a_z
     assert refusals(west(SIDECAR, policy)) == []
     assert refusals(west(AMBIENT, *WAYPOINT, policy, labels=GLOBAL | USES_WAYPOINT)) == []
     assert len(refusals(west(AMBIENT, policy))) == 1
+
+
+REVOKED = TrustChange(Trust(), has_revocations=True)
+DEFAULT_ENVOY = ServeConfig(source="kube", state_dir="state").envoy_image
+
+
+def blames_envoy(cluster):
+    return any(each.cause is Cause.BRIDGE_ENVOY for each in cluster.federation[KEY].obstacles)
+
+
+@pytest.mark.parametrize(
+    ("image", "is_old"),
+    [
+        (DEFAULT_ENVOY, True),
+        ("mirror:5000/envoy:v1.36.4@sha256:0a", True),
+        ("envoyproxy/envoy:contrib-distroless-v1.32.1", True),
+        ("mirror/envoy:1.35.0", True),
+        ("envoyproxy/envoy:distroless-v1.37-latest", False),
+        ("envoyproxy/envoy:v1.100.0", False),
+        ("mirror/envoy@sha256:0a", False),
+        ("", False),
+    ],
+)
+def test_a_service_says_if_an_old_envoy_refuses_all_sidecars_while_a_certificate_is_revoked(image, is_old):
+    exporter = west(AMBIENT, envoy_image=image)
+    assert not blames_envoy(exporter)
+    exporter.apply([REVOKED])
+    assert blames_envoy(exporter) is is_old
+    exporter.apply([TrustChange(Trust())])
+    assert not blames_envoy(exporter)
+
+
+def test_an_old_envoy_matters_only_where_sidecars_need_the_bridge():
+    cluster = partial(west, REVOKED, envoy_image=DEFAULT_ENVOY)
+    assert blames_envoy(cluster(SIDECAR, *WAYPOINT, labels=GLOBAL | USES_WAYPOINT))
+    assert not blames_envoy(cluster(SIDECAR))
+    assert not blames_envoy(cluster(AMBIENT, callers=None))
 
 
 def test_without_the_annotation_nothing_of_the_bridge_remains():
