@@ -170,6 +170,8 @@ class Http2Server:
         if handler is None:
             stream.finish(StatusCode.UNIMPLEMENTED, f"unknown method {stream.method[:200]}")
             return
+        if is_grpc and "content-length" in headers:  # gRPC libraries send none, but a machine's curl does
+            handler = partial(_handle_to_the_end, handler)
         task = stream.handler = asyncio.create_task(_run(handler, stream))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -284,6 +286,16 @@ def identify(transport: asyncio.BaseTransport, tls: TlsSource | None) -> PeerCer
     if connection.selected_alpn_protocol() != "h2":
         raise TlsError("the far end does not speak HTTP/2 (ALPN h2)")
     return peer_certificate(connection, tls.current())
+
+
+async def _handle_to_the_end(handler: Callable[[Http2Stream], Awaitable[None]], stream: Http2Stream) -> None:
+    """Run *handler*, and hold its status back until the whole request has arrived."""
+    try:
+        await handler(stream)
+    except StreamClosed:
+        await stream.skip_request()
+        raise
+    await stream.skip_request()
 
 
 async def _run(handler: Callable[[Http2Stream], Awaitable[None]], stream: Http2Stream) -> None:

@@ -23,6 +23,7 @@ _PIECES_AT_ONCE = 16  # send this many pieces, then let other tasks run
 _CALL_BYTES = 6 << 10  # about the size of a stream's objects and of its handler's task
 _HEADER_BYTES = 150  # the same for one header
 _UNRESERVED_BYTES = 16 << 10  # a lasting stream receives a message of this size without a reservation
+_PLAIN_SECONDS = 3.0  # how long a plain HTTP client may take to send its request, or to take the answer
 _RESPONSE = {":status": "200", "content-type": "application/grpc"}
 _UNQUOTED_CHARACTERS = "".join(chr(c) for c in range(0x20, 0x7F) if c != ord("%"))
 _STATUS_OF_TEXT = {str(code.value): code for code in StatusCode}
@@ -160,13 +161,19 @@ class Http2Stream:
     def retire_connection(self) -> None:
         self._connection.retire()
 
-    async def answer_plain_http(self) -> None:
-        """Answer a request that is not gRPC. The server waits at most 3 s for the request to end."""
+    async def skip_request(self) -> None:
+        """Drop the rest of the request. If the stream ends before its request, curl reports only a reset."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(3):
+            async with asyncio.timeout(_PLAIN_SECONDS):
                 while not self._far_end_done and self._closed is None:
                     self._buffer.clear()
                     await self._more_data()
+
+    async def answer_plain_http(self) -> None:
+        """Answer a request that is not gRPC."""
+        await self.skip_request()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_PLAIN_SECONDS):
                 self.send_headers({":status": "415", "content-type": "text/plain"})
                 await self._write(b"This port speaks only gRPC.\n")
         raise StreamClosed(StatusCode.INVALID_ARGUMENT, "not a gRPC request")

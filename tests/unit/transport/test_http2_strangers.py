@@ -1,6 +1,8 @@
 """How our HTTP/2 transport answers when the other side breaks the protocol."""
 
 import asyncio
+import shutil
+from subprocess import PIPE
 
 import pytest
 from h2.config import H2Configuration
@@ -128,6 +130,28 @@ async def test_a_request_that_is_not_grpc_gets_an_explanation(server):
     raw.flush()
     assert (await raw.until(DataReceived)).data == b"This port speaks only gRPC.\n"
     raw.writer.close()
+
+
+@pytest.mark.skipif(not shutil.which("curl"), reason="NO CURL")
+@pytest.mark.parametrize("status", [StatusCode.OK, StatusCode.UNAUTHENTICATED])
+async def test_curl_gets_the_status_although_the_handler_ends_before_the_body_arrives(status):
+    """The script of a machine uses curl. Some versions of curl drop an answer whose stream is reset."""
+    handled = asyncio.Event()
+
+    async def answer(_stream):
+        handled.set()
+        if status is not StatusCode.OK:
+            raise StreamClosed(status)
+
+    server = Http2Server("127.0.0.1:0", {ECHO: answer})
+    words = ("--silent", "--show-error", "--http2-prior-knowledge", "--noproxy", "*", "--dump-header", "-")
+    headers = ("--header", "content-type: application/grpc", "--header", "content-length: 5")
+    request = ("--request", "POST", "--upload-file", "-", f"http://{await server.start()}{ECHO}")
+    curl = await asyncio.create_subprocess_exec("curl", *words, *headers, *request, stdin=PIPE, stdout=PIPE)
+    await asyncio.wait_for(handled.wait(), 30)
+    output, _ = await curl.communicate(bytes(5))
+    await server.close(0)
+    assert (curl.returncode, f"grpc-status: {status.value}" in output.decode()) == (0, True)
 
 
 @pytest.mark.parametrize("reads", [False, True])
