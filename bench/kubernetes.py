@@ -30,7 +30,8 @@ QUIET_SECONDS = 30.0
 REST_SECONDS = 5.0
 RATES = ((1.0, 60), (10.0, 1000))  # each pair is (changes per second, number of changes)
 _WRITES = frozenset({"create", "update", "patch", "delete", "deletecollection"})
-_ASKING = frozenset({"tokenreviews", "subjectaccessreviews"})  # created, but never stored
+# These are created, but never stored.
+_ASKING = frozenset({"tokenreviews", "subjectaccessreviews", "selfsubjectaccessreviews"})
 
 
 class Arrivals(Ztunnel):
