@@ -147,9 +147,9 @@ class Credentials:
 
 
 class _Connector(aiohttp.TCPConnector):
-    """Leaves no socket open when it is closed.
+    """When it is closed, it also aborts the connections that are still in their TLS shutdown.
 
-    aiohttp forgets a connection as soon as its TLS shutdown begins. A command may end before that does.
+    aiohttp forgets these connections. If a command ended during a shutdown, the socket would stay open.
     """
 
     def __init__(self, tls: ssl.SSLContext) -> None:

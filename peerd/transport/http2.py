@@ -170,7 +170,7 @@ class Http2Server:
         if handler is None:
             stream.finish(StatusCode.UNIMPLEMENTED, f"unknown method {stream.method[:200]}")
             return
-        if is_grpc and "content-length" in headers:  # gRPC libraries send none, but a machine's curl does
+        if is_grpc and "content-length" in headers:  # curl sends this header; gRPC libraries do not
             handler = partial(_handle_to_the_end, handler)
         task = stream.handler = asyncio.create_task(_run(handler, stream))
         self._tasks.add(task)

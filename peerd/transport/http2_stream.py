@@ -162,7 +162,7 @@ class Http2Stream:
         self._connection.retire()
 
     async def skip_request(self) -> None:
-        """Drop the rest of the request. If the stream ends before its request, curl reports only a reset."""
+        """Read and drop the rest of the request. If we answer earlier, curl may report only a reset."""
         with suppress(TimeoutError):
             async with asyncio.timeout(_PLAIN_SECONDS):
                 while not self._far_end_done and self._closed is None:
