@@ -22,6 +22,7 @@ from tests.support.apiserver import ApiServer, MissingError, find
 from tests.support.apiserver.binaries import Binaries
 from tests.support.go_build import EVERYTHING
 
+pytest_plugins = ["tests.support.problems"]
 collect_ignore = ["real"]  # only `make test-real` runs these
 
 # Use the same examples each time, even on a slow machine, so that only code changes affect the result.

@@ -43,6 +43,7 @@ class Diagnostic(Record, frozen=True, order=True):
     # A policy may be missing because of this problem. At the start there is no last good state to use
     # instead, so peerd does not become ready (decision D7).
     blocks_start: bool = False
+    code: str = ""  # its name in peerd/model/problems
 
     def __str__(self) -> str:
         place = f"{self.where}: " if self.where else ""

@@ -6,9 +6,10 @@ rules against that text. The text begins and ends with the caller's identity.
 
 from collections.abc import Collection, Iterator
 
-from peerd.derive.problems import name_of, warning
+from peerd.derive.problems import name_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.istio import AuthorizationPolicy
+from peerd.model.problems.policies import PolicyProblem
 
 
 def find_misread_rules(policy: AuthorizationPolicy, domains: Collection[str]) -> Iterator[Diagnostic]:
@@ -16,16 +17,12 @@ def find_misread_rules(policy: AuthorizationPolicy, domains: Collection[str]) ->
     where = name_of("AuthorizationPolicy", policy)
     for field, values in _lists(policy, "principal"):
         if exact := [each for each in values if "*" not in each and f"{each},*" not in values]:
-            text = (
-                f"at a waypoint or sidecar, {exact[0]!r} does not match a caller whose cluster lists other"
-                " trust domains"
-            )
-            yield warning(where, field, text, f"add {', '.join(repr(f'{each},*') for each in exact)}")
+            forms = ", ".join(repr(f"{each},*") for each in exact)
+            yield PolicyProblem.PrincipalNeedsSecondForm(where, field, exact[0], forms)
     for field, values in _lists(policy, "namespace"):
         for value in values:
             if value[:1] == "*" != value and (hits := [each for each in domains if each.endswith(value[1:])]):
-                text = f"at a waypoint or sidecar, {value!r} also matches the trust domain {min(hits)}"
-                yield warning(where, field, text, "name each namespace")
+                yield PolicyProblem.NamespaceMatchesTrustDomain(where, field, value, min(hits))
 
 
 def _lists(policy: AuthorizationPolicy, what: str) -> Iterator[tuple[str, tuple[str, ...]]]:

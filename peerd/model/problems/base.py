@@ -1,0 +1,54 @@
+"""How a problem is declared, and how it becomes a `Diagnostic`."""
+
+from string import Formatter
+from typing import ClassVar, Generic, TypeVarTuple
+
+from peerd.model.diagnostic import Diagnostic, Severity
+
+Arguments = TypeVarTuple("Arguments")
+
+
+class Area:
+    """A group of problems. Its docstring is its heading in docs/problems.md."""
+
+    guide: ClassVar[str]
+    """The page of the manual that explains the area, with or without an anchor."""
+
+
+class Problem(Generic[*Arguments]):
+    """One kind of problem. Its name in its `Area` is its code, which never changes after a release.
+
+    *text* says what is wrong, and *fix* what to do. Both are templates for `str.format`. The type arguments
+    are the types of their placeholders, in the order in which these first appear.
+    """
+
+    severity: ClassVar[Severity]
+
+    def __init__(self, text: str, fix: str) -> None:
+        self.text, self.fix = text, fix
+        names = (name for _, name, _, _ in Formatter().parse(f"{text} {fix}") if name)
+        self.placeholders = tuple(dict.fromkeys(names))
+
+    def __set_name__(self, area: type[Area], name: str) -> None:
+        self.area, self.code = area, name
+
+    def __call__(
+        self, obj: str, field: str, *arguments: *Arguments, where: str = "", blocks_start: bool = False
+    ) -> Diagnostic:
+        """Return the record which says that *field* of the object *obj* has this problem."""
+        given: tuple[object, ...] = arguments
+        values = dict(zip(self.placeholders, given, strict=True))
+        text, fix = self.text.format_map(values), self.fix.format_map(values)
+        return Diagnostic(obj, field, text, fix, self.severity, where, blocks_start, self.code)
+
+
+class Error(Problem[*Arguments]):
+    """Calls fail, or peerd ignores the object or a part of it. `peerd multicluster check` fails."""
+
+    severity = Severity.ERROR
+
+
+class Warn(Problem[*Arguments]):
+    """peerd uses the object, but the effect is probably not what its owner meant."""
+
+    severity = Severity.WARNING
