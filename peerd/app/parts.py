@@ -9,8 +9,8 @@ from random import Random, SystemRandom
 from time import monotonic, time
 from typing import TYPE_CHECKING, Protocol
 
-from peerd.gateway.peer_probe import Probe, TlsProbe
 from peerd.model.clock import Clock
+from peerd.probes.handshakes import Probe, TlsProbe
 from peerd.sources.base import Source
 from peerd.state.journal import Disk
 from peerd.transport.base import Channel, Handler, Server

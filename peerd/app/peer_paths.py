@@ -4,7 +4,6 @@ from collections.abc import Callable, Sequence
 
 from peerd.app.parts import Parts
 from peerd.derive.commit import Commit
-from peerd.gateway.prober import Prober
 from peerd.model.changes import Change, ProbeChange
 from peerd.model.federation import Answers
 from peerd.model.kube.meta import ObjectKey
@@ -13,6 +12,7 @@ from peerd.model.trust_domains import Refusal
 from peerd.observe.page.findings import Paths
 from peerd.peering.peers import PeerTable
 from peerd.peering.targets import resolve_host, resolver_of_announced
+from peerd.probes.prober import Prober
 from peerd.publish.gateway_conditions import Path, PathFacts, with_affected
 from peerd.transport.tls import TlsSource
 
@@ -22,7 +22,7 @@ class PeerPaths:
 
     Args:
         owner: returns the local object that owns a given address, or an empty text if there is none.
-        steering: whether the results decide where calls go. If not, no Pod is probed.
+        probe_failover: whether the results decide where calls go. If not, no Pod is probed.
         emit: gives changes to derivation.
         learned: receives the addresses at which a peer's gateway answers.
         changed: receives the key of an istio-remote Gateway whenever `facts(key)` may have a new result.
@@ -34,14 +34,14 @@ class PeerPaths:
         table: PeerTable,
         *,
         owner: Callable[[bytes], str],
-        steering: bool,
+        probe_failover: bool,
         emit: Callable[[Sequence[Change]], None],
         learned: Callable[[ObjectKey, Answers], None],
         changed: Callable[[ObjectKey], None],
     ) -> None:
         self._parts = parts
         self._table = table
-        self._steering = steering
+        self._probe_failover = probe_failover
         self._emit = emit
         self._learned = learned
         self._changed = changed
@@ -60,7 +60,7 @@ class PeerPaths:
     def committed(self, commit: Commit) -> None:
         self._network = commit.network
         self._prober.gateways(commit.paths)
-        if self._steering:
+        if self._probe_failover:
             self._prober.pods((ObjectKey.parse(link), uid, pod) for (link, uid), pod in commit.peer_pods)
         for link, refusal in commit.refusals:
             if refusal is None:
@@ -103,7 +103,7 @@ class PeerPaths:
         answers, probed = results.answers(), results.probed()
         if answers is not None:
             self._learned(key, answers)
-        if self._steering and probed != self._emitted.get(key):
+        if self._probe_failover and probed != self._emitted.get(key):
             if probed is None:
                 del self._emitted[key]
             else:

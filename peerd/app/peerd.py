@@ -143,7 +143,7 @@ class Peerd:
             parts,
             self.federation.table,
             owner=self._world.own_addresses.owner,
-            steering=config.steering,
+            probe_failover=config.follows_probes,
             emit=self.pipeline.submit,
             learned=self.federation.learned,
             changed=self._path_changed,

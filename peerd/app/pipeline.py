@@ -49,7 +49,7 @@ def derivation_settings(config: ServeConfig) -> Settings:
         network=config.network,
         revision=config.revision,
         peering=config.peering,
-        steering=config.steering,
+        probe_failover=config.follows_probes,
         domain=config.cluster_domain,
         peer_service_account=config.peer_service_account,
         generate=Generate(config.mode) if config.source.startswith("kube") else Generate.NOTHING,

@@ -39,7 +39,7 @@ class Routed(Record, frozen=True):
     """Where the status says that the calls of a name go. Without a `message`, they stay in this cluster."""
 
     message: str = ""
-    fault: bool = False  # they have no way that works
+    fault: bool = False  # they have no path that works
     here: bool = False
     others: tuple[str, ...] = ()
     exporters: tuple[str, ...] = ()  # all other clusters that have the name

@@ -375,12 +375,21 @@ class ServeConfig(Record, frozen=True):
             choices=("on", "off"),
         ),
     ] = True
-    steering: Annotated[
+    probe_failover: Annotated[
         bool,
         Setting(
             "",
             "on: calls leave a cluster that does not answer peerd's probes. Use off if peerd's Pods may not"
             " reach port 15008 of other clusters. Calls then leave a cluster only when it is stale.",
+            kind="switch",
+            choices=("on", "off"),
+        ),
+    ] = True
+    steering: Annotated[
+        bool,
+        Setting(
+            "",
+            "The older name of probe-failover. If either is off, probes move no calls.",
             kind="switch",
             choices=("on", "off"),
         ),
@@ -566,6 +575,10 @@ class ServeConfig(Record, frozen=True):
     def _host(self, service: str) -> str:
         revision = f"-{self.revision}" if self.revision else ""
         return f"{service}{revision}.{self.system_namespace}.svc"
+
+    @property
+    def follows_probes(self) -> bool:
+        return self.probe_failover and self.steering
 
     @property
     def links_itself(self) -> bool:

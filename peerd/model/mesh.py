@@ -14,7 +14,7 @@ class Settings(Record, frozen=True):
     network: str = ""  # used if the system namespace has no label `topology.istio.io/network`
     revision: str = ""
     peering: bool = True
-    steering: bool = True  # whether the results of probes decide where calls go (D60)
+    probe_failover: bool = True  # whether the results of probes decide where calls go (D60)
     domain: str = "cluster.local"  # the DNS domain: Services are `<name>.<namespace>.svc.<domain>`
     # The service account of a peer's control plane, unless the peer's Gateway names another account (D14).
     peer_service_account: str = "peerd"

@@ -17,7 +17,7 @@ class Health(IntEnum):
 
     GOOD = 0  # it answers, or nothing is known against it
     RECOVERING = 1  # it answers again, but not for long enough
-    STALE = 2  # steering is off, and the peer's control plane is silent
+    STALE = 2  # --probe-failover is off, and the peer's control plane is silent
     FAILING = 3
     NO_ADDRESS = 4
 

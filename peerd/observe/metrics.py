@@ -90,7 +90,7 @@ def _peers(snapshot: Snapshot) -> Iterator[Metric]:
         "peerd_peer_moved_names", "Names whose calls avoid the peer because of a fault.", labels=["gateway"]
     )
     failing = GaugeMetricFamily(
-        "peerd_peer_failing_names", "Names that have no better way than the broken peer.", labels=["gateway"]
+        "peerd_peer_failing_names", "Names that have no better path than the broken peer.", labels=["gateway"]
     )
     for peer in snapshot.peers:
         gateway = str(peer.key)

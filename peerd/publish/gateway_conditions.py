@@ -63,7 +63,7 @@ def with_affected(facts: PathFacts, affected: Affected) -> PathFacts:
     texts = [
         text.format(f"{count} global name{'s' * (count > 1)}")
         for count, text in (
-            (affected.failing, "the calls of {} have no other way"),
+            (affected.failing, "the calls of {} have no other path"),
             (affected.moved, "the calls of {} go to other clusters"),
         )
         if count

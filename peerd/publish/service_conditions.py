@@ -176,7 +176,7 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     if reason == NO_WAY:
         rest = [f"they still go to {called}, because nothing else is left"] if called else []
         return false(
-            ROUTED, reason, "; ".join([f"calls to {name.host} have no way that works", *causes, *rest])
+            ROUTED, reason, "; ".join([f"calls to {name.host} have no path that works", *causes, *rest])
         )
     if not called:
         return false(ROUTED, reason, f"no cluster has a ready endpoint for {name.host}")

@@ -171,7 +171,7 @@ tests:
         exp_alerts:
           - exp_labels: {gateway: mesh/east, severity: critical}
             exp_annotations:
-              summary: Calls to the peer of Gateway mesh/east have no other way
+              summary: Calls to the peer of Gateway mesh/east have no other path
               description: >-
                 The peer of Gateway mesh/east cannot be reached, and no working cluster serves 3 of its global names.
                 `peerd multicluster check` lists them.

@@ -1,9 +1,9 @@
-"""Checks where ztunnels would send new connections, against the ways that work (docs/guarantees.md)."""
+"""Checks where ztunnels would send new connections, against the paths that work (docs/guarantees.md)."""
 
 from peerd.model.address import Workload, WorkloadStatus, ip_text
 from peerd.model.resource import ADDRESS
 from tests.simulation.checks import Checks
-from tests.simulation.guarantees import DEAD_WAYS, HEALTHY_WAYS, LAST_WAY
+from tests.simulation.guarantees import DEAD_PATHS, HEALTHY_PATHS, LAST_PATH
 
 LEFT_WITHIN = {"vanish": 5.0, "refuse": 2.0}  # by what happens to a connection to a gateway
 PODS_LEFT_WITHIN = 15.0
@@ -14,10 +14,10 @@ class CallChecks(Checks):
     def __init__(self, fabric, *run):
         super().__init__(*run)
         self._fabric = fabric
-        self._ways = {}  # by ztunnel, peer and gateway address: the way's fault, and since when it is so
+        self._paths = {}  # by ztunnel, peer and gateway address: the path's fault, and since when it is so
 
     def look(self, now, clients):
-        before, self._ways = self._ways, {}
+        before, self._paths = self._paths, {}
         for client in clients:
             if self.armed and not client.on_demand and not client.rests and self.undisturbed(client, now - 1):
                 self._look_at(client, before, now)
@@ -42,15 +42,15 @@ class CallChecks(Checks):
                 continue
             peer, service = workload.cluster_id, workload.uid.split(".")[3].partition("-")[0]
             offered.add(service)
-            way = client.name, peer, _gateway_of(workload)
-            if way not in self._ways:
-                fault = self._fault(replica, way)
-                same = way in before and before[way][0] == fault
+            path = client.name, peer, _gateway_of(workload)
+            if path not in self._paths:
+                fault = self._fault(replica, path)
+                same = path in before and before[path][0] == fault
                 edited = self.truth.edited_at(client.cluster, peer)
-                self._ways[way] = fault, max(before[way][1] if same else now, start, edited)
-            fault, since = self._ways[way]
+                self._paths[path] = fault, max(before[path][1] if same else now, start, edited)
+            fault, since = self._paths[path]
             if fault and now - since > (
-                LEFT_WITHIN.get(fault, PODS_LEFT_WITHIN) if way[2] else PODS_LEFT_WITHIN
+                LEFT_WITHIN.get(fault, PODS_LEFT_WITHIN) if path[2] else PODS_LEFT_WITHIN
             ):
                 dead.append((workload, names, now - since))
             elif (
@@ -59,16 +59,16 @@ class CallChecks(Checks):
                 problem = (
                     f"{client.name} does not call {workload.uid}, which has worked for {now - since:.0f} s"
                 )
-                self.check(HEALTHY_WAYS, names or service in self.truth.steered, problem)
+                self.check(HEALTHY_PATHS, names or service in self.truth.steered, problem)
                 good |= names
         for workload, names, seconds in dead:
             problem = f"{client.name} still calls {workload.uid}, which has been dead for {seconds:.0f} s"
-            self.check(DEAD_WAYS, not names & good, problem)
-        self.check(LAST_WAY, offered <= called, f"{client.name} has no way to {sorted(offered - called)}")
+            self.check(DEAD_PATHS, not names & good, problem)
+        self.check(LAST_PATH, offered <= called, f"{client.name} has no path to {sorted(offered - called)}")
 
-    def _fault(self, replica, way):
+    def _fault(self, replica, path):
         """Return what happens to a new connection: "" if it works, and None if that depends on the Pod."""
-        _, peer, gateway = way
+        _, peer, gateway = path
         if gateway:
             return self._fabric.fault(replica.name, gateway)
         pods = [

@@ -13,13 +13,13 @@ NOTHING_TWICE = "Nothing twice"
 REFUSAL = "Refusal"
 NO_WORK = "No work for nothing"
 MEMBERSHIP = "Membership"
-DEAD_WAYS = "Calls leave"
-LAST_WAY = "Last way"
-HEALTHY_WAYS = "Calls return"
+DEAD_PATHS = "Calls leave"
+LAST_PATH = "Last path"
+HEALTHY_PATHS = "Calls return"
 SHARES = "Shares"
 CHECKED = (
     ORIGIN, COMPLETE, NO_PHANTOM_DELETE, MONOTONIC, BOUNDED_STALENESS, ISOLATION, RESTART, POLICIES_FIRST,
-    STATUS, NOTHING_TWICE, REFUSAL, NO_WORK, MEMBERSHIP, DEAD_WAYS, LAST_WAY, HEALTHY_WAYS, SHARES,
+    STATUS, NOTHING_TWICE, REFUSAL, NO_WORK, MEMBERSHIP, DEAD_PATHS, LAST_PATH, HEALTHY_PATHS, SHARES,
 )  # fmt: skip
 """The simulation's seeds must check each of these guarantees."""
 

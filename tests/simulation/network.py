@@ -7,7 +7,7 @@ TLS. Each host shows the certificate that the CA of its cluster would have issue
 
 import asyncio
 
-from peerd.gateway.peer_probe import ProbeError
+from peerd.probes.handshakes import ProbeError
 from peerd.transport.base import StatusCode, StreamClosed
 from tests.simulation.loop import NEUTRAL, context_of
 from tests.simulation.streams import MAX_MESSAGE, Connection, Link, SimStream, answer
@@ -131,7 +131,7 @@ class Host:
             raise ProbeError("no answer" if fault == "vanish" else "nobody listens")
         return identities
 
-    knock = handshake
+    partial_handshake = handshake
 
 
 class SimServer:

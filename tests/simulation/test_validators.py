@@ -9,7 +9,6 @@ from peerd.derive.gateways import gateway_config
 from peerd.derive.gateways.gateway_endpoints import Member
 from peerd.derive.routing import decision as routing
 from peerd.derive.routing import weights
-from peerd.gateway import probe_results, prober
 from peerd.gateway.envoy_xds import Gateways
 from peerd.model.federation import Freshness
 from peerd.model.gateway_config import GatewayCluster
@@ -23,6 +22,7 @@ from peerd.peering.core.steady import SteadyExports
 from peerd.peering.core.subscription import PeerSubscription, Settled
 from peerd.peering.exports import PeerExports
 from peerd.peering.persistence import ImportJournal
+from peerd.probes import prober, results
 from peerd.publish import allocator
 from peerd.publish.allocator import DiskAllocator
 from peerd.state.keyed_log import KeyedLog
@@ -31,11 +31,11 @@ from peerd.xds.withholding import Withholding
 from tests.simulation.guarantees import (
     BOUNDED_STALENESS,
     COMPLETE,
-    DEAD_WAYS,
-    HEALTHY_WAYS,
+    DEAD_PATHS,
+    HEALTHY_PATHS,
     ISOLATION,
     KEPT,
-    LAST_WAY,
+    LAST_PATH,
     LIVENESS,
     MONOTONIC,
     NO_PHANTOM_DELETE,
@@ -75,19 +75,19 @@ def wrap(patch, owner, name, new):
 # -- where calls go --------------------------------------------------------------------------------------
 
 
-@breaks(DEAD_WAYS)
+@breaks(DEAD_PATHS)
 def probes_are_slow(patch):
     patch.setattr(prober, "GATEWAY_SECONDS", 30.0)
 
 
-@breaks(LAST_WAY, in_scenario=calls.all_blocked)
+@breaks(LAST_PATH, in_scenario=calls.all_blocked)
 def a_failing_cluster_is_always_dropped(patch):
     patch.setattr(routing.Routing, "_has_better", lambda *_: True)
 
 
-@breaks(HEALTHY_WAYS, LIVENESS, in_scenario=calls.blocked_port)
+@breaks(HEALTHY_PATHS, LIVENESS, in_scenario=calls.blocked_port)
 def a_cluster_returns_too_late(patch):
-    patch.setattr(probe_results, "STABLE_SECONDS", (90.0,))
+    patch.setattr(results, "STABLE_SECONDS", (90.0,))
 
 
 # -- what ztunnels receive -------------------------------------------------------------------------------
@@ -108,7 +108,7 @@ def withholds_nothing(patch):
     patch.setattr(Withholding, "__call__", lambda *_: False)
 
 
-@breaks(ISOLATION, DEAD_WAYS)
+@breaks(ISOLATION, DEAD_PATHS)
 def publishes_late(patch):
     wrap(patch, MergeWindow, "__init__", lambda init, *args, **_: init(*args, seconds=5.0))
 

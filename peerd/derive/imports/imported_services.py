@@ -136,7 +136,7 @@ class Import(Record, frozen=True):
 
     @property
     def health(self) -> Health:
-        """The health of the way that this import's calls take."""
+        """The health of the path that this import's calls take."""
         return self.origin.pod_health if self.is_direct else self.origin.gateway_health
 
     @property
@@ -206,9 +206,9 @@ class Imports:
         if source is None or source.domain not in domains:
             return None
         # Without probes, a silent control plane is the only sign of a dead cluster.
-        least = Health.STALE if source.origin.stale and not self._settings.steering else Health.GOOD
+        least = Health.STALE if source.origin.stale and not self._settings.probe_failover else Health.GOOD
         if view.barred:  # its gateway still answers probes; without probes, FAILING would move no calls
-            least = Health.FAILING if self._settings.steering else Health.STALE
+            least = Health.FAILING if self._settings.probe_failover else Health.STALE
         link = ctx.same(self._gateways.health)
         origin = msgspec.structs.replace(
             source.origin,

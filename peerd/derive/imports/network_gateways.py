@@ -171,7 +171,7 @@ class NetworkGateways:
             "health of links",
             self.remote,
             lambda ctx, _key, link: (
-                link_health(link, ctx.same(probes)) if settings.steering else LinkHealth()
+                link_health(link, ctx.same(probes)) if settings.probe_failover else LinkHealth()
             ),
             joined=(probes,),
         )

@@ -1,7 +1,7 @@
 """The one decision on where the calls of a name go: each cluster's share, and the reason (decision D60).
 
 Each cluster that has ready endpoints for a name gets a rank (ranks.py). Only the clusters of the best rank
-get new connections, so a name never loses its last way. Our own endpoints always have the best rank. Within a
+get new connections, so a name never loses its last path. Our own endpoints always have the best rank. In one
 rank, draining may reduce a cluster's share. Among the endpoints that remain, ztunnel prefers the nearest.
 
 If the service has annotations that steer its calls, they decide among the clusters that remain (shares.py).
@@ -208,7 +208,7 @@ class Routing:
                     ports=ports.intersection(port.number for port in imported.service.ports),
                     near=imported.is_direct or not prefers_network,
                     behind_gateway=not imported.is_direct,
-                    undrained=imported.origin.share or WHOLE,  # a last way is used although it is drained
+                    undrained=imported.origin.share or WHOLE,  # a last path is used although it is drained
                     usual=usual,
                 )
 

@@ -24,7 +24,7 @@ _Sums = Iterable[tuple[tuple[str, int], int]]
 
 
 def rank_of(imported: Import) -> int | None:
-    """Return None if there is no way to the import."""
+    """Return None if there is no path to the import."""
     rank = _RANK_OF_HEALTH.get(imported.health)
     if rank is None or imported.origin.share:
         return rank

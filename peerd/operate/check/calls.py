@@ -46,7 +46,7 @@ def _finding(effect: str, cluster: str, gateway: str, reason: str, names: Sequen
     others = ", ".join(sorted({each for name in names for each in _called(name)}))
     return Finding(
         Level.ERROR if fails else Level.WARNING,
-        f"calls to {hosts} {'have no way that works' if fails else f'avoid {cluster}'}",
+        f"calls to {hosts} {'have no path that works' if fails else f'avoid {cluster}'}",
         f"Gateway/{gateway}" if gateway else f"Service/{names[0]['namespace']}/{names[0]['name']}",
         reason=f"{cluster} {_FAULTS[reason].text}",
         works="" if fails else f"the calls, which go to {others}",

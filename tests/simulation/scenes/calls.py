@@ -2,7 +2,7 @@
 
 from peerd.model.address import Workload
 from tests.simulation.call_checks import BACK_WITHIN, LEFT_WITHIN, PODS_LEFT_WITHIN
-from tests.simulation.guarantees import DEAD_WAYS, HEALTHY_WAYS, LAST_WAY, SHARES
+from tests.simulation.guarantees import DEAD_PATHS, HEALTHY_PATHS, LAST_PATH, SHARES
 from tests.simulation.scenarios import cut, mend, must, restart_without_disk, scenario, until, ztunnel
 from tests.simulation.share_checks import are_near, shares
 from tests.simulation.truth import GLOBAL, Steering
@@ -43,7 +43,7 @@ async def blocked_port(world):
     for fault in ("vanish", "refuse", "vanish", "refuse"):
         world.fabric.blocked["north"] = fault
         await world.pass_time(LEFT_WITHIN[fault])
-        await stays(world, {"west"}, 10.3, DEAD_WAYS)
+        await stays(world, {"west"}, 10.3, DEAD_PATHS)
         del world.fabric.blocked["north"]
         await until(world, lambda: called(world) == BOTH, BACK_WITHIN, "north gets calls again")
 
@@ -53,7 +53,7 @@ async def all_blocked(world):
     await serve_elsewhere(world)
     world.fabric.blocked |= {"west": "refuse", "north": "vanish"}
     await world.pass_time(6)
-    await stays(world, BOTH, 20, LAST_WAY)
+    await stays(world, BOTH, 20, LAST_PATH)
     world.fabric.blocked.clear()
 
 
@@ -61,7 +61,7 @@ async def all_blocked(world):
 async def control_plane_away(world):
     await serve_elsewhere(world)
     await world.replicas["north"].stop()
-    await stays(world, BOTH, 120, HEALTHY_WAYS)
+    await stays(world, BOTH, 120, HEALTHY_PATHS)
     await world.replicas["north"].start()
 
 
@@ -71,16 +71,16 @@ async def flapping(world):
     for _ in range(8):
         world.fabric.blocked["north"] = "refuse"
         await world.pass_time(2)
-        await stays(world, {"west"}, 2, DEAD_WAYS)
+        await stays(world, {"west"}, 2, DEAD_PATHS)
         del world.fabric.blocked["north"]
-        await stays(world, {"west"}, 12, DEAD_WAYS)
+        await stays(world, {"west"}, 12, DEAD_PATHS)
 
 
 @scenario("1 % loss and 200 ms delay", "no cluster is dropped in ten minutes", **THREE)
 async def lossy(world):
     await serve_elsewhere(world)
     world.fabric.lossy["north"] = 0.2, 0.01
-    await stays(world, BOTH, 600, HEALTHY_WAYS)
+    await stays(world, BOTH, 600, HEALTHY_PATHS)
 
 
 @scenario("peerd restarts as a cluster dies", "a ztunnel that resumes does not keep the dead ways", **THREE)
@@ -94,7 +94,7 @@ async def restart_at_the_fault(world):
     await world.pass_time(6)
     world.loop.resume(client.process)
     await world.pass_time(5)
-    await stays(world, {"west"}, 10, DEAD_WAYS)
+    await stays(world, {"west"}, 10, DEAD_PATHS)
     mend(world, "east", "north")
 
 
@@ -103,7 +103,7 @@ async def lost_pod(world):
     await serve_elsewhere(world)
     await world.replicas["north"].stop()
     await restart_without_disk(world.replicas["east"])
-    await stays(world, BOTH, 60, HEALTHY_WAYS)
+    await stays(world, BOTH, 60, HEALTHY_PATHS)
     await world.replicas["north"].start()
 
 
@@ -115,10 +115,10 @@ async def flat(world):
         world.reroute(name)
     await serve_elsewhere(world)
     await world.replicas["north"].stop()
-    await stays(world, BOTH, 60, HEALTHY_WAYS)
+    await stays(world, BOTH, 60, HEALTHY_PATHS)
     world.fabric.blocked["north"] = "vanish"
     await world.pass_time(PODS_LEFT_WITHIN / 2)
-    await stays(world, {"west"}, 20, DEAD_WAYS)
+    await stays(world, {"west"}, 20, DEAD_PATHS)
     del world.fabric.blocked["north"]
     await until(world, lambda: called(world) == BOTH, BACK_WITHIN, "north gets calls again")
     await world.replicas["north"].start()

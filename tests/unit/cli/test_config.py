@@ -35,6 +35,8 @@ def test_flag_wins_over_environment_file_and_default(base, tmp_path):
     ("text", "field", "value"),
     [
         ("peering: off", "peering", False),
+        ("probe-failover: off", "follows_probes", False),
+        ("steering: off", "follows_probes", False),
         ("peering: 'on'", "peering", True),
         ("token-audiences: [a, b]", "token_audiences", ("a", "b")),
         ("token-audiences: a, b", "token_audiences", ("a", "b")),

@@ -98,7 +98,7 @@ class Mesh:
 
 
 @pytest.mark.parametrize("flat", [False, True])
-def test_calls_go_to_the_healthiest_clusters_and_a_name_keeps_its_last_way(flat):
+def test_calls_go_to_the_healthiest_clusters_and_a_name_keeps_its_last_path(flat):
     mesh = Mesh(flat=flat)
     for west, north, expected in (
         (GOOD, FAILING, {"west": 1}),
@@ -189,7 +189,7 @@ def test_a_new_peerd_starts_from_the_status_of_the_link():
 
 
 def test_without_steering_only_staleness_moves_calls():
-    mesh = Mesh(steering=False)
+    mesh = Mesh(probe_failover=False)
     mesh.probed("north", FAILING)
     assert mesh.shares() == HALVES
     mesh.east.pull("north", mesh.peers["north"], Freshness.STALE)
@@ -198,7 +198,7 @@ def test_without_steering_only_staleness_moves_calls():
     assert mesh.shares() == HALVES
 
 
-def test_each_name_of_a_service_keeps_its_own_last_way():
+def test_each_name_of_a_service_keeps_its_own_last_path():
     """Only north may serve the ordinary name, so that name stays with north."""
     takeover = {"istio.io/global": "true"}
     mesh = Mesh(objects=lambda name: reviews(name, takeover if name == "north" else GLOBAL))

@@ -107,7 +107,9 @@ def test_the_share_of_a_dead_cluster_goes_to_the_others_and_then_to_those_withou
 @NETWORKS
 @pytest.mark.parametrize("probes", [True, False])
 def test_a_cluster_that_does_not_let_us_import_loses_its_share(flat, probes):
-    mesh = Mesh([*reviews("east"), steered(weights="east=20,west=50,north=30")], flat=flat, steering=probes)
+    mesh = Mesh(
+        [*reviews("east"), steered(weights="east=20,west=50,north=30")], flat=flat, probe_failover=probes
+    )
     for name in () if probes else ADDRESSES:
         mesh.results(name, None)
     key = ObjectKey("istio-system", "west")

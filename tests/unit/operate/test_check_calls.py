@@ -41,7 +41,7 @@ def test_moved_calls_are_a_warning_even_if_only_one_replica_moves_them():
 def test_names_without_another_way_are_an_error():
     _, finding = one(lines([name(f"s{number}", Effect.FAILING, north(100)) for number in range(7)]))
     assert (finding.level, finding.object) == (Level.ERROR, "Gateway/istio-system/north")
-    assert finding.text.endswith("s4.shop.mesh.internal and 2 more have no way that works")
+    assert finding.text.endswith("s4.shop.mesh.internal and 2 more have no path that works")
     assert len(finding.details) == 7
 
 

@@ -97,7 +97,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Calls to the peer of Gateway {{ $labels.gateway }} have no other way
+          summary: Calls to the peer of Gateway {{ $labels.gateway }} have no other path
           description: >-
             The peer of Gateway {{ $labels.gateway }} cannot be reached, and no working cluster serves {{ $value }} of its
             global names. `peerd multicluster check` lists them.

@@ -6,14 +6,14 @@ from collections import defaultdict
 
 import pytest
 
-from peerd.gateway.peer_probe import ProbeError
-from peerd.gateway.prober import Prober
 from peerd.limits import PROBED_ADDRESSES, PROBES, hits
 from peerd.model.address import GatewayAddress, NetworkAddress, Workload, WorkloadStatus, parse_ip
 from peerd.model.federation import Answers, NetworkGateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Health, ProbedAddress
 from peerd.peering.targets import resolver_of_announced
+from peerd.probes.handshakes import ProbeError
+from peerd.probes.prober import Prober
 from peerd.publish.gateway_conditions import Path
 from tests.simulation.loop import SimClock, run
 
@@ -24,7 +24,7 @@ A, B = "192.0.2.1", "192.0.2.2"
 VANISH, REFUSE = "vanish", "connection refused"
 
 
-def way(value=A, *, account="eastwest", name="west", domain="", announced=False, spare=False):
+def path(value=A, *, account="eastwest", name="west", domain="", announced=False, spare=False):
     gateway = NetworkGateway(
         network="west-net",
         address=GatewayAddress(NetworkAddress("west-net", b"\xc0\x00\x02\x01"), 15008),
@@ -61,9 +61,9 @@ class Rig:
 
     async def handshake(self, host, port):
         self.handshakes += 1
-        return await self.knock(host, port)
+        return await self.partial_handshake(host, port)
 
-    async def knock(self, host, _port):
+    async def partial_handshake(self, host, _port):
         self.asked.append(host)
         answer = self.answers.get(host, (IDENTITY,))
         await asyncio.sleep(100 if answer == VANISH else 0.01)
@@ -71,8 +71,8 @@ class Rig:
             raise ProbeError(answer)
         return answer
 
-    async def watch(self, *ways):
-        self.prober.gateways(ways)
+    async def watch(self, *paths):
+        self.prober.gateways(paths)
         await asyncio.sleep(1)
 
     async def seconds_until(self, holds):
@@ -132,7 +132,7 @@ def rig():
 @with_rig
 async def test_a_gateway_with_the_expected_identity_counts_as_reached(rig):
     assert rig.path is Path.UNKNOWN
-    rig.prober.gateways([way()])
+    rig.prober.gateways([path()])
     assert rig.path is Path.PROBING
     await asyncio.sleep(1)
     assert rig.results.gateway_facts().message == f"{A}:15008 answers as {IDENTITY}"
@@ -140,7 +140,7 @@ async def test_a_gateway_with_the_expected_identity_counts_as_reached(rig):
     await asyncio.sleep(100)
     assert len(rig.asked) == pytest.approx(101, abs=1)
     assert rig.changed == []
-    await rig.watch((way()[0], None))
+    await rig.watch((path()[0], None))
     rig.asked.clear()
     await asyncio.sleep(10)
     assert (rig.path, rig.asked) == (Path.UNKNOWN, [])
@@ -149,19 +149,19 @@ async def test_a_gateway_with_the_expected_identity_counts_as_reached(rig):
 @with_rig
 async def test_another_identity_is_not_reached(rig):
     """ztunnels would refuse the gateway, too."""
-    await rig.watch(way(domain="west.local", account="gw"))
+    await rig.watch(path(domain="west.local", account="gw"))
     expected = "spiffe://west.local/ns/istio-eastwest/sa/gw"
     assert (
         rig.results.gateway_facts().message == f"{A}:15008: its certificate names {IDENTITY}, not {expected}"
     )
-    await rig.watch(way())
+    await rig.watch(path())
     assert rig.path is Path.REACHED
 
 
 @pytest.mark.parametrize(("fault", "seconds"), [(REFUSE, 0.3), (VANISH, 1.9)])
 @with_rig
 async def test_a_short_fault_does_not_count(rig, fault, seconds):
-    await rig.watch(way())
+    await rig.watch(path())
     rig.changed.clear()
     for _ in range(20):
         rig.answers[A] = fault
@@ -173,7 +173,7 @@ async def test_a_short_fault_does_not_count(rig, fault, seconds):
 
 @with_rig
 async def test_each_relapse_takes_longer_to_forgive_but_never_a_minute(rig):
-    await rig.watch(way())
+    await rig.watch(path())
     waits = []
     for calm in (0, 0, 0, 0, 400):
         await asyncio.sleep(calm)
@@ -188,7 +188,7 @@ async def test_each_relapse_takes_longer_to_forgive_but_never_a_minute(rig):
 @with_rig
 async def test_a_gateway_that_starts_late_counts_at_its_first_answer(rig):
     rig.answers[A] = REFUSE
-    await rig.watch(way())
+    await rig.watch(path())
     assert rig.path is Path.UNREACHABLE
     del rig.answers[A]
     assert await rig.seconds_until(lambda: rig.path is Path.REACHED) < 1.1
@@ -197,7 +197,7 @@ async def test_a_gateway_that_starts_late_counts_at_its_first_answer(rig):
 @with_rig
 async def test_each_address_of_a_host_name_is_probed(rig):
     rig.names["gw.example.org"] = [A, B]
-    await rig.watch(way("gw.example.org"))
+    await rig.watch(path("gw.example.org"))
     whole, part = (ProbedAddress("gw.example.org:15008", Health.GOOD, ips) for ips in ((), (A,)))
     assert rig.results.probed().addresses == (whole,)
     rig.answers[B] = VANISH
@@ -212,7 +212,7 @@ async def test_each_address_of_a_host_name_is_probed(rig):
 
 @with_rig
 async def test_an_address_is_silent_if_another_one_answers_between_its_failures(rig):
-    await rig.watch(way(), way(B, announced=True, spare=True))
+    await rig.watch(path(), path(B, announced=True, spare=True))
     old, new = (A, 15008), (B, 15008)
     assert rig.results.answers() == Answers((old, new), ())
     rig.answers[A] = REFUSE
@@ -226,9 +226,9 @@ async def test_an_address_is_silent_if_another_one_answers_between_its_failures(
 @with_rig
 async def test_a_gateway_that_is_away_as_a_whole_makes_no_address_silent(rig, fault):
     """The addresses seem to fail and recover at different times, because they are probed one by one."""
-    await rig.watch(way())
+    await rig.watch(path())
     await asyncio.sleep(0.4)
-    await rig.watch(way(B, announced=True, spare=True))
+    await rig.watch(path(B, announced=True, spare=True))
     before = rig.results.answers()
     for away in (7, 12, 19, 26, 33):
         for answers, steps in ((dict.fromkeys((A, B), fault), away), ({}, 110)):
@@ -245,7 +245,7 @@ async def test_a_gateway_that_is_away_as_a_whole_makes_no_address_silent(rig, fa
 @with_rig
 async def test_a_peer_cannot_make_us_probe_our_own_addresses(rig, value, resolved):
     rig.names["gw.example.org"] = [resolved]
-    await rig.watch(way(value, announced=True))
+    await rig.watch(path(value, announced=True))
     rig.prober.pods(
         [(WEST, "p", Workload(uid="p", name="p", namespace="shop", addresses=(parse_ip(resolved),)))]
     )
@@ -253,14 +253,14 @@ async def test_a_peer_cannot_make_us_probe_our_own_addresses(rig, value, resolve
     assert rig.asked == []
     assert rig.path is Path.UNREACHABLE
     assert "belongs to a Pod here" in rig.results.gateway_facts().message
-    await rig.watch(way("10.0.0.1"))
+    await rig.watch(path("10.0.0.1"))
     assert set(rig.asked) == {"10.0.0.1"}
 
 
 @with_rig
 async def test_of_two_thousand_peers_a_dead_one_is_found_within_thirty_seconds(rig):
     before = hits(PROBES), hits(PROBED_ADDRESSES)
-    await rig.watch(way(), *(way(B, name=f"g{number}") for number in range(1999)))
+    await rig.watch(path(), *(path(B, name=f"g{number}") for number in range(1999)))
     assert rig.path is Path.REACHED
     rig.answers[A] = VANISH  # just after its turn
     assert await rig.seconds_until(lambda: rig.path is Path.UNREACHABLE) < 29
@@ -271,8 +271,8 @@ async def test_of_two_thousand_peers_a_dead_one_is_found_within_thirty_seconds(r
 
 
 @with_rig
-async def test_among_many_peers_a_knock_does_not_hide_a_wrong_identity(rig):
-    await rig.watch(way(), *(way(B, name=f"g{number}") for number in range(39)))
+async def test_among_many_peers_a_partial_handshake_does_not_hide_a_wrong_identity(rig):
+    await rig.watch(path(), *(path(B, name=f"g{number}") for number in range(39)))
     await asyncio.sleep(10)
     rig.answers[A] = ("spiffe://cluster.local/ns/x/sa/y",)
     assert await rig.seconds_until(lambda: rig.path is Path.UNREACHABLE) < 20

@@ -12,8 +12,6 @@ from typing import Any
 import structlog
 
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.gateway.peer_probe import Probe, check, find_failure
-from peerd.gateway.probe_results import Address, Checks, LinkResults
 from peerd.limits import PEER_ADDRESSES, PROBED_ADDRESSES, PROBES, hit
 from peerd.model.address import Workload, WorkloadStatus, ip_text, parse_ip
 from peerd.model.clock import Clock
@@ -24,15 +22,17 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.retry import TokenBucket
 from peerd.model.routing import Health
 from peerd.peering.targets import Resolve
+from peerd.probes.handshakes import Probe, check, find_failure
+from peerd.probes.results import Address, Checks, LinkResults
 
 log = structlog.get_logger("peerd.probe")
 
 GATEWAY_SECONDS = 1.0
 POD_SECONDS = 3.0  # longer, because these probes reach users' Pods
 LOOKUP_SECONDS = 5.0
-_BESIDE_KNOCKS = PROBES.value / 2  # handshakes a second; the knocks get the other half of the CPU time
+_WHOLE_RATE = PROBES.value / 2  # handshakes a second; partial ones get the other half of the CPU time
 
-_Attempt = Callable[..., Coroutine[Any, Any, str]]  # takes `knock`; returns why it failed
+_Attempt = Callable[..., Coroutine[Any, Any, str]]  # takes `in_part`; returns why it failed
 
 
 class _Pods:
@@ -92,7 +92,7 @@ class Prober:
         self._group: asyncio.TaskGroup | None = None
         self._waiting: dict[object, Callable[[], Coroutine[Any, Any, None]]] = {}  # until `run` starts
         self._tasks: dict[object, asyncio.Task[None]] = {}  # by the Address or the Checks that a task fills
-        self._handshakes = TokenBucket(_BESIDE_KNOCKS, PROBES.value, clock.monotonic())
+        self._handshakes = TokenBucket(_WHOLE_RATE, PROBES.value, clock.monotonic())
         self._paths: Counter[float] = Counter()  # how many are checked, by the seconds between two checks
         self._next_turn = {"probe": 0.0, "lookup": 0.0}
 
@@ -194,8 +194,8 @@ class Prober:
         link, checks, port = self._links[key], address.records[ip], address.gateway.address.hbone_mtls_port
         identity = str(address.gateway.identity)
 
-        async def attempt(*, knock: bool) -> str:
-            return await find_failure(self._probe, ip, port, None if knock else identity)
+        async def attempt(*, in_part: bool) -> str:
+            return await find_failure(self._probe, ip, port, None if in_part else identity)
 
         def note(failure: str, began: float) -> None:
             before = checks.health, checks.failure, address.replaced
@@ -206,7 +206,7 @@ class Prober:
         await self._repeat(attempt, checks, note, GATEWAY_SECONDS)
 
     async def _check_pods(self, key: ObjectKey, pods: _Pods, checks: Checks) -> None:
-        async def attempt(*, knock: bool) -> str:
+        async def attempt(*, in_part: bool) -> str:
             if not pods.by_namespace:
                 return "it has no ready Pod"
             uid, pod = pods.take()
@@ -216,7 +216,7 @@ class Prober:
                 await self._resolve_announced(ip)
             except OSError as error:
                 return str(error)
-            failure = await find_failure(self._probe, ip, HBONE_PORT, None if knock else identity)
+            failure = await find_failure(self._probe, ip, HBONE_PORT, None if in_part else identity)
             if not failure:
                 pods.answering = uid
             return failure
@@ -234,7 +234,7 @@ class Prober:
     ) -> None:
         """Check one path every *seconds*. *note* receives why a check failed, and when it began.
 
-        With many paths, whole TLS handshakes cost too much, so most checks only begin one (`Probe.knock`).
+        With many paths, whole TLS handshakes cost too much, so most checks only begin one.
         That does not check the identity. So a new or failed path counts as good only after a whole handshake.
         """
         self._paths[seconds] += 1
@@ -243,14 +243,14 @@ class Prober:
             while True:
                 began = await self._turn("probe")
                 patiently, paths = checks.health in {None, Health.GOOD}, self._paths[seconds]
-                knock = paths > PROBES.value * seconds
-                failure = await check(partial(attempt, knock=knock), patiently=patiently)
+                in_part = paths > PROBES.value * seconds
+                failure = await check(partial(attempt, in_part=in_part), patiently=patiently)
                 # Routine handshakes take half of their rate. The rest is for paths that come back.
-                is_due = not checks.answers or began - proven_at > 2 * paths / _BESIDE_KNOCKS
-                if knock and not failure and is_due and self._may_shake_hands():
-                    knock, proven_at = False, began
-                    failure = await check(partial(attempt, knock=False), patiently=patiently)
-                if failure or checks.answers or not knock:
+                is_due = not checks.answers or began - proven_at > 2 * paths / _WHOLE_RATE
+                if in_part and not failure and is_due and self._may_shake_hands():
+                    in_part, proven_at = False, began
+                    failure = await check(partial(attempt, in_part=False), patiently=patiently)
+                if failure or checks.answers or not in_part:
                     note(failure, began)
                 await asyncio.sleep(began + seconds - self._clock.monotonic())
         finally:

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from peerd.gateway.peer_probe import ProbeError, TlsProbe, check, find_failure
+from peerd.probes.handshakes import ProbeError, TlsProbe, check, find_failure
 from peerd.transport.tls import FixedTls, server_context
 from tests.support.builders.mesh_certs import Authority
 
@@ -44,7 +44,7 @@ async def test_a_handshake_shows_the_servers_identity(gateway, mesh):
     assert refusals == []
 
 
-async def test_a_tls_server_answers_the_same_knock_twice(gateway, mesh):
+async def test_a_tls_server_answers_the_same_partial_handshake_twice(gateway, mesh):
     port, probe = await gateway(mesh, []), TlsProbe(FixedTls(mesh.leaf()))
     assert [await find_failure(probe, "127.0.0.1", port, None) for _ in range(2)] == ["", ""]
 

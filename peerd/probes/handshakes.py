@@ -36,7 +36,7 @@ class Probe(Protocol):
     async def handshake(self, ip: str, port: int) -> tuple[str, ...]:
         """Return the URI SANs of the server."""
 
-    async def knock(self, ip: str, port: int) -> None:
+    async def partial_handshake(self, ip: str, port: int) -> None:
         """Begin a handshake, and hang up at the first byte of the answer. That saves all cryptography."""
 
 
@@ -56,7 +56,7 @@ class TlsProbe:
         except (DialError, TlsError) as error:
             raise ProbeError(str(error)) from error
 
-    async def knock(self, ip: str, port: int) -> None:
+    async def partial_handshake(self, ip: str, port: int) -> None:
         loop = asyncio.get_running_loop()
         try:
             with socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET) as connection:
@@ -79,10 +79,10 @@ def _client_hello(source: TlsSource) -> bytes:
 
 
 async def find_failure(probe: Probe, ip: str, port: int, identity: str | None) -> str:
-    """Return why ztunnels could not use an address, or the empty string. Without *identity*, only knock."""
+    """Return why an address fails, or the empty string. Without *identity*, the handshake is partial."""
     try:
         if identity is None:
-            await probe.knock(ip, port)
+            await probe.partial_handshake(ip, port)
             return ""
         uris = await probe.handshake(ip, port)
     except Exception as error:  # noqa: BLE001 (whatever a far end sends, it must not stop peerd)
