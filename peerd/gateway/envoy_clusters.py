@@ -29,7 +29,7 @@ _COMMON = pb.Cluster(
     eds_cluster_config=pb.Cluster.EdsClusterConfig(eds_config=ADS),
     # The timeout is short, because a local Pod answers within milliseconds, and a retry must start before the
     # caller gives up.
-    connect_timeout=Duration(seconds=2),
+    connect_timeout=Duration(nanos=500_000_000),
     lb_policy=pb.Cluster.ROUND_ROBIN,
     circuit_breakers=pb.CircuitBreakers(
         thresholds=[
