@@ -1,7 +1,8 @@
 """Loads the samples that released commits wrote, and runs a peerd on them.
 
 The files beside this one come from commit 2cf9844, and those in a folder with a commit's name come from that
-commit. Never edit a sample, and never write it again with newer code.
+commit. Never edit a sample, and never write it again with newer code. The `released.json` of 31d59e47 lists
+only what that commit added.
 """
 
 import asyncio
@@ -16,6 +17,7 @@ import msgspec
 from peerd.app.parts import Parts, SystemNetwork
 from peerd.app.peerd import Peerd
 from peerd.identity import local_tokens
+from peerd.inventories.choose import choose_inventories
 from peerd.model.address import ip_text
 from peerd.sources.directory import DirectorySource
 from tests.support.builders import manifests
@@ -24,9 +26,11 @@ from tests.support.rigs.ports import unused_ports
 
 HERE = Path(__file__).parent
 SECOND = HERE / "e8cff3d2"
+THIRD = HERE / "31d59e47"
 RELEASES = {
     "2cf9844": json.loads((HERE / "released.json").read_text()),
     "e8cff3d2": json.loads((SECOND / "released.json").read_text()),
+    "31d59e47": json.loads((THIRD / "released.json").read_text()),
 }
 
 
@@ -50,7 +54,7 @@ class _NoPeers(SystemNetwork):
 
 
 class Restored(Cluster):
-    """The cluster east on a copy of a released state directory. No peer is reachable."""
+    """The cluster east on a copy of a released state directory. No peer or inventory is reachable."""
 
     def __init__(self, sample, root, certificates, **settings):
         super().__init__("east", root, certificates, unused_ports(1)[0])
@@ -62,10 +66,15 @@ class Restored(Cluster):
         for file in sample.iterdir():
             if file.is_file() and not file.suffix:
                 shutil.copy(file, self.state)
+        if (sample / "inventories").exists():
+            away = f"http://127.0.0.1:{unused_ports(1)[0]}/"
+            (root / "inventories").write_text(f"vms: {{source: '{away}', namespaces: {{shop: [legacy]}}}}")
+            self._settings["inventories"] = str(root / "inventories")
 
     async def start(self):
         config = msgspec.structs.replace(self.config(), steering=True, **self._settings)
-        self.peerd = Peerd(config, Parts(DirectorySource(self.manifests), network=_NoPeers()))
+        source, inventories = DirectorySource(self.manifests), choose_inventories(config)
+        self.peerd = Peerd(config, Parts(source, network=_NoPeers(), inventories=inventories))
         self.bound = await self.peerd.start()
         async with asyncio.timeout(PATIENCE):
             await self.peerd.ready()

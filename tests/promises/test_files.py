@@ -1,4 +1,4 @@
-"""The files that operators keep still work: cards, install descriptions and the folders of machines."""
+"""The files that operators keep still work: cards, install descriptions, inventories and machine folders."""
 
 import asyncio
 import json
@@ -9,40 +9,52 @@ from urllib.parse import unquote
 
 import msgspec
 import pytest
+import yaml
 
 from peerd.identity import local_tokens
+from peerd.inventories.settings import read_inventories
 from peerd.operate.card import read_card, write_card
 from peerd.operate.install.description import read_description
 from peerd.operate.install.releases import releases
 from peerd.operate.machines.folder import read_owner
 from peerd.operate.machines.objects import read_machine
-from tests.promises.samples import SECOND, contains
+from tests.promises.samples import SECOND, THIRD, contains
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
 
-RELEASES = json.loads((SECOND / "description-releases.json").read_text())
 MACHINE = json.loads((SECOND / "machine-objects.json").read_text())
 
 
-@pytest.mark.parametrize("name", ["card.yaml", "card.json"])
-def test_a_released_card_is_read_completely(name):
-    card, warnings = read_card(name, (SECOND / name).read_bytes())
+def samples(pattern):
+    files = sorted([*SECOND.glob(pattern), *THIRD.glob(pattern)])
+    return pytest.mark.parametrize("file", files, ids=lambda file: f"{file.parent.name}/{file.name}")
+
+
+@samples("card.*")
+def test_a_released_card_is_read_completely(file):
+    card, warnings = read_card(file.name, file.read_bytes())
     assert warnings == ()
-    assert contains(write_card(card), json.loads((SECOND / "card.json").read_text()))
+    assert contains(write_card(card), json.loads(file.with_name("card.json").read_text()))
 
 
-@pytest.mark.parametrize("name", RELEASES)
-def test_a_released_description_installs_the_same_releases_with_the_same_values(name):
-    description, _ = read_description((SECOND / name).read_bytes())
+@samples("inventories.yaml")
+def test_a_released_inventory_file_is_read_completely(file):
+    now = msgspec.to_builtins(read_inventories(file, "istio-system"))
+    assert contains(now, yaml.safe_load(file.read_text()))
+
+
+@samples("description*.yaml")
+def test_a_released_description_installs_the_same_releases_with_the_same_values(file):
+    description, _ = read_description(file.read_bytes())
     now = {each.name: msgspec.to_builtins(each) for each in releases(description)}
     # The same charts in new default places: Istio has moved its own, and ours come with the package.
     earlier = {
         "https://blob.istio.io/istio-release/charts": "https://istio-release.storage.googleapis.com/charts",
         "": "manifests/charts",
     }
-    for release in now.values():
+    for release in now.values() if file.parent == SECOND else ():
         release["charts"] = earlier.get(release["charts"], release["charts"])
-    assert contains(now, RELEASES[name])
+    assert contains(now, json.loads(file.with_name("description-releases.json").read_text())[file.name])
 
 
 def test_a_released_machine_is_recognised():

@@ -13,14 +13,18 @@ import yaml
 
 from peerd.api.peering.v1 import peering_pb2
 from peerd.cli.main import main
+from peerd.explain import report as explain_report
 from peerd.model.config import SETTINGS
 from peerd.model.traffic import Pair
 from peerd.observe.flows import traffic_page
 from peerd.observe.traffic import Traffic
 from peerd.operate.check import catalogue, report
+from peerd.operate.connectivity import report as call_report
 from tests.promises.samples import RELEASES, paths, promised
 from tests.support.builders import checked_facts as facts
+from tests.support.builders import kube_objects as objects
 from tests.support.builders.page_facts import HEALTHY
+from tests.support.rigs.explained import Mesh
 
 ROOT = Path(__file__).parents[2]
 CHARTS = ROOT / "manifests" / "charts"
@@ -103,6 +107,24 @@ def test_the_traffic_page_keeps_its_fields():
     assert set(promised("traffic")) <= set(paths(traffic_page(HEALTHY, traffic)))
 
 
+def explained():
+    shared = [
+        objects.service("web", {"solo.io/service-scope": "global"}),
+        objects.pod("a", "web", "10.1.0.1"),
+    ]
+    mesh = Mesh(east=[objects.pod("client", "client", "10.0.0.1")], west=shared)
+    return [explain_report.tree(mesh.explain(f"web.shop.mesh.internal:{port}")) for port in (80, 81)]
+
+
+def called():
+    return call_report.tree(call_report.Report("test", {("east", "west"): {}}, [("west", "east")]))
+
+
+@pytest.mark.parametrize(("kind", "output"), [("explain_json", explained), ("test_json", called)])
+def test_commands_keep_their_json(kind, output):
+    assert set(promised(kind)) <= set(paths(output()))
+
+
 def test_fields_of_the_peering_protocol_keep_their_numbers_and_types():
     for name, released in entries("peering_fields"):
         message, _, field_name = name.partition(".")
@@ -111,7 +133,7 @@ def test_fields_of_the_peering_protocol_keep_their_numbers_and_types():
 
 
 def test_make_targets_stay():
-    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
+    targets = set(re.findall(r"^([a-z0-9-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     assert set(promised("make_targets")) <= targets
 
 
@@ -134,6 +156,6 @@ def test_conditions_reasons_and_events_keep_their_names(name, strings):
     assert re.search(rf"\b{re.escape(name.rpartition('/')[2])}\b", strings)
 
 
-@pytest.mark.parametrize("name", promised("log_events") + promised("variables"))
-def test_documented_log_events_and_other_variables_keep_their_names(name, strings):
+@pytest.mark.parametrize("name", promised("log_events") + promised("variables") + promised("other_names"))
+def test_documented_log_events_variables_and_figures_keep_their_names(name, strings):
     assert f'"{name}"' in strings

@@ -6,21 +6,28 @@ import shutil
 
 import msgspec
 import pytest
+from google.protobuf.json_format import MessageToDict
 
+from peerd.api.peering.v1 import peering_pb2
 from peerd.gateway.manifests import workloads
 from peerd.identity.holders import Holders, Longest
 from peerd.identity.long_lived import InCluster
 from peerd.kube.client import KubeClient
 from peerd.model.federation import DataPlaneAddress, GatewayRecord
 from peerd.model.kube import kinds
+from peerd.model.resource import FEDERATED_SERVICE
 from peerd.peering.core.messages import parse_hello
+from peerd.peering.core.resources import decode_federated_service, service_payload
+from peerd.peering.core.snapshot import decode_snapshot
 from peerd.peering.persistence import ImportJournal
+from peerd.publish.snapshot_stores import InConfigMap
 from peerd.sources.decode import decode_tree
 from tests.promises.samples import (
     HERE,
     RELEASES,
     SECOND,
     SETTINGS,
+    THIRD,
     Restored,
     contains,
     debug,
@@ -36,9 +43,15 @@ from tests.support.rigs.derived import derive
 from tests.support.rigs.gateway_objects import INSTALLATION
 from tests.support.rigs.peerds import PATIENCE
 
-STATES = {"2cf9844": (HERE / "state-1", {}), "e8cff3d2": (SECOND / "state", SETTINGS)}
+STATES = {
+    "2cf9844": (HERE / "state-1", {}),
+    "e8cff3d2": (SECOND / "state", SETTINGS),
+    "31d59e47": (THIRD / "state", {"share_view": "on", "count_traffic": "off"}),
+}
 GENERATED = json.loads((SECOND / "generated.json").read_text())
 EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
+THIRD_GENERATED = json.loads((THIRD / "generated.json").read_text())
+THIRD_EXPECTED = json.loads((THIRD / "state" / "expected.json").read_text())
 LONGEST = Longest(seconds=90 * 24 * 3600, until=4_102_444_800)
 
 
@@ -80,12 +93,41 @@ async def test_a_state_directory_with_an_automatic_link_is_read_completely(east)
     assert east.peerd.gateways.revocations.serials == ("1234", "abcdef")
 
 
-def test_stored_imports_keep_every_resource_and_the_history_of_the_gateway(tmp_path):
-    journal = ImportJournal(tmp_path / shutil.copy(SECOND / "state" / "imports", tmp_path))
+@pytest.mark.parametrize("place", ["state directory", "snapshot"])
+async def test_imports_inventories_and_trusted_domains_are_restored(place, tmp_path, certificates):
+    """The imports have names for one Pod and for one cluster. The service legacy is from an inventory."""
+    east = Restored(THIRD / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))
+    if place == "snapshot":
+        (east.state / "imports").unlink()
+        shutil.copy(THIRD / "snapshot", tmp_path)
+    await east.start()
+    try:
+        assert served(await east.ztunnel()) == THIRD_EXPECTED["served"]
+        assert contains((await debug(east, "overview"))["trustedDomains"], THIRD_EXPECTED["trusted"])
+    finally:
+        await east.close()
+
+
+async def test_the_config_map_of_imports_keeps_every_field_of_its_services():
+    api = FakeObjects()
+    api.put("configmaps", THIRD_GENERATED["snapshot"])
+    (west,) = decode_snapshot(await InConfigMap(KubeClient(api), "istio-system").read() or b"").values()
+    assert contains(msgspec.to_builtins(west.origin), THIRD_EXPECTED["origin"])
+    payloads = [each.payload for each in west.stored(0).resources if each.type_url == FEDERATED_SERVICE]
+    assert len(payloads) == 3
+    for payload in payloads:
+        both = service_payload(decode_federated_service(payload)), payload
+        assert contains(*(MessageToDict(peering_pb2.FederatedService.FromString(each)) for each in both))
+
+
+@pytest.mark.parametrize(("folder", "expected"), [(SECOND, EXPECTED), (THIRD, THIRD_EXPECTED)])
+def test_stored_imports_keep_every_resource_and_the_history_of_the_gateway(folder, expected, tmp_path):
+    journal = ImportJournal(tmp_path / shutil.copy(folder / "state" / "imports", tmp_path))
     (west,) = journal.load()
     journal.close()
-    assert sorted(f"{each.type_url} {each.name}" for each in west.resources) == EXPECTED["resources"]
-    assert contains(msgspec.to_builtins(west.history), EXPECTED["history"])
+    assert sorted(f"{each.type_url} {each.name}" for each in west.resources) == expected["resources"]
+    assert contains(msgspec.to_builtins(west.history), expected["history"])
+    assert contains(msgspec.to_builtins(west.origin), expected.get("origin"))
 
 
 @pytest.mark.parametrize("release", RELEASES)
@@ -125,7 +167,7 @@ def test_the_introduction_of_a_released_member_is_understood():
 
 
 @pytest.mark.parametrize(
-    "objects", [json.loads((HERE / "generated-1.json").read_text()), GENERATED["entries"]], ids=RELEASES
+    "objects", [json.loads((HERE / "generated-1.json").read_text()), GENERATED["entries"]]
 )
 async def test_released_generated_objects_are_recognised(objects):
     api = FakeObjects()
@@ -142,6 +184,21 @@ async def test_released_generated_objects_are_recognised(objects):
     successor.kept.start(NOBODY)
     await successor.settle()
     assert successor.names() == []
+
+
+async def test_generated_objects_for_one_pod_and_one_cluster_are_recognised():
+    api = FakeObjects()
+    for each in THIRD_GENERATED["entries"]:
+        api.put(each["plural"], each["object"])
+    process = Process(api)
+    process.kept.start(NOBODY)
+    await process.settle(5)
+    assert process.names() == []
+
+
+def test_a_pending_automatic_link_stays_pending():
+    (west,) = derive(json.dumps(THIRD_GENERATED["link"])).peers.values()
+    assert (west.cluster, west.automatic, west.pending) == ("west", True, True)
 
 
 def test_a_generated_link_keeps_its_owner_its_pin_and_its_record_of_addresses():
