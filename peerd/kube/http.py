@@ -3,6 +3,7 @@
 import asyncio
 import io
 import os
+import socket
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
@@ -24,6 +25,11 @@ from peerd.model.json_depth import shallow
 
 _RELOAD_SECONDS = 1.0  # the shortest time between two reads of the credentials
 _CONNECT_SECONDS = 10.0
+# The kernel ends a connection whose far end has not answered for 20 s. Not every system has each option.
+_TCP_OPTIONS = {"TCP_KEEPIDLE": 8, "TCP_KEEPINTVL": 3, "TCP_KEEPCNT": 4, "TCP_USER_TIMEOUT": 20_000}
+# A watch is replaced at least 5 s after its server fell silent. Unused connections to that server must be
+# gone by then, or the next request would hang too.
+_UNUSED_SECONDS = 4.0
 _PIECE_BYTES = 64 << 10  # reading a stream in larger pieces doubles the page faults of a start
 _PODS = "/api/v1/pods"
 _HEADERS = {
@@ -109,7 +115,7 @@ class Credentials:
         """Open a WebSocket with the subprotocol *protocol*; raises ApiUnreachableError."""
         session, options = await self._prepare({"params": query})
         try:
-            socket: aiohttp.ClientWebSocketResponse = await session.ws_connect(
+            opened: aiohttp.ClientWebSocketResponse = await session.ws_connect(
                 self.host + path, protocols=(protocol,), **options
             )
         except aiohttp.WSServerHandshakeError as error:
@@ -119,7 +125,7 @@ class Credentials:
             raise ApiUnreachableError(f"{path}: {reason}") from error
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             raise ApiUnreachableError(f"{self.host}: {str(error) or type(error).__name__}") from error
-        return socket
+        return opened
 
     async def _prepare(self, options: dict[str, Any]) -> tuple[aiohttp.ClientSession, dict[str, Any]]:
         session = self._session
@@ -153,7 +159,7 @@ class _Connector(aiohttp.TCPConnector):
     """
 
     def __init__(self, tls: ssl.SSLContext) -> None:
-        super().__init__(limit=0, ssl=tls)
+        super().__init__(limit=0, ssl=tls, keepalive_timeout=_UNUSED_SECONDS, socket_factory=_open_socket)
         self._opened: WeakKeyDictionary[asyncio.Protocol, asyncio.Transport] = WeakKeyDictionary()
 
     async def connect(self, *arguments: Any, **options: Any) -> Connection:
@@ -167,6 +173,15 @@ class _Connector(aiohttp.TCPConnector):
             with suppress(AttributeError):  # asyncio raises it if the transport was closed twice
                 transport.abort()
         await super().close(abort_ssl=abort_ssl)
+
+
+def _open_socket(address: aiohttp.AddrInfoType) -> socket.socket:
+    opened = socket.socket(*address[:3])
+    opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, value in _TCP_OPTIONS.items():
+        with suppress(AttributeError, OSError):
+            opened.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+    return opened
 
 
 def _open_session(access: Access) -> aiohttp.ClientSession:

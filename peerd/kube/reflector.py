@@ -53,18 +53,22 @@ from peerd.transport.tasks import Slice
 
 RETRY_FIRST, RETRY_LONGEST = 0.25, 30.0
 """Seconds between two attempts to read from an API server: the first wait, and the longest."""
-WATCH_SECONDS = (300.0, 600.0)
-"""The server ends a watch after a random time in this range, so that not all watches restart at once."""
-SILENCE_SECONDS = 150.0
-"""A watch that delivers no event for this many seconds is replaced, because it may be dead.
+WATCH_SECONDS = (18.0, 23.0)
+"""The server ends a watch after a random time in this range, so that not all watches restart at once.
 
-Most servers send a bookmark each minute. Up to Kubernetes 1.30 they send no bookmarks for a kind whose
-objects do not change, so silence is not an error.
+That end proves that the server is alive. HTTP/1.1 has no pings, and a proxy answers TCP keepalives itself.
 """
+SILENCE_SECONDS = 28.0
+"""A watch that has neither delivered an event nor ended for this long is replaced, because it may be dead."""
+STREAM_SECONDS = 600
+"""Time limit for a watch that begins with a list of all objects."""
+RECHECK_SECONDS = 450.0
+"""How often to check the server's history while no watch breaks. The check reads from etcd."""
 PAGE_SECONDS = 60.0
 """Time limit for one page of a list."""
 ABSENT_SECONDS = (5.0, 10.0)
 """How often to look for the CustomResourceDefinition of an absent kind."""
+_TIMER_ERROR = 0.05  # seconds
 _CANNOT_STREAM = frozenset({400, 422})  # how servers refuse `sendInitialEvents`
 _PAGED_AFTER = 3
 """After this many failures in a row, use a paged list, because the stream may hold an unreadable event."""
@@ -300,16 +304,20 @@ class Reflector:
         query = {"fieldSelector": self._target.field_selector, "labelSelector": self._target.label_selector}
         return {name: selector for name, selector in query.items() if selector}
 
-    def _watch_query(self) -> dict[str, str]:
+    def _watch_query(self, seconds: int) -> dict[str, str]:
         return {
             **self._query(),
             "watch": "true",
             "allowWatchBookmarks": "true",
-            "timeoutSeconds": str(int(self._random.uniform(*WATCH_SECONDS))),
+            "timeoutSeconds": str(seconds),
         }
 
     def _stream_query(self) -> Mapping[str, str]:
-        return {**self._watch_query(), "sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan"}
+        return {
+            **self._watch_query(STREAM_SECONDS),
+            "sendInitialEvents": "true",
+            "resourceVersionMatch": "NotOlderThan",
+        }
 
     async def _continue_watch(self) -> None:
         """Watch from the last known version, if the server's history still contains it."""
@@ -324,7 +332,12 @@ class Reflector:
         else:
             if went_back:
                 raise ListAgainError("the API server went back to an older state, or serves another cluster")
-        await self._watch({**self._watch_query(), "resourceVersion": self._known.version})
+        loop = asyncio.get_running_loop()
+        recheck_at = loop.time() + RECHECK_SECONDS
+        while loop.time() < recheck_at:
+            query = self._watch_query(int(self._random.uniform(*WATCH_SECONDS)))
+            if not await self._watch({**query, "resourceVersion": self._known.version}):
+                return
 
     async def _went_back(self) -> bool:
         """Return whether the server's version of this kind is earlier than the last known one.
@@ -341,8 +354,8 @@ class Reflector:
             raise ApiError(f"list {self._target.name}", response)
         return version_number(read_page(response.body).version) < version_number(self._known.version)
 
-    async def _watch(self, query: Mapping[str, str], list_uid: str = "") -> None:
-        """Run one watch until it ends.
+    async def _watch(self, query: Mapping[str, str], list_uid: str = "") -> bool:
+        """Run one watch until it ends. Return whether the server ended it because its time was over.
 
         If *list_uid* (the cluster's uid) is given, the watch begins with a list of all objects.
 
@@ -384,12 +397,15 @@ class Reflector:
                         await work.pause()  # reading buffered lines never pauses this task
         except TimeoutError:
             if not listing:
-                return
+                return False
             raise ApiUnreachableError(f"no event for {patience:.0f} s") from None
         if listing:
             raise MalformedResponseError("the stream ended before all objects were sent")
-        if not active and loop.time() - began < WATCH_SECONDS[0] / 2:
+        lasted = loop.time() - began
+        if not active and lasted < WATCH_SECONDS[0] / 2:
             raise ApiUnreachableError("the watch ended early")
+        self._succeeded()
+        return lasted >= int(query["timeoutSeconds"]) - _TIMER_ERROR
 
     def _apply(self, event: Event, line: bytes) -> None:
         known, head = self._known, event.head

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import socket
 import ssl
 import tempfile
 from contextlib import aclosing, asynccontextmanager, closing
@@ -371,3 +372,25 @@ async def test_a_ca_without_key_identifiers_is_accepted(rig, monkeypatch):
         monkeypatch.setattr(ssl, "create_default_context", as_since_313)
         async with rig.transport(url) as transport:
             assert (await transport.request("GET", "/api/v1/x")).status == 200
+
+
+@pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="needs Linux")
+async def test_the_kernel_ends_a_dead_connection_within_30_seconds(rig):
+    looked = asyncio.Event()
+
+    async def handler(request):
+        response = web.StreamResponse()
+        await response.prepare(request)
+        await looked.wait()
+        return response
+
+    async with (
+        rig.connected(handler) as transport,
+        await transport._credentials.request("GET", "/") as answer,
+    ):
+        option = answer.connection.transport.get_extra_info("socket").getsockopt
+        looked.set()
+        assert option(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+        idle = option(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE)
+        assert idle < option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) / 1000 < 30
+        await answer.read()

@@ -330,23 +330,23 @@ async def test_watches_end_by_themselves_at_different_times():
     bench = Bench()
     async with bench.following():
         await asyncio.sleep(3600)
-    times = [int(query["timeoutSeconds"]) for query in bench.watches()]
-    assert 6 <= len(times) <= 12
-    assert len(set(times)) > len(times) / 2
-    assert all(300 <= each <= 600 for each in times)
+    times = [int(query["timeoutSeconds"]) for query in bench.watches()[1:]]
+    assert len(set(times)) > 3
+    assert max(times) < SILENCE_SECONDS
+    lists = [query for _, _, query in bench.server.requests if '"limit": "1"' in query]
+    assert 6 <= len(lists) <= 12, "lists read from etcd, so they must stay rare"
     versions = {query["resourceVersion"] for query in bench.watches()[1:]}
     assert versions == {str(bench.server.storage.version)}
 
 
 @virtual
-async def test_a_watch_without_bookmarks_is_started_again():
-    """If not even bookmarks arrive, the connection is dead."""
+async def test_a_silent_watch_is_replaced_within_30_seconds():
     async with listed() as (bench, handler):
         bench.faults.line(WATCH, lambda line: [1e6, line])
         bench.put("a")  # its event never arrives
         began = asyncio.get_running_loop().time()
         await handler.until(lambda: "a" in handler.objects)
-        assert SILENCE_SECONDS <= asyncio.get_running_loop().time() - began < SILENCE_SECONDS + 5
+        assert SILENCE_SECONDS <= asyncio.get_running_loop().time() - began < 30
         assert handler.lists == 1
 
 

@@ -56,5 +56,5 @@ def test_after_a_fast_list_the_watch_still_has_its_full_time():
         await asyncio.gather(running, return_exceptions=True)
 
     run(follow())
-    first, second = server.asked
+    first, second, *_ = server.asked
     assert SILENCE_SECONDS <= second - first < SILENCE_SECONDS + PAGE_SECONDS
