@@ -9,8 +9,8 @@ import msgspec
 from peerd.app.listeners import own_hosts
 from peerd.app.parts import Parts
 from peerd.app.pipeline import derivation_settings
-from peerd.identity.authentication import Authenticate, by_token, chain
-from peerd.identity.authorisation import Authorisation
+from peerd.identity.authentication import by_token, chain
+from peerd.identity.authorisation import Authorisation, Role
 from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.ca_watch import WatchedCa, follow, from_files
 from peerd.identity.certificate_rules import PodIndex
@@ -24,7 +24,7 @@ from peerd.identity.other_roots import OtherRoots
 from peerd.identity.own_certificate import CaIdentity, OwnTls, server_certificate, server_names
 from peerd.identity.placeholders import Placeholders, ProxyAges
 from peerd.identity.token_review import TokenReviewVerifier
-from peerd.identity.tokens import JwksVerifier, TokenRefusedError, TokenVerifier
+from peerd.identity.tokens import JwksVerifier, TokenRefusedError, TokenVerifier, VerifiedToken
 from peerd.identity.trust import TrustHistory, trusted_roots
 from peerd.identity.trusted_domains import ListedTls, TrustedDomains
 from peerd.identity.xds_certificate import XdsCertificate
@@ -84,7 +84,10 @@ class Identity:
         )
         self.machines = Machines()
         self.authorisation = Authorisation(config.ztunnels, config.system_namespace, self.machines.has)
-        self.authenticate = _authenticate(config, parts, trust_domain)
+        verifier = _token_verifier(config, parts, self._is_ztunnel)
+        steps = () if verifier is None else (by_token(verifier, trust_domain, lambda: (config.cluster_id,)),)
+        self.authenticate = chain(*steps)
+        """Authenticates all callers except peers and gateways."""
         self.machine_tokens = MachineTokens(
             self.authenticate,
             self.machines.has,
@@ -114,6 +117,13 @@ class Identity:
                 if parts.kube is None
                 else InCluster(holders, KubeClient(parts.kube.transport), config.system_namespace)
             )
+
+    def _is_ztunnel(self, token: VerifiedToken) -> bool:
+        """Whether *token* belongs to a ztunnel whose Pod or machine exists, as far as we know."""
+        pod = self.pods.pod(token.namespace, token.pod_name)
+        if token.pod_name and (pod is None or pod.uid != token.pod_uid):
+            return False
+        return self.authorisation.role(token.caller(self._trust_domain())) in {Role.ZTUNNEL, Role.MACHINE}
 
     def own(self) -> SpiffeId:
         """Return the identity of this peerd. It changes when the mesh moves to another trust domain."""
@@ -221,15 +231,9 @@ def _authority(config: ServeConfig, parts: Parts) -> WatchedCa:
     return from_files(config, parts.clock)
 
 
-def _authenticate(config: ServeConfig, parts: Parts, trust_domain: Callable[[], str]) -> Authenticate:
-    """Return the function that authenticates all callers except peers and gateways."""
-    verifier = _token_verifier(config, parts)
-    if verifier is None:
-        return chain()
-    return chain(by_token(verifier, trust_domain, lambda: (config.cluster_id,)))
-
-
-def _token_verifier(config: ServeConfig, parts: Parts) -> TokenVerifier | None:
+def _token_verifier(
+    config: ServeConfig, parts: Parts, is_ztunnel: Callable[[VerifiedToken], bool]
+) -> TokenVerifier | None:
     if config.jwks_file:
         file = Path(config.jwks_file)
         try:
@@ -238,4 +242,4 @@ def _token_verifier(config: ServeConfig, parts: Parts) -> TokenVerifier | None:
             raise ConfigError("--jwks-file", config.jwks_file, str(error), "name a JWKS file") from error
     if parts.kube is None:
         return None
-    return TokenReviewVerifier(parts.kube.transport, config.token_audiences, parts.clock)
+    return TokenReviewVerifier(parts.kube.transport, config.token_audiences, parts.clock, is_ztunnel)

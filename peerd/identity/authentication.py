@@ -111,8 +111,7 @@ def by_token(
             token = await verifier.verify(credential[len(_BEARER) :].strip())
         except TokenRefusedError as error:
             raise NotAuthenticatedError(str(error)) from error
-        identity = SpiffeId(trust_domain(), token.namespace, token.service_account)
-        return Caller(CallerKind.WORKLOAD, identity, token.pod_name, token.pod_uid)
+        return token.caller(trust_domain())
 
     return step
 

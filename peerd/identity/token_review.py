@@ -8,7 +8,7 @@ revoked token may therefore still be accepted for up to a minute.
 import asyncio
 import base64
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from hashlib import sha256
 
 import msgspec
@@ -24,6 +24,10 @@ GOOD_SECONDS = 60.0
 """How long the result for an accepted token is cached."""
 BAD_SECONDS = 10.0
 """How long the result for a refused token is cached. This limits the load from clients that keep retrying."""
+OUTAGE_SECONDS = 12 * 3600.0
+"""How long a ztunnel's last review counts while the API server gives no new one."""
+OUTAGE_WAIT_SECONDS = 5.0
+"""How long such a ztunnel waits for the new review. Its connection is closed after 20 s."""
 
 _PATH = "/apis/authentication.k8s.io/v1/tokenreviews"
 _SECONDS = 10.0
@@ -58,6 +62,7 @@ class _Kept(Record, frozen=True):
     until: float
     account: VerifiedToken | None
     reason: str = ""
+    in_outage_until: float = 0.0
 
 
 class TokenReviewVerifier:
@@ -66,13 +71,22 @@ class TokenReviewVerifier:
     A token must be meant for one of *audiences*.
 
     If the API server does not answer, the token is refused. This result is not cached, to allow a retry.
+    The exception is a token that was accepted before, if *is_ztunnel* was true for it then and still is.
     """
 
-    def __init__(self, transport: ApiTransport, audiences: Sequence[str], clock: Clock) -> None:
+    def __init__(
+        self,
+        transport: ApiTransport,
+        audiences: Sequence[str],
+        clock: Clock,
+        is_ztunnel: Callable[[VerifiedToken], bool] = lambda _account: False,
+    ) -> None:
         self._transport = transport
         self._audiences = tuple(audiences)
         self._clock = clock
-        # Two caches, so that many bad tokens cannot evict the good ones.
+        self._is_ztunnel = is_ztunnel
+        # Separate caches, so that bad tokens cannot evict good ones, and a tenant's not those of ztunnels.
+        self._ztunnels: OrderedDict[bytes, _Kept] = OrderedDict()
         self._good: OrderedDict[bytes, _Kept] = OrderedDict()
         self._bad: OrderedDict[bytes, _Kept] = OrderedDict()
         self._asking: dict[bytes, asyncio.Future[_Kept]] = {}
@@ -81,30 +95,43 @@ class TokenReviewVerifier:
     async def verify(self, token: str) -> VerifiedToken:
         check_size(token)
         digest = sha256(token.encode()).digest()  # the token itself is not stored
-        kept = self._good.get(digest) or self._bad.get(digest)
+        kept = self._ztunnels.get(digest) or self._good.get(digest) or self._bad.get(digest)
         if kept is None or self._clock.monotonic() >= kept.until:
-            kept = await self._once(digest, token)
+            kept = await self._review(digest, token)
         if kept.account is None:
             raise TokenRefusedError(kept.reason)
         return kept.account
 
-    async def _once(self, digest: bytes, token: str) -> _Kept:
+    async def _review(self, digest: bytes, token: str) -> _Kept:
         """Review *token*. Concurrent callers with the same token share one review."""
         asking = self._asking.get(digest)
         if asking is None:
             asking = asyncio.ensure_future(self._ask(token))
             self._asking[digest] = asking
             asking.add_done_callback(lambda done: self._answered(digest, done))
+        if self._for_outage(digest):
+            await asyncio.wait([asking], timeout=OUTAGE_WAIT_SECONDS)
+            if (not asking.done() or asking.exception()) and (earlier := self._for_outage(digest)):
+                return earlier
         return await asyncio.shield(asking)
+
+    def _for_outage(self, digest: bytes) -> _Kept | None:
+        kept = self._ztunnels.get(digest)
+        if kept is None or kept.account is None or self._clock.monotonic() >= kept.in_outage_until:
+            return None
+        return kept if self._is_ztunnel(kept.account) else None
 
     def _answered(self, digest: bytes, done: "asyncio.Future[_Kept]") -> None:
         del self._asking[digest]
         if done.cancelled() or done.exception() is not None:
             return
         answer = done.result()
-        self._good.pop(digest, None)
-        self._bad.pop(digest, None)
-        table = self._bad if answer.account is None else self._good
+        for table in (self._ztunnels, self._good, self._bad):
+            table.pop(digest, None)
+        if answer.account is None:
+            table = self._bad
+        else:
+            table = self._ztunnels if self._is_ztunnel(answer.account) else self._good
         table[digest] = answer
         if len(table) > limits.TOKEN_REVIEWS_KEPT.value:
             limits.hit(limits.TOKEN_REVIEWS_KEPT)
@@ -134,9 +161,10 @@ class TokenReviewVerifier:
         now = self._clock.monotonic()
         try:
             account = read_status(status, self._audiences)
-            return _Kept(now + min(GOOD_SECONDS, _left(token, self._clock.time())), account)
         except TokenRefusedError as refused:
             return _Kept(now + BAD_SECONDS, None, str(refused))
+        left = _left(token, self._clock.time())
+        return _Kept(now + min(GOOD_SECONDS, left), account, in_outage_until=now + min(OUTAGE_SECONDS, left))
 
 
 def _read(response: Response) -> _Status:

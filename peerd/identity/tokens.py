@@ -13,6 +13,7 @@ from peerd import limits
 from peerd.identity import jwt
 from peerd.identity.jwt import JwtError, Keys
 from peerd.model.clock import Clock
+from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.model.record import Record
 
 _SUBJECT = "system:serviceaccount:"
@@ -71,6 +72,10 @@ class VerifiedToken(Record, frozen=True):
     service_account: str
     pod_name: str = ""
     pod_uid: str = ""
+
+    def caller(self, trust_domain: str) -> Caller:
+        identity = SpiffeId(trust_domain, self.namespace, self.service_account)
+        return Caller(CallerKind.WORKLOAD, identity, self.pod_name, self.pod_uid)
 
 
 class TokenVerifier(Protocol):

@@ -394,3 +394,8 @@ If the CA's roots become unreadable:
   - tests/unit/identity/test_external_ca.py::test_damaged_roots_are_reported_and_the_last_good_ones_stay
   - tests/unit/identity/test_external_ca.py::test_a_removed_root_loses_its_trust_at_once
 This is not protected. peerd still tells: says what is not protected
+If a token's review fails or:
+  - tests/unit/identity/test_token_review.py::test_in_an_outage_admitted_ztunnels_get_back_in_for_twelve_hours
+  - tests/unit/identity/test_token_review.py::test_an_outage_does_not_bring_back_a_refused_or_expired_token
+  - tests/unit/app/test_outage_tokens.py::test_only_a_ztunnel_whose_pod_exists_gets_back_in
+"The cost: during these hours, a": says what is not protected

@@ -31,6 +31,7 @@ def verifier(server, faults=None):
         server.transport(faults),
         ("istio-ca",),
         SimClock(asyncio.get_running_loop()),
+        lambda account: account.service_account == "ztunnel",
     )
 
 
@@ -180,7 +181,7 @@ def test_the_token_cache_is_bounded_and_bad_tokens_evict_no_good_one(monkeypatch
         questions = asked(server)
         await proves.verify("t")
         assert asked(server) == questions
-        assert (len(proves._good), len(proves._bad)) == (1, 5)
+        assert (len(proves._ztunnels), len(proves._bad)) == (1, 5)
 
     test()
     assert limits.hits(limits.TOKEN_REVIEWS_KEPT) == before + 7
@@ -237,3 +238,57 @@ def test_many_bad_tokens_of_one_host_do_not_delay_others(monkeypatch):
     test()
     assert limits.hits(places) == before[0] + 101
     assert limits.hits(limits.TOKEN_REVIEWS_AT_ONCE) > before[1]
+
+
+class Outage(Faults):
+    """`answer` is an error, a response, or None for silence."""
+
+    def __init__(self, answer):
+        self.answer, self.is_on = answer, False
+
+    async def before(self, _method, _path):
+        if not self.is_on:
+            return None
+        if isinstance(self.answer, Exception):
+            raise self.answer
+        return self.answer or await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize("answer", [ApiUnreachableError("refused"), Response(503, b""), None])
+def test_in_an_outage_admitted_ztunnels_get_back_in_for_twelve_hours(answer):
+    @virtual
+    async def test():
+        nodes = {f"node-{number}": ZTUNNEL for number in range(200)}
+        outage = Outage(answer)
+        proves = verifier(cluster(**nodes, new=ZTUNNEL, tenant=FakeToken("shop/web")), outage)
+        await asyncio.gather(*map(proves.verify, [*nodes, "tenant"]))
+        outage.is_on = True
+        await asyncio.sleep(11.9 * 3600)
+        async with asyncio.timeout(6):
+            await asyncio.gather(*map(proves.verify, nodes))
+        for token in ("new", "tenant"):
+            with pytest.raises(TokenRefusedError):
+                await proves.verify(token)
+        await asyncio.sleep(0.1 * 3600)
+        with pytest.raises(TokenRefusedError):
+            await proves.verify("node-0")
+
+    test()
+
+
+@virtual
+async def test_an_outage_does_not_bring_back_a_refused_or_expired_token():
+    ends = SimClock(asyncio.get_running_loop()).time() + 100
+    short = f"head.{base64.urlsafe_b64encode(json.dumps({'exp': ends}).encode()).decode()}.signature"
+    server, outage = cluster(revoked=ZTUNNEL, **{short: ZTUNNEL}), Outage(Response(503, b""))
+    proves = verifier(server, outage)
+    await asyncio.gather(proves.verify("revoked"), proves.verify(short))
+    del server.tokens["revoked"]
+    await asyncio.sleep(61)
+    with pytest.raises(TokenRefusedError):
+        await proves.verify("revoked")
+    outage.is_on = True
+    await asyncio.sleep(40)
+    for token in ("revoked", short):
+        with pytest.raises(TokenRefusedError):
+            await proves.verify(token)
