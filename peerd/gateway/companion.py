@@ -170,7 +170,7 @@ class Companion:
         while True:
             roots = self._mounted_roots()
             try:
-                return await request(self._settings.applicant, self._ask)
+                return await request(self._settings.applicant, self._ask, self._clock)
             except CertificateError as error:
                 log.warning(
                     "no_certificate",

@@ -1,8 +1,9 @@
 """Get a certificate: make a key locally, and send a CSR to a CA (wire-contract §5.4)."""
 
 import asyncio
+import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from cryptography import x509
@@ -11,6 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from peerd.identity import pem, x509_builder
 from peerd.identity.certificate_messages import decode_certificate_response, encode_certificate_request
+from peerd.model.clock import Clock
 from peerd.model.identity import CertificateRequest, SpiffeId
 from peerd.model.record import Record
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD, DecodeError
@@ -18,6 +20,7 @@ from peerd.transport.base import Channel, StreamClosed
 
 _VALIDITY_SECONDS = 86_400
 _ANSWER_SECONDS = 60.0  # a CA may have to ask another one, such as Vault
+_SHORTEST_USE = 5.0  # seconds until the next request, even if the certificate ends earlier
 
 
 class CertificateError(Exception):
@@ -33,10 +36,19 @@ class Identity:
     roots: str
     not_before: float
     not_after: float
+    received: float = 0.0
+    """0 for a certificate that was read from a file."""
 
     @property
     def renew_at(self) -> float:
-        return self.not_before + (self.not_after - self.not_before) / 2
+        """Count from the arrival, because a CA may set `not_before` an hour into the past."""
+        start = max(self.not_before, self.received)
+        return max((start + self.not_after) / 2, self.received + _SHORTEST_USE)
+
+    @property
+    def came_half_used(self) -> bool:
+        """Whether a ztunnel would renew such a certificate at once. It counts from `not_before`."""
+        return self.received >= (self.not_before + self.not_after) / 2
 
 
 class Applicant(Record, frozen=True):
@@ -57,7 +69,7 @@ Ask = Callable[[Applicant], Channel]
 """Opens a connection to the CA, and verifies the CA's server certificate against `roots_file`."""
 
 
-async def request(applicant: Applicant, ask: Ask) -> Identity:
+async def request(applicant: Applicant, ask: Ask, clock: Clock = time) -> Identity:
     """Make a key, and get a certificate for the applicant's identity.
 
     Raises CertificateError if a file cannot be read. It is also raised if the CA refuses, does not answer, or
@@ -82,7 +94,8 @@ async def request(applicant: Applicant, ask: Ask) -> Identity:
         raise CertificateError(f"{applicant.ca} answers without a certificate: {error}") from error
     if len(chain) < 2:
         raise CertificateError(f"{applicant.ca} sent {len(chain)} PEM texts, not a certificate and its roots")
-    return read_identity("".join(chain[:-1]), pem.write_key(key).decode(), chain[-1], applicant)
+    identity = read_identity("".join(chain[:-1]), pem.write_key(key).decode(), chain[-1], applicant)
+    return replace(identity, received=clock.time())
 
 
 def read_identity(chain: str, key: str, roots: str, applicant: Applicant) -> Identity:

@@ -23,6 +23,7 @@ from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import OWN_CERTIFICATE_FIELD, Diagnostic
 from peerd.model.identity import SpiffeId
 from peerd.model.printable import moment
+from peerd.model.problems.renewal import RenewalProblem
 from peerd.model.retry import Backoff
 from peerd.transport.tls import TlsMaterial, TlsSource
 
@@ -89,16 +90,21 @@ class ExternalIdentity:
             token_file=config.istiod_token_file,
             cluster_id=config.cluster_id,
         )
-        self._identity = identity = await request(applicant, self._ask)
+        self._identity = identity = await request(applicant, self._ask, self._clock)
         self._own, self._mounted_since = wanted, set(self._mounted)
         self._received = pem.read_certificates(identity.roots.encode())
         self._there.set()
         log.info("certified", ca=applicant.ca, identity=str(wanted), until=identity.not_after)
 
     def ca_problems(self, own: SpiffeId) -> tuple[Diagnostic, ...]:
-        if not self.problem:
-            return ()
         config, held = self._config, self._identity
+        if not self.problem:
+            if held is None or not held.came_half_used:
+                return ()
+            facts = config.external_ca, moment(held.not_before), moment(held.not_after)
+            return (
+                RenewalProblem.CertificateDueOnArrival(f"Namespace/{own.namespace}", "(certificate)", *facts),
+            )
         if held is None:
             state = "peerd has no certificate, which peers and gateways need"
         elif self._clock.time() < held.not_after:

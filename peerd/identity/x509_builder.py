@@ -104,13 +104,15 @@ def sign_ca(
 def _builder(
     subject: x509.Name, issuer: x509.Name, public_key: LeafKey, now: datetime, not_after: datetime
 ) -> x509.CertificateBuilder:
+    # ztunnel renews in the middle of the validity, without a pause. So the middle must be in the future.
+    backdate = min(BACKDATE, abs(not_after - now) / 2)
     return (
         x509.CertificateBuilder()
         .subject_name(subject)
         .issuer_name(issuer)
         .public_key(public_key)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - BACKDATE)
+        .not_valid_before(now - backdate)
         .not_valid_after(not_after)
     )
 

@@ -253,3 +253,18 @@ async def test_new_roots_are_trusted_while_the_ca_is_away(ca, companion, tmp_pat
 async def test_a_silent_envoy_does_not_block_the_companion(companion):
     async with asyncio.timeout(30):
         await companion.stop()
+
+
+@pytest.mark.parametrize(("left", "pause"), [(3600, 1800), (110, 55), (2, 5), (-60, 5)])
+async def test_a_certificate_that_arrives_late_in_its_life_is_not_renewed_at_once(given, ca, left, pause):
+    """The CA backdates its certificates, or its clock is behind."""
+    clock = Clock()
+    clock.now = ca.clock.now + 86_400 - left
+    companion = Companion(given, ca, clock, Random(1), look=0.01)
+    await companion.prepare()
+    async with running(companion):
+        clock.now += pause - 1
+        await asyncio.sleep(0.1)
+        assert len(ca.asked) == 1
+        clock.now += 2
+        await until(lambda: len(ca.asked) == 2)

@@ -57,7 +57,7 @@ def test_nothing_of_the_request_but_its_key_is_taken():
 
 
 @pytest.mark.parametrize(
-    ("asked", "given"), [(0, DAY), (-5, DAY), (1, 1), (3600, 3600), (MAX_TTL, MAX_TTL)], ids=str
+    ("asked", "given"), [(0, DAY), (-5, DAY), (240, 240), (3600, 3600), (MAX_TTL, MAX_TTL)], ids=str
 )
 def test_lifetime_follows_the_request(asked, given):
     """A requested lifetime of 0 s or less means 24 hours. Certificates are backdated by two minutes."""
@@ -211,3 +211,12 @@ def test_a_damaged_request_is_refused_or_signed():
             sign_request(bundle, pem, "spiffe://td/ns/a/sa/b", 0, NOW)
         except SigningError:
             continue
+
+
+@pytest.mark.parametrize("left", [3, 30, 110, 121, 600])
+def test_a_ztunnel_does_not_renew_at_once_in_the_last_minutes_of_a_ca(left):
+    bundle = cas.bundle_of(cas.self_signed_files())
+    now = bundle.not_after - left
+    (leaf,) = pem.read_certificates(sign_request(bundle, cas.csr(), REVIEWS, DAY, now)[0].encode())
+    start, end = leaf.not_valid_before_utc.timestamp(), leaf.not_valid_after_utc.timestamp()
+    assert start < now < (start + end) / 2

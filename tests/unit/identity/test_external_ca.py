@@ -244,3 +244,15 @@ def test_istiods_flags_can_be_given(word, safe):
     flags = explicit_flags(ServeConfig(source="kube", state_dir="s", mode="beside", istiod_flags=word))
     assert (flags is None) is (safe is None)
     assert flags is None or flags.safe is safe
+
+
+@pytest.mark.provokes("CertificateDueOnArrival")
+async def test_a_backdated_certificate_is_used_and_reported(identity, istiod):
+    await identity.look()
+    assert identity.ca_problems(OWN) == ()
+    identity.clock.ahead = 13 * 3600
+    for _ in range(4):
+        await identity.look()
+        identity.clock.ahead += 10
+    assert len(istiod.callers) == 2
+    assert [each.code for each in identity.ca_problems(OWN)] == ["CertificateDueOnArrival"]
