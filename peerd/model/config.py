@@ -250,7 +250,7 @@ class ServeConfig(Record, frozen=True):
         Setting(
             "IMAGE", "The image of an unmodified Envoy for the gateways, 1.32 or newer.", form=forms.IMAGE
         ),
-    ] = "envoyproxy/envoy:distroless-v1.36-latest"
+    ] = "envoyproxy/envoy:distroless-v1.40-latest"
     http_addr: Annotated[
         str,
         Setting(

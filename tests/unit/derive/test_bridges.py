@@ -241,7 +241,7 @@ def blames_envoy(cluster):
 @pytest.mark.parametrize(
     ("image", "is_old"),
     [
-        (DEFAULT_ENVOY, True),
+        (DEFAULT_ENVOY, False),
         ("mirror:5000/envoy:v1.36.4@sha256:0a", True),
         ("envoyproxy/envoy:contrib-distroless-v1.32.1", True),
         ("mirror/envoy:1.35.0", True),
@@ -261,7 +261,7 @@ def test_a_service_says_if_an_old_envoy_refuses_all_sidecars_while_a_certificate
 
 
 def test_an_old_envoy_matters_only_where_sidecars_need_the_bridge():
-    cluster = partial(west, REVOKED, envoy_image=DEFAULT_ENVOY)
+    cluster = partial(west, REVOKED, envoy_image="envoyproxy/envoy:v1.36.4")
     assert blames_envoy(cluster(SIDECAR, *WAYPOINT, labels=GLOBAL | USES_WAYPOINT))
     assert not blames_envoy(cluster(SIDECAR))
     assert not blames_envoy(cluster(AMBIENT, callers=None))
