@@ -7,6 +7,7 @@ import msgspec
 import xxhash
 from msgspec.structs import replace
 
+from peerd.model.generated import argo_cd_annotations
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry, WorkloadSelector
 from peerd.model.kube.meta import KubeObject, ObjectKey
 
@@ -67,6 +68,8 @@ def manifest_of(entry: Entry) -> dict[str, Any]:
     meta, spec = _filled(entry.metadata), _filled(entry.spec)
     if isinstance(entry, ServiceEntry):
         spec["location"] = "MESH_INTERNAL"  # peerd ignores it, but without it istiod uses no mutual TLS
+    if for_argo_cd := argo_cd_annotations(entry.metadata.labels):
+        meta["annotations"] = meta.get("annotations", {}) | for_argo_cd
     kept = ("namespace", "name", "labels", "annotations")
     return {"metadata": {field: meta[field] for field in kept if field in meta}, "spec": spec}
 

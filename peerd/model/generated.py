@@ -1,6 +1,6 @@
 """The objects that peerd generates in its own cluster, and how to recognise them (decisions D5, D36)."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import Any
 
@@ -25,6 +25,21 @@ LINK_PREFIX = "istio-remote-peer-"
 GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport")
 """Derivation ignores generated objects of these kinds. The Service that peerd generates for a gateway is an
 ordinary Service of the cluster."""
+
+_MESH_DOMAINS = ("istio.io", "peerd.io")
+
+
+def argo_cd_annotations(labels: Iterable[str]) -> dict[str, str]:
+    """Return the annotations that keep Argo CD away from an object of ours with these label keys.
+
+    Argo CD may track an application by any label, and prunes objects that have it but are not in Git.
+    """
+    if all(key.partition("/")[0].endswith(_MESH_DOMAINS) for key in labels):
+        return {}
+    return {
+        "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
+        "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
+    }
 
 
 def is_generated(metadata: Mapping[str, Any]) -> bool:

@@ -16,6 +16,7 @@ from peerd.model.generated import (
     GeneratedServiceEntry,
     GeneratedServiceImport,
     GeneratedWorkloadEntry,
+    argo_cd_annotations,
 )
 from peerd.publish.conditions import conditions_tree, true
 
@@ -171,11 +172,12 @@ def _import_port(port: FederatedPort) -> dict[str, Any]:
 def _metadata(
     generated: Generated, labels: Iterable[tuple[str, str]], annotations: dict[str, str]
 ) -> dict[str, Any]:
+    all_labels = {**dict(labels), GENERATED_LABEL: GENERATED_VALUE}
     return {
         "namespace": generated.namespace,
         "name": generated.name,
-        "labels": {**dict(labels), GENERATED_LABEL: GENERATED_VALUE},
-        "annotations": _nonempty(annotations),
+        "labels": all_labels,
+        "annotations": _nonempty(annotations) | argo_cd_annotations(all_labels),
     }
 
 

@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from peerd.inventories.entries import manifest_of
 from peerd.model.federation import Takeover
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry, GeneratedWorkloadEntry
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
@@ -64,3 +65,13 @@ def test_keys_name_objects():
     entry, remote = ref_of("ServiceEntry/shop/a.b"), ref_of("WorkloadEntry/shop/c")
     assert (str(entry), str(remote)) == ("ServiceEntry/shop/a.b", "WorkloadEntry/shop/c")
     assert order_of(entry) < order_of(remote)
+
+
+@pytest.mark.parametrize("label", ["app.kubernetes.io/instance", "argocd.argoproj.io/instance", "release"])
+def test_argo_cd_spares_entries_that_have_an_applications_label(label):
+    """An entry needs the labels that its Service selects, and Argo CD may track by one of them."""
+    generated = manifest(msgspec.structs.replace(REMOTE, labels=((label, "storefront"),)))
+    for tree in (generated, manifest_of(msgspec.convert(generated, WorkloadEntry))):
+        annotations = tree["metadata"]["annotations"]
+        assert "Prune=false" in annotations["argocd.argoproj.io/sync-options"].split(",")
+        assert annotations["argocd.argoproj.io/compare-options"] == "IgnoreExtraneous"
