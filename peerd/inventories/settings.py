@@ -35,6 +35,7 @@ class Ecs(Aws, frozen=True, kw_only=True):
     """The tasks of one ECS cluster."""
 
     cluster: Annotated[str, msgspec.Meta(min_length=1)]
+    require_healthy: bool = msgspec.field(name="requireHealthy", default=False)
 
 
 class InventorySettings(Record, frozen=True, forbid_unknown_fields=True):

@@ -44,7 +44,7 @@ class Api:
             if self._client is None:
                 self._client = self._connect()
             if isinstance(self._settings, Ecs):
-                return self._tasks(self._settings.cluster, known)
+                return self._tasks(self._settings, known)
             return self._instances(known)
         except Exception as error:  # noqa: BLE001 (the SDK raises many kinds, also for a damaged answer)
             return Found(failure=self._explain(error))
@@ -92,16 +92,16 @@ class Api:
 
     # -- ECS ---------------------------------------------------------------------------------------------
 
-    def _tasks(self, cluster: str, known: Collection[str]) -> Found:
+    def _tasks(self, settings: Ecs, known: Collection[str]) -> Found:
         """ListTasks has no filter for tags, and leaves out tasks that are told to stop."""
-        pages = self._pages("list_tasks", cluster=cluster)
+        pages = self._pages("list_tasks", cluster=settings.cluster)
         listed = {_task_id(arn) for page in pages for arn in page["taskArns"]}
         held = {name.removeprefix(_TASK) for name in known if name.startswith(_TASK)}
         members: list[Member] = []
         reasons: dict[str, str] = {}
         for ids in _batches(sorted(listed | held)):
-            answer = self._client.describe_tasks(cluster=cluster, tasks=ids, include=["TAGS"])
-            members += map(_task, answer["tasks"])
+            answer = self._client.describe_tasks(cluster=settings.cluster, tasks=ids, include=["TAGS"])
+            members += (_task(tree, settings) for tree in answer["tasks"])
             described = {_task_id(tree["taskArn"]) for tree in answer["tasks"]}
             said = {_task_id(each.get("arn", "")): each.get("reason") for each in answer.get("failures", ())}
             reasons |= {each: said.get(each) or "not in the answer" for each in ids if each not in described}
@@ -167,7 +167,7 @@ def _task_id(arn: str) -> str:
     return arn.rpartition("/")[2]
 
 
-def _task(tree: Tree) -> Member:
+def _task(tree: Tree, settings: Ecs) -> Member:
     """`healthStatus` is UNKNOWN if the task has no health check, and until the first result."""
     details = {
         each["name"]: each.get("value", "")
@@ -176,10 +176,11 @@ def _task(tree: Tree) -> Member:
         for each in attachment.get("details", ())
     }
     runs = tree["lastStatus"] == tree["desiredStatus"] == "RUNNING"
+    health = tree.get("healthStatus")
     return Member(
         name=_TASK + _task_id(tree["taskArn"]),
         title=f"task {_task_id(tree['taskArn'])}",
-        serves=runs and tree.get("healthStatus") != "UNHEALTHY",
+        serves=runs and (health == "HEALTHY" if settings.require_healthy else health != "UNHEALTHY"),
         tags={tag["key"]: tag.get("value", "") for tag in tree.get("tags", ())},
         address=details.get("privateIPv4Address") or details.get("ipv6Address", ""),
         zone=tree.get("availabilityZone", ""),

@@ -4,14 +4,15 @@ import asyncio
 import threading
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
-from peerd.inventories.aws import reader
+from peerd.inventories.aws import api, reader
 from peerd.inventories.aws.found import Found, Member
 from peerd.inventories.aws.reader import AwsReader
 from peerd.inventories.readers import Failure
-from peerd.inventories.settings import Aws
+from peerd.inventories.settings import Aws, Ecs
 from peerd.model.kube.meta import ObjectKey
 
 SETTINGS = Aws(region="eu-west-1", tags={"mesh": "east"})
@@ -130,3 +131,13 @@ async def test_a_look_that_hangs_is_a_failure_until_it_ends(monkeypatch):
     may_end.set()
     assert (await answers.get()).failure is None
     task.cancel()
+
+
+@pytest.mark.parametrize(
+    ("option", "served"), [({}, {"HEALTHY", "UNKNOWN"}), ({"requireHealthy": True}, {"HEALTHY"})]
+)
+def test_a_task_can_be_held_back_until_its_health_check_has_passed(option, served):
+    settings = msgspec.convert({"region": "eu-west-1", "tags": TAGS, "cluster": "prod", **option}, Ecs)
+    task = {"taskArn": "task/prod/1", "lastStatus": "RUNNING", "desiredStatus": "RUNNING"}
+    for health in ("HEALTHY", "UNKNOWN", "UNHEALTHY"):
+        assert api._task(task | {"healthStatus": health}, settings).serves == (health in served)
