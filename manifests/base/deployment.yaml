@@ -121,3 +121,10 @@ spec:
                 matchLabels:
                   app.kubernetes.io/name: peerd
                   app.kubernetes.io/instance: peerd
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: topology.kubernetes.io/zone
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: peerd
+                  app.kubernetes.io/instance: peerd

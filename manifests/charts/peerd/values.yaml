@@ -100,7 +100,7 @@ podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
-# If empty, replicas prefer different nodes.
+# If empty, replicas prefer different nodes and zones.
 affinity: {}
 topologySpreadConstraints: []
 # For a built-in class (system-…), the chart also creates a ResourceQuota that allows it.

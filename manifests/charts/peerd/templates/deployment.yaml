@@ -205,12 +205,14 @@ spec:
         {{- else }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
             - weight: 100
               podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
+                topologyKey: {{ . }}
                 labelSelector:
                   matchLabels:
-                    {{- include "peerd.selector" . | nindent 20 }}
+                    {{- include "peerd.selector" $ | nindent 20 }}
+            {{- end }}
         {{- end }}
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
