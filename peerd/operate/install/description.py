@@ -11,7 +11,9 @@ from peerd.model.record import Record
 from peerd.operate.install.versions import istio_warnings
 
 KIND = "ServiceMeshController"
-GATEWAY_API = "https://github.com/kubernetes-sigs/gateway-api/releases/download/v1.4.0/standard-install.yaml"
+_GATEWAY_API = "https://github.com/kubernetes-sigs/gateway-api/releases/download/v{}/standard-install.yaml"
+GATEWAY_API = _GATEWAY_API.format("1.6.3")  # istiod ignores the TCPRoutes of releases before 1.6
+OLDER_GATEWAY_API = _GATEWAY_API.format("1.4.0")  # Kubernetes before 1.31 refuses later ones
 
 
 class InvalidDescriptionError(Exception):

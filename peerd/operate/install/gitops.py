@@ -132,7 +132,8 @@ def _argocd(planned: Sequence[Release]) -> Iterator[Tree]:
                 "automated": {"prune": True, "selfHeal": True},
                 "syncOptions": ["ServerSideApply=true", "RespectIgnoreDifferences=true"],
                 # Waves order Applications only inside a parent Application. Elsewhere, early ones try again.
-                "retry": {"limit": -1, "backoff": {"duration": "10s", "factor": 2, "maxDuration": "2m"}},
+                # The retries must end, because Argo CD applies no corrected values while they last.
+                "retry": {"limit": 10, "backoff": {"duration": "10s", "factor": 2, "maxDuration": "2m"}},
             },
         }
         if release.chart in _WITH_WEBHOOK:

@@ -8,7 +8,7 @@ from peerd import __version__
 from peerd.derive import labels
 from peerd.model.documents import write_yaml
 from peerd.model.record import Record
-from peerd.operate.install.description import Description
+from peerd.operate.install.description import GATEWAY_API, OLDER_GATEWAY_API, Description
 from peerd.operate.install.releases import Release, releases
 from peerd.operate.install.tools import Tools
 
@@ -68,11 +68,7 @@ def steps(wanted: Description, tools: Tools) -> Iterator[Step]:
         yield Step(
             f"Namespace {name}", f"{apply} --field-manager=peerd-install{force} --filename - {inline(tree)}"
         )
-    yield Step(
-        "The Gateway API's CustomResourceDefinitions, unless the cluster has them",
-        f"{tools.kubectl} get crd {GATEWAYS} >/dev/null 2>&1 ||\n"
-        f"  {apply} --filename {shlex.quote(wanted.gateway_api)}\n",
-    )
+    yield _gateway_api(wanted, tools)
     if wanted.keeps_key:
         yield _certificates(wanted, tools)
     for release in planned:
@@ -105,6 +101,21 @@ def mode_guard(wanted: Description, tools: Tools) -> str:
         "  *) echo 'peerd runs in another mode here; first follow docs/migration.md' >&2\n"
         "     exit 1 ;;\n"
         "esac\n"
+    )
+
+
+def _gateway_api(wanted: Description, tools: Tools) -> Step:
+    commands = f"definitions={shlex.quote(wanted.gateway_api)}\n"
+    if wanted.gateway_api == GATEWAY_API:
+        commands += (
+            f'case "$({tools.kubectl} get --raw /version)" in\n'
+            f"  *v1.2[89].* | *v1.30.*) definitions={OLDER_GATEWAY_API} ;;\n"
+            "esac\n"
+        )
+    return Step(
+        "The Gateway API's CustomResourceDefinitions, unless the cluster has them",
+        f"{commands}{tools.kubectl} get crd {GATEWAYS} >/dev/null 2>&1 ||\n"
+        f'  {tools.kubectl} apply --server-side --filename "$definitions"\n',
     )
 
 

@@ -48,6 +48,11 @@ def test_the_first_lines_create_every_namespace():
     assert "#   kubectl create namespace istio-system\n#   kubectl create namespace nodes\n" in printed
 
 
+def test_argo_cd_gives_up_a_failing_sync_so_that_a_correction_can_start():
+    for tree in generated("argocd").values():
+        assert 0 < tree["spec"]["syncPolicy"]["retry"]["limit"] <= 10
+
+
 def test_the_applications_of_argo_cd_come_in_waves():
     trees = generated("argocd", mode="split")
     waves = {

@@ -110,3 +110,10 @@ def test_ztunnels_are_left_alone_while_peerd_is_not_ready(install, monkeypatch):
     assert result.exit_code == 1
     assert "is not ready: Error: it broke" in result.stderr
     assert "--install ztunnel" not in told
+
+
+@pytest.mark.parametrize(("kubernetes", "release"), [("v1.30.14-eks-1", "v1.4.0"), ("v1.31.0", "v1.6.3")])
+def test_a_cluster_gets_the_newest_gateway_api_that_it_accepts(install, kubernetes, release):
+    _, told = install("--wait", "0", KUBERNETES=kubernetes, FAIL="kubectl get crd*")
+    (applied,) = [line for line in told.splitlines() if "apply" in line and "gateway-api" in line]
+    assert f"/{release}/" in applied
