@@ -60,6 +60,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: west
           peering.peerd.io/gateway: istio-system/west
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: west
         weight: 1

@@ -83,6 +83,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: far
           peering.peerd.io/gateway: istio-system/far
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: far
         weight: 2
@@ -100,6 +102,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: near
           peering.peerd.io/gateway: istio-system/near
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         address: 10.0.1.1
         network: flat
@@ -118,6 +122,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: near
           peering.peerd.io/gateway: istio-system/near
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         address: 10.0.1.2
         network: flat
@@ -146,6 +152,8 @@ the neighbour is back:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: near
           peering.peerd.io/gateway: istio-system/near
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         address: 10.0.1.1
         network: flat

@@ -83,6 +83,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: north
           peering.peerd.io/gateway: istio-system/north
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: north
         weight: 1
@@ -101,6 +103,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: west
           peering.peerd.io/gateway: istio-system/west
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: west
         weight: 1
@@ -119,6 +123,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: west
           peering.peerd.io/gateway: istio-system/west
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: west
         weight: 1

@@ -107,6 +107,8 @@ the label on both sides:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: east
           peering.peerd.io/gateway: istio-system/east
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: east
         weight: 1

@@ -37,6 +37,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: east
           peering.peerd.io/gateway: istio-system/east
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: east
         weight: 1
@@ -79,6 +81,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: west
           peering.peerd.io/gateway: istio-system/west
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: west
         weight: 1
@@ -102,6 +106,8 @@ and the other way round:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: east
           peering.peerd.io/gateway: istio-system/east
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: east
         weight: 1

@@ -141,6 +141,8 @@ it asks once more, and is deleted:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: west
           peering.peerd.io/gateway: istio-system/west
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: west
         weight: 2

@@ -37,6 +37,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: east
           peering.peerd.io/gateway: istio-system/east
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: east
         weight: 1
@@ -54,6 +56,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: north
           peering.peerd.io/gateway: istio-system/north
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: north
         weight: 1
@@ -96,6 +100,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: east
           peering.peerd.io/gateway: istio-system/east
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: east
         weight: 1
@@ -113,6 +119,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: west
           peering.peerd.io/gateway: istio-system/west
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: west
         weight: 1
@@ -155,6 +163,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: north
           peering.peerd.io/gateway: istio-system/north
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: north
         weight: 1
@@ -172,6 +182,8 @@ start:
           ambient.istio.io/redirection: enabled
           peering.peerd.io/cluster: west
           peering.peerd.io/gateway: istio-system/west
+          argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          argocd.argoproj.io/compare-options: IgnoreExtraneous
       spec:
         network: west
         weight: 1
